@@ -118,6 +118,11 @@ def shorten_list(words: Iterable[str], most: int = 4) -> str:
     return ", ".join(listed[:most]) + more
 
 
+def url_host(address: object) -> str:
+    """Return a name or an address as it is written before a port: `db1`, `10.0.0.1`, `[fd00::1]` (RFC 3986)."""
+    return f"[{address}]" if ":" in str(address) else str(address)
+
+
 def format_size(count: float) -> str:
     """Format a number of bytes.
 

@@ -19,6 +19,7 @@ from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.connections.routes import find_jump_host
 from nornir_stack.errors import ConnectError, ConnectionLostError, LibvirtError, UsageError
 from nornir_stack.paths import state_folder
+from nornir_stack.text import url_host
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -70,10 +71,7 @@ def libvirt_uri(login: Mapping[str, Any], *, local: bool, program: str = "") -> 
     name = str(login["hostname"])
     user = f"{quote(login['username'], safe='')}@" if login.get("username") else ""
     port = f":{login['port']}" if login.get("port") else ""
-    address = f"[{name}]" if ":" in name else name
-    return (
-        f"qemu+ssh://{user}{address}{port}/system?{urlencode(query, quote_via=quote)}"  # libvirt does not accept + for a space
-    )
+    return f"qemu+ssh://{user}{url_host(name)}{port}/system?{urlencode(query, quote_via=quote)}"  # libvirt does not accept + for a space
 
 
 def jump_config(host: Host) -> str:
@@ -91,7 +89,7 @@ def jump_config(host: Host) -> str:
             "StrictHostKeyChecking": "yes",
         }
         name = str(login["hostname"])
-        blocks += [f"Host {target}", f"  ProxyJump {f'[{name}]' if ':' in name else name}", f"Host {name}"]
+        blocks += [f"Host {target}", f"  ProxyJump {url_host(name)}", f"Host {name}"]
         blocks += [f'  {key} "{value}"' for key, value in options.items() if value]
     return "\n".join(["Include ~/.ssh/config", *blocks, "Host *", "Include /etc/ssh/ssh_config", ""]) if blocks else ""
 

@@ -14,7 +14,7 @@ from nornir_stack.inventory import service_address
 from nornir_stack.tasks.loadbalancer.settings import Listener, LoadBalancer, backends_of, load_balancers
 from nornir_stack.tasks.system.metrics_clients import metrics_clients
 from nornir_stack.tasks.system.templates import render
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import did_you_mean, url_host
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -192,7 +192,7 @@ def _share_checks(listeners: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 def endpoint(address: IPv4Address | IPv6Address, port: int) -> str:
     """Join address and port: `10.0.0.1:3306`, `[fd00::1]:3306`."""
-    return f"[{address}]:{port}" if address.version == 6 else f"{address}:{port}"  # noqa: PLR2004  IP version 6
+    return f"{url_host(address)}:{port}"
 
 
 def find_listener(inventory: Inventory, name: str, host: Host) -> tuple[LoadBalancer, Listener]:

@@ -12,6 +12,7 @@ from ruamel.yaml.error import YAMLError
 from nornir_stack import RefusedError, settings_of, shell_hosts
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.monitoring.exporters import exporter_ports
+from nornir_stack.text import url_host
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -91,7 +92,7 @@ def _by_hand(path: str, key: str, lines: tuple[str, ...]) -> str:
 def list_targets(inventory: Inventory) -> dict[str, dict[str, str]]:
     """Return what Prometheus asks: the labels of each exporter by its address. Hosts that the inventory skips are left out."""
     return {
-        f"{_bracket(host.hostname or host.name)}:{port}": {"host": host.name, "exporter": exporter, **_cluster(host, exporter)}
+        f"{url_host(host.hostname or host.name)}:{port}": {"host": host.name, "exporter": exporter, **_cluster(host, exporter)}
         for host in inventory.hosts.values()
         if shell_hosts.matches(host) and not host.get("skip")
         for exporter, port in exporter_ports(host).items()
@@ -105,7 +106,3 @@ def render_targets(targets: Mapping[str, Mapping[str, str]]) -> str:
 
 def _cluster(host: Host, exporter: str) -> dict[str, str]:
     return {"cluster": settings_of(host, Galera).cluster_name} if exporter == "mysqld" else {}
-
-
-def _bracket(address: str) -> str:
-    return f"[{address}]" if ":" in address else address

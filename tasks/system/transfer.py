@@ -19,6 +19,7 @@ from cryptography.x509.oid import NameOID
 
 from nornir_stack import Secret, sh
 from nornir_stack.tasks.system.transient_unit import RUN_DIRECTORY, TLS_FILE, run_transient_unit
+from nornir_stack.text import url_host
 
 if TYPE_CHECKING:
     from nornir_stack import Node
@@ -71,9 +72,9 @@ def new_tls_identity(address: str = "", *, days: int = _VALIDITY_DAYS) -> Secret
 
 def socat_send(address: str, tls_file: str) -> tuple[str, ...]:
     """Return the socat command that sends its standard input to `address`."""
-    host, family = (f"[{address}]", "ip6") if _is_ipv6(address) else (address, "ip4")
+    family = "ip6" if _is_ipv6(address) else "ip4"
     options = f"cert={tls_file},cafile={tls_file},verify=1,commonname={COMMON_NAME},pf={family},retry=20,interval=0.5"
-    return ("socat", "-u", "-T", str(_IDLE_SECONDS), "STDIN", f"OPENSSL:{host}:{PORT},{options}")
+    return ("socat", "-u", "-T", str(_IDLE_SECONDS), "STDIN", f"OPENSSL:{url_host(address)}:{PORT},{options}")
 
 
 def socat_receive(address: str, tls_file: str) -> tuple[str, ...]:

@@ -23,6 +23,7 @@ from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transfer import new_tls_identity
+from nornir_stack.text import url_host
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -271,4 +272,4 @@ def _unit_file(unit: str) -> str:
 
 
 def _endpoint(address: str) -> str:
-    return f"[{address}]:{PORT}" if ":" in address else f"{address}:{PORT}"
+    return f"{url_host(address)}:{PORT}"

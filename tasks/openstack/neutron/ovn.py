@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-from nornir_stack.text import format_diff
+from nornir_stack.text import format_diff, url_host
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -41,7 +41,7 @@ def ovn_databases(task: Task) -> Result[None]:
     node.run_task(service, unit="ovn-central.service", state="started", enabled=True)
     node.read(sh(_WAIT, label="wait for OVN's databases"))
     _use_certificate(node, topology, "ovn-sbctl")
-    address = _bracketed(topology.address)
+    address = url_host(topology.address)
     _listen(node, "ovn-nbctl", "connection", f"ptcp:{NORTHBOUND_PORT}:127.0.0.1")
     _listen(node, "ovn-sbctl", "connection", f"ptcp:{SOUTHBOUND_PORT}:127.0.0.1", f"pssl:{SOUTHBOUND_PORT}:{address}")
     return node.result()
@@ -56,7 +56,7 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     wanted = {
         "system-id": node.name,
         "hostname": node.name,  # Neutron binds a port to the chassis with the name that Nova uses.
-        "ovn-remote": f"ssl:{_bracketed(topology.address)}:{SOUTHBOUND_PORT}",
+        "ovn-remote": f"ssl:{url_host(topology.address)}:{SOUTHBOUND_PORT}",
         "ovn-remote-probe-interval": str(_PROBE),
         "ovn-encap-type": "geneve",
         "ovn-encap-ip": address_of(task.host),
@@ -122,7 +122,3 @@ def _listen(node: Node, program: str, table: str, *targets: str) -> None:
                 description=f"{program}: listen at {target}",
                 keeps_connection=True,
             )
-
-
-def _bracketed(address: str) -> str:
-    return f"[{address}]" if ":" in address else address

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack import Chain, Check, Node, RefusedError, Stage, UsageError, bind, hosts, settings_of, sh
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.topology import STORAGE, address_of
+from nornir_stack.text import url_host
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -67,7 +68,7 @@ class SwiftLayout:
 
     def builder_arguments(self, kind: str) -> tuple[str, ...]:
         """Return the arguments of `swift-ring-builder add`: each device and its weight."""
-        hosts = [(zone, f"[{address}]" if ":" in address else address, name) for zone, address, name in self.devices]
+        hosts = [(zone, url_host(address), name) for zone, address, name in self.devices]
         return tuple(word for zone, host, name in hosts for word in (f"r1z{zone}-{host}:{SERVERS[kind]}/{name}", "100"))
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, LibvirtClient, Node, Plan, RefusedError, Stage, bind, hosts, sh
@@ -17,6 +16,7 @@ from nornir_stack.tasks.vm.migration.manifest import STAMP_FORMAT
 from nornir_stack.tasks.vm.migration.preflight import check_resources
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.volumes import refresh_pools
+from nornir_stack.text import url_host
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -149,11 +149,7 @@ def file_problems(files: SharedFiles, lines: Sequence[str]) -> list[str]:
 
 def migration_uri(host: Host) -> str:
     """Return the address that receives the memory of a VM, or '' for libvirt's default, the hypervisor's own hostname."""
-    name = host.hostname or ""
-    try:
-        return f"tcp:[{name}]" if ip_address(name).version == 6 else f"tcp:{name}"  # noqa: PLR2004  IPv6
-    except ValueError:
-        return f"tcp:{name}" if name else ""
+    return f"tcp:{url_host(host.hostname)}" if host.hostname else ""
 
 
 def _migrate(source: virConnect, target: virConnect, vm: str, uri: str) -> None:
