@@ -6,11 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack import Node, survey
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.results import Status
 from nornir_stack.selection import role
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, AGENT_UNIT, bridge_mappings
+from nornir_stack.tasks.openstack.neutron.ovn import require_own_chassis
 from nornir_stack.tasks.openstack.neutron.provider_networks import L3_INI, L3_UNIT, bridges
 from nornir_stack.tasks.openstack.services.old_releases import OVS_PLUGIN_INI
 from tests.integration.cloud_lab import enter, well
@@ -20,8 +22,10 @@ from tests.integration.conftest import nornir
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from nornir.core.task import Task
+
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.results import Report, Result
 
 NETWORK = role("network")
 NIC = "nic2"
@@ -110,6 +114,46 @@ def test_what_would_cut_the_way_is_refused(lab: Lab) -> None:
     assert "host0 has" in refused.stage("bridge").host("net1").error
     assert "network device nic9 does not exist" in run(lab, port="nic9").stage("bridge").host("net1").error
     assert inside(lab, "ovs-vsctl list-ports br-ex2") == NIC
+
+
+def own_chassis(task: Task) -> Result[None]:
+    node = Node(task)
+    require_own_chassis(node, "10.0.0.1")
+    return node.result()
+
+
+OURS, THEIRS = "/etc/nornir-stack/ovn/host.pem", "/etc/ovn/chassis.pem"
+
+
+@pytest.mark.parametrize(
+    ("remote", "certificate", "refusal"),
+    [
+        ("", "", ""),
+        ("", OURS, ""),  # after an interrupted run
+        ("ssl:10.0.0.1:6642", OURS, ""),
+        ("tcp:10.0.0.9:6642", "", "belongs to the OVN installation at 'tcp:10.0.0.9:6642'"),
+        ("ssl:10.0.0.9:6642", OURS, "belongs to the OVN installation at 'ssl:10.0.0.9:6642'"),
+        ("ssl:10.0.0.1:6642", THEIRS, "belongs to the OVN installation"),
+        ("", THEIRS, f"shows the certificate '{THEIRS}'"),
+    ],
+)
+def test_a_chassis_of_others_is_refused(lab: Lab, remote: str, certificate: str, refusal: str) -> None:
+    """A host of another OVN installation is refused, also while Open vSwitch is stopped. The command in the message releases it."""
+    run(lab)
+    prepare = """set -e
+    ovs-vsctl del-ssl -- remove Open_vSwitch . external_ids ovn-remote
+    [ -z "$1" ] || ovs-vsctl set Open_vSwitch . "external_ids:ovn-remote=$1"
+    [ -z "$2" ] || ovs-vsctl set-ssl "$2" "$2" "$2"
+    systemctl stop openvswitch-switch
+    """
+    enter(lab, "net1", prepare, remote, certificate)
+    with nornir(lab, {"network": ["net1"]}) as nr:
+        error = survey(nr, own_chassis, NETWORK).missing.get("net1", "")
+        enter(lab, "net1", "systemctl reset-failed && systemctl start openvswitch-switch")
+        assert (bool(error), refusal in error) == (bool(refusal), True), error
+        if error:
+            enter(lab, "net1", error.partition("run on the host: ")[2])
+            assert not survey(nr, own_chassis, NETWORK).missing
 
 
 L3_OLD = r"[DEFAULT]\n# gateway_external_network_id =\n\n# external_network_bridge = br-ex\n\n# metadata_port = 9697\n"

@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
 from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
-from nornir_stack.tasks.openstack.neutron.ovn import join_chassis
+from nornir_stack.tasks.openstack.neutron.ovn import join_chassis, require_own_chassis
 from nornir_stack.tasks.openstack.services import neutron
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
@@ -55,6 +55,8 @@ def network_node(task: Task) -> Result[None]:
     """Install Open vSwitch with OVN or with Neutron's agents. Only network nodes connect the cloud to the outside."""
     node, topology = Node(task), get_topology(task.nornir.inventory)
     require_node_driver(node, topology.network_driver)
+    if topology.network_driver == "ovn":
+        require_own_chassis(node, topology.address)
     network = task.host.has_parent_group("network")
     packages(task, present=(neutron.NETWORK_PACKAGES if network else neutron.COMPUTE_PACKAGES)[topology.network_driver])
     node.run_task(open_vswitch)

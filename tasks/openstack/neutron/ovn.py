@@ -8,13 +8,13 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, RefusedError, sh
 from nornir_stack.tasks.openstack.services.neutron import NORTHBOUND_PORT, OVN_HOST, SOUTHBOUND_PORT
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-from nornir_stack.text import format_diff, url_host
+from nornir_stack.text import format_diff, parse_pairs, url_host
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -27,6 +27,15 @@ if TYPE_CHECKING:
 _AUTHORITY = "/etc/nornir-stack/ovn/ca.pem"
 _CERTIFICATE = "/etc/nornir-stack/ovn/host.pem"  # with its key
 _TIMEOUT = "--timeout=60"
+# ovsdb-tool reads the database of Open vSwitch from its file, so it also answers while Open vSwitch is stopped.
+_QUERY = json.dumps(
+    [
+        "Open_vSwitch",
+        {"op": "select", "table": "Open_vSwitch", "where": [], "columns": ["external_ids"]},
+        {"op": "select", "table": "SSL", "where": [], "columns": ["certificate"]},
+    ]
+)
+_READ_CHASSIS = '[ ! -s /etc/openvswitch/conf.db ] || ! command -v ovsdb-tool >/dev/null || ovsdb-tool query "$1"'
 _GATEWAY = "enable-chassis-as-gw"
 # `systemctl start` returns before the databases answer.
 _WAIT = "for _ in $(seq 120); do ovn-nbctl get-connection && ovn-sbctl get-connection && exit; sleep 0.5; done; exit 1"
@@ -47,6 +56,24 @@ def ovn_databases(task: Task) -> Result[None]:
     return node.result()
 
 
+def require_own_chassis(node: Node, controller: str) -> None:
+    """Raise RefusedError if Open vSwitch belongs to another OVN installation, or uses a certificate of others.
+
+    Args:
+        controller: The address of this cloud's controller.
+    """
+    answer = node.read(sh(_READ_CHASSIS, _QUERY, label="read the database of Open vSwitch"), ignore_pending=True).text
+    switches, certificates = (table["rows"] for table in json.loads(answer)) if answer else ([], [])
+    remote = dict(pair for row in switches for pair in row["external_ids"][1]).get("ovn-remote")
+    certificate = next((row["certificate"] for row in certificates), None)
+    if remote and (remote, certificate) != (_remote(controller), _CERTIFICATE):
+        raise RefusedError(
+            f"{node.name}: this host belongs to the OVN installation at '{remote}'. Its instances and routers would lose their"
+            " networks. Move them away, then run on the host: ovs-vsctl del-ssl -- remove Open_vSwitch . external_ids ovn-remote"
+        )
+    _require_own_certificate(node, "ovs-vsctl", certificate)
+
+
 def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     """Connect the Open vSwitch of this host to OVN. `kernel`: the host has the kernel module of Open vSwitch."""
     node, topology = Node(task), get_topology(task.nornir.inventory)
@@ -56,7 +83,7 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     wanted = {
         "system-id": node.name,
         "hostname": node.name,  # Neutron binds a port to the chassis with the name that Nova uses.
-        "ovn-remote": f"ssl:{url_host(topology.address)}:{SOUTHBOUND_PORT}",
+        "ovn-remote": _remote(topology.address),
         "ovn-remote-probe-interval": str(_PROBE),
         "ovn-encap-type": "geneve",
         "ovn-encap-ip": address_of(task.host),
@@ -97,10 +124,25 @@ def set_external_ids(node: Node, wanted: Mapping[str, str]) -> None:
         )
 
 
+def _remote(controller: str) -> str:
+    return f"ssl:{url_host(controller)}:{SOUTHBOUND_PORT}"
+
+
+def _require_own_certificate(node: Node, program: str, certificate: str | None) -> None:
+    """Refuse to replace a certificate of others. A database has only one for all its connections."""
+    if certificate and certificate != _CERTIFICATE:
+        raise RefusedError(
+            f"{node.name}: {program} shows the certificate '{certificate}'. The cloud would replace it, and cut the connections"
+            f" that use it. If you no longer need them, run on the host: {program} del-ssl"
+        )
+
+
 def _use_certificate(node: Node, topology: Topology, program: str) -> None:
+    certificate = parse_pairs(node.read(program, _TIMEOUT, "get-ssl").stdout, ": ").get("Certificate")
+    _require_own_certificate(node, program, certificate)
     authority = derive_authority(topology.password("ovn authority"))
     write_host_certificate(node, authority, node.name, ca=_AUTHORITY, path=_CERTIFICATE, owner="root:root")
-    if _CERTIFICATE not in node.read(program, _TIMEOUT, "get-ssl").stdout:
+    if not certificate:
         node.change(
             program, _TIMEOUT, "set-ssl", _CERTIFICATE, _CERTIFICATE, _AUTHORITY, idempotent=True, keeps_connection=True
         )
