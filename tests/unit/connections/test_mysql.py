@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -19,6 +18,7 @@ from nornir_stack.connections.mysql import get_mysql
 from nornir_stack.errors import DatabaseError, TimedOutError, UsageError
 from nornir_stack.secret import Secret
 from nornir_stack.testing.ssh_server import USER, serving
+from tests.unit.readers import needs
 from tests.unit.shells import until
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.mysql import MySqlConnection
 
-pytestmark = pytest.mark.skipif(not shutil.which("mariadbd"), reason="needs mariadbd (package mariadb-server-core)")
+pytestmark = [needs("mariadbd"), pytest.mark.slow]
 PASSWORD = "correct horse"
 # These are the steps of mariadb-install-db. The script itself needs more packages than the server.
 _SQL = Path("/usr/share/mysql")

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import BoundTask
 
-pytestmark = needs("mariadbd", "mariadb")
+pytestmark = [needs("mariadbd", "mariadb"), pytest.mark.slow]
 COLUMNS = "SELECT (id, name) ON shop.users"
 
 
