@@ -23,6 +23,15 @@ insmod /net_failover.ko
 insmod /virtio_net.ko csum=0 gso=0 # Open vSwitch in userspace does not complete checksums.
 ip link set eth0 up
 udhcpc -i eth0 -f -q -A 1 -s /dhcp
+# Like keepalived: 10.1.0.13 has the virtual IP, and 10.1.0.12 takes it while the other one does not answer.
+while sleep 2; do
+    if grep -q 10.1.0.13 /address || { grep -q 10.1.0.12 /address && ! ping -c 1 -W 5 10.1.0.13; }; then
+        ip address add 10.1.0.5/32 dev eth0
+        arping -U -c 1 -I eth0 10.1.0.5
+    else
+        ip address del 10.1.0.5/32 dev eth0
+    fi
+done >/dev/null 2>&1 &
 nc -ll -p 3307 -e cat /address &
 nc -ll -p 3306 -e cat /address
 END

@@ -46,6 +46,7 @@ OVN = {**SETTINGS, "compute_driver": "qemu", "telemetry": False, "network_driver
 TUNNEL_ENDS = {"n1": "172.16.99.12", "n2": "172.16.99.13"}
 MEMBERS = {"m1": "10.1.0.11", "m2": "10.1.0.12", "m3": "10.1.0.13"}
 FLOATING_IP = "203.0.113.210"  # of m1
+VIRTUAL_IP = {"virtual_ip": "10.1.0.5", "virtual_floating_ip": "203.0.113.211"}  # of m2 and m3
 BALANCER = {"project": "test", "floating_ip_network": "public", "members": dict.fromkeys(MEMBERS.values(), 1)}
 # Open vSwitch in userspace sends the packets of a tunnel only from one of its own bridges.
 # The image has the controller's packages too, and the unit of nova-compute would start them.
@@ -86,6 +87,8 @@ def site(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Callable[..., No
     files = {"file": f"{folder}/disk", "kernel": f"{folder}/vmlinuz", "initrd": f"{folder}/initrd"}
     instances = {name: {"project": "test", "image": "tiny", "flavor": "tiny", "address": one} for name, one in MEMBERS.items()}
     instances["m1"] |= {"floating_ip_network": "public", "floating_ip": FLOATING_IP}
+    instances["m2"] |= VIRTUAL_IP
+    instances["m3"] |= VIRTUAL_IP
     nova = {
         "images": {
             "tiny": {**files, "format": "raw", "kernel_cmdline": f"{KERNEL_PARAMETERS} {EMULATION_PARAMETERS} no_timer_check"}
@@ -129,6 +132,17 @@ def test_the_second_run_changes_nothing(site: Callable[..., Nornir]) -> None:
     """A dry run finds nothing to change either."""
     assert well(deploy_cloud().run(site())).changed == ()
     assert deploy().run(site(), dry_run=True).exit_code == 0
+
+
+def test_a_virtual_ip_moves_between_instances(lab: Lab, site: Callable[..., Nornir]) -> None:
+    """The floating IP of a virtual IP leads to the instance that has the address at the moment."""
+    nr, target = site(), VIRTUAL_IP["virtual_floating_ip"]
+    wait_for(lambda: answers(lab, target) == {MEMBERS["m3"]}, 600, "an answer of m3")
+    server = asked(nr, lambda c: c.compute.find_server("m3", all_projects=True))
+    asked(nr, lambda c: c.compute.pause_server(server))
+    wait_for(lambda: answers(lab, target) == {MEMBERS["m2"]}, 300, "an answer of m2")
+    asked(nr, lambda c: c.compute.unpause_server(server))
+    wait_for(lambda: answers(lab, target) == {MEMBERS["m3"]}, 300, "an answer of m3")
 
 
 def test_the_databases_need_a_certificate(lab: Lab) -> None:

@@ -19,6 +19,7 @@ from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from nornir_stack.settings import Address
     from nornir_stack.tasks.openstack.nova.settings import Instance
 
 # Nova's metadata of the instances that this library created. It deletes no others.
@@ -107,14 +108,10 @@ def save_host_key(cloud: Any, found: HostKey) -> None:
 
 def boot_instance(cloud: Any, name: str, desired: Instance) -> None:
     """Create an instance in its project."""
-    project, network_name = project_id(cloud, desired.project), desired.network or desired.project
     flavor = cloud.compute.find_flavor(desired.flavor)
     if flavor is None:
         raise RefusedError(f"The cloud does not have the flavor {desired.flavor}. Declare it in nova.flavors.")
-    network = next(iter(cloud.network.networks(project_id=project, name=network_name)), None)
-    if network is None:
-        raise RefusedError(f"The project {desired.project} does not have the network {network_name}.")
-    nic = {"uuid": network.id, **({"fixed_ip": str(desired.address)} if desired.address else {})}
+    nic = {"uuid": find_network(cloud, desired).id, **({"fixed_ip": str(desired.address)} if desired.address else {})}
     arguments: dict[str, Any] = {"key_name": desired.keypair} if desired.keypair else {}
     if desired.disk:
         volume = read_instance(cloud, name, desired).volumes[BOOT_VOLUME]
@@ -133,6 +130,15 @@ def boot_instance(cloud: Any, name: str, desired: Instance) -> None:
     _connect_to_project(cloud, desired.project).compute.create_server(
         name=name, flavor_id=flavor.id, networks=[nic], config_drive=desired.config_drive, metadata=CREATED_BY, **arguments
     )
+
+
+def find_network(cloud: Any, desired: Instance) -> Any:
+    """Return the network of an instance. Raises RefusedError if its project does not have the network."""
+    project, name = desired.network_name
+    network = next(iter(cloud.network.networks(project_id=project_id(cloud, project), name=name)), None)
+    if network is None:
+        raise RefusedError(f"The project {project} does not have the network {name}.")
+    return network
 
 
 def _find_image_id(cloud: Any, name: str) -> str:
@@ -158,12 +164,17 @@ def add_floating_ip(cloud: Any, name: str, desired: Instance) -> None:
     if network is None:
         raise RefusedError(f"The cloud does not have the network {desired.floating_ip_network}.", run="neutron.deploy_networks")
     port, project = read_instance(cloud, name, desired).port, project_id(cloud, desired.project)
-    address = {"floating_ip_address": str(desired.floating_ip)} if desired.floating_ip else {}
-    existing = next(iter(cloud.network.ips(**address)), None) if address else None
+    attach_floating_ip(cloud, network=network.id, port=port, project=project, address=desired.floating_ip)
+
+
+def attach_floating_ip(cloud: Any, *, network: str, port: str, project: str, address: Address | None) -> None:
+    """Give a port this floating IP, or any of the network. Network, port and project are IDs."""
+    wanted = {"floating_ip_address": str(address)} if address else {}
+    existing = next(iter(cloud.network.ips(**wanted)), None) if wanted else None
     if existing is None:
-        cloud.network.create_ip(floating_network_id=network.id, port_id=port, project_id=project, **address)
+        cloud.network.create_ip(floating_network_id=network, port_id=port, project_id=project, **wanted)
     elif existing.port_id or existing.project_id != project:
-        raise RefusedError(f"The floating IP {desired.floating_ip} is already used. Choose another one for {name}.")
+        raise RefusedError(f"The floating IP {address} is already used. Choose another one.")
     else:
         cloud.network.update_ip(existing, port_id=port)
 

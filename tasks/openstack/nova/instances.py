@@ -27,6 +27,7 @@ from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import declared_item, flavor, image, keypair
 from nornir_stack.tasks.openstack.nova.instance_plan import host_key_mismatch, instance_blocker, parse_host_keys, plan_steps
 from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME, InstanceSettings, NovaSettings
+from nornir_stack.tasks.openstack.nova.virtual_ip import allow_virtual_ip
 from nornir_stack.tasks.system.known_hosts import add_known_host
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.text import did_you_mean
@@ -92,6 +93,8 @@ def _plan_instances(declared: Survey[NovaSettings]) -> Chain:
     ]
     stages: list[Stage | Plan[Any]] = [Stage("images, flavors and key pairs", parts, CLOUD)] if parts else []
     stages.append(Stage("instances", [bind(instance, instance=name) for name in settings.instances], CLOUD))
+    if allow := [bind(allow_virtual_ip, instance=name) for name, each in settings.instances.items() if each.virtual_ip]:
+        stages.append(Stage("virtual IPs", allow, CLOUD))
     if members := [name for name, each in settings.instances.items() if isinstance(each, InstanceSettings)]:
         answer = ssh_check(hosts(*members), timeout=_SSH_SECONDS)
         stages.append(Stage("host keys", [bind(trust_host_keys, instances=tuple(members))], CLOUD, after=answer))

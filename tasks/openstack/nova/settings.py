@@ -69,6 +69,8 @@ class Instance:
     address: Address | None = None  # by default any address of the network
     floating_ip_network: Text | None = None  # the provider network of its floating IP
     floating_ip: Address | None = None  # by default any address of this network
+    virtual_ip: Address | None = None  # an address that moves between instances; by default that of the host's load balancer
+    virtual_floating_ip: Address | None = None  # the floating IP of virtual_ip
     config_drive: bool = True  # false: cloud-init reads the metadata service
     disk: PositiveInt | None = None  # GiB of a Cinder volume to boot from; by default a disk on the compute node
     volumes: Mapping[Text, PositiveInt] = field(default_factory=dict)  # name to GiB; Cinder's name is INSTANCE-NAME
@@ -114,6 +116,8 @@ class InstanceSettings(Instance):
         yield AddressClaim("address", self.address)
         if self.floating_ip:
             yield AddressClaim("floating_ip", self.floating_ip)
+        if self.virtual_floating_ip:
+            yield AddressClaim("virtual_floating_ip", self.virtual_floating_ip, shared=True)
 
     @staticmethod
     def jump_routes(mine: Mapping[str, "InstanceSettings"], inventory: Inventory) -> Iterator[Route]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 from copy import deepcopy
 from ipaddress import IPv4Address
 from types import SimpleNamespace
@@ -55,6 +57,7 @@ COMMON = {"project": "main", "image": "debian", "flavor": "small", "keypair": "o
 GROUPS = {
     "controller": {},
     "cloud": {},
+    "loadbalancer": {},
     "instance": {"username": "debian", "data": {"instance": COMMON}},
     "db": {"data": {"galera": {"network": "main", "cluster_name": "x"}}},
 }
@@ -62,13 +65,9 @@ NETWORKS = {"lan": {"cidr": "198.51.100.0/24"}, "main": {"cidr": "10.1.0.0/24"},
 
 
 def inventory(folder: Path, hosts: dict[str, Any]) -> LoadedInventory:
-    passwords = {"secret": "!secret env:A", "admin_password": "!secret env:B"}
-    defaults = {"data": {"networks": NETWORKS}}
+    defaults = {"data": {"networks": NETWORKS, "openstack": {"secret": "!secret env:A", "admin_password": "!secret env:B"}}}
     for name, content in (("hosts", hosts), ("groups", GROUPS), ("defaults", defaults)):
-        with (folder / f"{name}.yaml").open("w") as file:
-            YAML(typ="safe", pure=True).dump(content, file)
-    with (folder / "defaults.yaml").open("a") as file:
-        file.write("  openstack:\n" + "".join(f"    {key}: {value}\n" for key, value in passwords.items()))
+        (folder / f"{name}.yaml").write_text(re.sub(r'"(!secret env:\w)"', r"\1 ", json.dumps(content, indent=1)))
     return load(folder)
 
 
@@ -199,3 +198,21 @@ def test_host_keys_come_from_the_console(tmp_path: Path, monkeypatch: pytest.Mon
         changes.append(len(report.changed))
         assert (tmp_path / machine / ".ssh/known_hosts").read_text().startswith("203.0.113.101 ssh-ed25519 AAAA")
     assert changes == [2, 0, 1]
+
+
+def test_a_load_balancer_may_use_its_virtual_ip(tmp_path: Path) -> None:
+    """The virtual IP is declared once, for the load balancers. Both may name the same floating IP."""
+    balancer = {
+        "virtual_address": "10.1.0.5",
+        "network": "main",
+        "listeners": {"writes": {"port": 3306}},
+        "keepalived": {"virtual_router_id": 7, "secret": "!secret env:A"},
+    }
+    hosts = deepcopy(HOSTS)
+    for name, address in (("lb1", "10.1.0.21"), ("lb2", "10.1.0.22")):
+        own = {"address": address, "virtual_floating_ip": "203.0.113.211"}
+        hosts[name] = {"groups": ["instance", "loadbalancer"], "data": {"instance": own, "loadbalancer": balancer}}
+    loaded = inventory(tmp_path, hosts)
+    assert loaded.problems == ()
+    found = {name: str(each.virtual_ip) for name, each in declared_instances(loaded.inventory).items() if each.virtual_ip}
+    assert found == {"lb1": "10.1.0.5", "lb2": "10.1.0.5"}

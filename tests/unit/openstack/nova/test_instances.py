@@ -26,6 +26,7 @@ from nornir_stack.tasks.openstack.nova.instances import (
     ssh_problems,
 )
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
+from nornir_stack.tasks.openstack.nova.virtual_ip import VirtualIpState, virtual_ip_blocker
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -203,3 +204,19 @@ def test_a_missing_image_file_is_an_error(tmp_path: Path) -> None:
     assert compute_sha256(str(tmp_path / "disk")).startswith("ba7816bf")
     with pytest.raises(UsageError, match=r"none: cannot read the image file: No such file"):
         compute_sha256(str(tmp_path / "none"))
+
+
+@pytest.mark.parametrize(
+    ("current", "why"),
+    [
+        (VirtualIpState(), ""),
+        (VirtualIpState("p", floating_ip="203.0.113.5"), ""),
+        (VirtualIpState("p", used_by="compute:nova"), "is the address of a device of the kind 'compute:nova'"),
+        (VirtualIpState("p", floating_ip="203.0.113.9"), "has the floating IP 203.0.113.9, not 203.0.113.5"),
+    ],
+)
+def test_a_virtual_ip_of_others_is_refused(current: VirtualIpState, why: str) -> None:
+    """An instance does not get the address of another device. A floating IP is not replaced."""
+    desired = declare(lb={**PLAIN, "virtual_ip": "10.1.0.5", "virtual_floating_ip": "203.0.113.5"}).instances["lb"]
+    blocker = virtual_ip_blocker(current, desired)
+    assert (bool(blocker), why in blocker) == (bool(why), True)
