@@ -19,18 +19,19 @@ if TYPE_CHECKING:
 
 
 def nics_of(host: Host, vm: VmSettings, hypervisor: Host) -> list[GuestNic]:
-    """Return the NICs of a VM in order. The first network with a gateway gives the default route."""
+    """Return the NICs of a VM in order. For each IP version, the first network with a gateway gives the default route."""
     plan = networks_of(host.defaults)
     virtual = settings_of(hypervisor, HypervisorSettings).networks
     nics = []
-    has_gateway = False
+    routed: set[int] = set()  # IP versions
     for name, address in vm.networks.items():
         network = plan.get(virtual[name].network or name)
         if address is None or network is None:
             nics.append(GuestNic(mac_of(host.name, name), None if address is None else ip_interface(str(address))))
             continue
-        gateway = str(network.gateway) if network.gateway not in {None, address} and not has_gateway else ""
-        has_gateway = has_gateway or bool(gateway)
+        gateway = str(network.gateway) if network.gateway not in {None, address} and address.version not in routed else ""
+        if gateway:
+            routed.add(address.version)
         nics.append(GuestNic(mac_of(host.name, name), ip_interface(f"{address}/{network.cidr.prefixlen}"), gateway))
     return nics
 
