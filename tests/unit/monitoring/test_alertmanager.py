@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 SAFE = ":/?#[]@!$&'()*+,;=\"\\{}<>|^`"  # stay as they are, also those that a URL should not have
 
 
+@pytest.mark.slow
 @needs("amtool")
 @given(email=st.lists(accepted(EmailAddress), max_size=2), server=accepted(Server), token=st.text())
 def test_alertmanager_reads_the_receivers(

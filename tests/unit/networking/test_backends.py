@@ -99,6 +99,7 @@ def test_ifupdown_has_the_options_of_open_vswitch() -> None:
     assert {"ovs_type OVSPatchPort", "ovs_patch_peer ex2-to-ex"} <= set(stanzas["allow-br-ex ex-to-ex2"])
 
 
+@pytest.mark.slow
 @needs("ifquery")
 @given(name=accepted(Device))
 def test_ifupdown_reads_the_links(tmp_path_factory: pytest.TempPathFactory, name: str) -> None:
@@ -414,6 +415,7 @@ ODD_NETPLAN = {
 }
 
 
+@pytest.mark.slow
 @needs("netplan")
 @pytest.mark.parametrize("case", ODD_NETPLAN)
 def test_netplan_reads_what_our_parser_refuses(task: Task, case: str) -> None:

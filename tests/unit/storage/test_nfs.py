@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
 from hypothesis import assume, given
 
 from nornir_stack.chain import Chain, Stage
@@ -17,8 +18,6 @@ from tests.unit.readers import accepted, needs, needs_mounts, read
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-    import pytest
 
 
 def test_render_exports() -> None:
@@ -55,6 +54,7 @@ cat /var/lib/nfs/etab
 
 
 @needs_mounts
+@pytest.mark.slow
 @needs("exportfs")
 @given(client=accepted(Client), options=accepted(Options))
 def test_exportfs_reads_clients_and_options(tmp_path_factory: pytest.TempPathFactory, client: str, options: str) -> None:
