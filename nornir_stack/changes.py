@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import re
 import time
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from threading import Condition, Event
 from typing import TYPE_CHECKING, TypeVar
@@ -82,6 +83,14 @@ class Deadline:
         self.on_change = on_change
         self._aborted = aborted or Event()
         self._closed = Event()
+        self._earlier: list[Deadline] = []
+
+    def postpone(self, seconds: float) -> None:
+        """Move this deadline and those of `with_timeout`, because the host had to wait for other hosts."""
+        if self.deadline is not None:
+            self.deadline += seconds
+        for earlier in self._earlier:
+            earlier.postpone(seconds)
 
     def close(self) -> None:
         """Refuse everything from now on."""
@@ -96,6 +105,7 @@ class Deadline:
         """Return an earlier deadline with another listener. It closes together with this one."""
         earlier = Deadline(deadline=self.deadline, aborted=self._aborted, read_only=self.read_only, on_change=on_change)
         earlier._closed = self._closed
+        self._earlier.append(earlier)
         if seconds is not None:
             earlier.deadline = min(time.monotonic() + seconds, self.deadline or math.inf)
         return earlier
@@ -122,6 +132,23 @@ class Deadline:
         left = math.inf if self.deadline is None else self.deadline - time.monotonic()
         least = min(math.inf if wanted is None else wanted, left)
         return None if least == math.inf else max(least, _MIN_SECONDS)
+
+
+@dataclass(frozen=True)
+class Place:
+    """The place of a host among those that work at the same time. See `execution.places`.
+
+    Attributes:
+        leave: Call this, in any thread, if the host does not answer a new connection. Another host then begins.
+        take: Call this before the task continues. After `leave`, it waits for a place.
+    """
+
+    leave: Callable[[], None] = lambda: None
+    take: Callable[[], None] = lambda: None
+
+
+# Of the host that the thread works on. After its first change a host keeps its place: it may be silent because it reboots.
+PLACE: ContextVar[Place] = ContextVar("place", default=Place())  # noqa: B039  it is frozen
 
 
 class SignalEvent(Event):
@@ -283,6 +310,7 @@ class ChangeGate:
         if not self.dry_run:
             connect()
             self._deadline.check(what)
+        PLACE.set(Place())
         change = Change(what, diff, idempotent, path)
         self._log.changes.append(change)
         if self._deadline.on_change:

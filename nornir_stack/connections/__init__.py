@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 from nornir.core.exceptions import ConnectionNotOpen
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
+from nornir_stack.changes import PLACE
 from nornir_stack.connections.routes import find_jump_host
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError
 from nornir_stack.selection import has_shell
@@ -66,6 +67,14 @@ def get_connection(host: Host, name: str, config: Config, **extras: Any) -> Any:
     connection = _open_connection(host, name)
     if connection is not None and _is_alive(connection) and state.has(extras):
         return connection
+    try:
+        return _reopen(host, name, config, extras)
+    finally:
+        PLACE.get().take()  # only now: other threads may need the connection meanwhile
+
+
+def _reopen(host: Host, name: str, config: Config, extras: Mapping[str, Any]) -> Any:
+    state = _state(host, name)
     with state.turn:
         connection = _open_connection(host, name)
         if connection is not None and _is_alive(connection) and state.has(extras):

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import atexit
 import os
+import resource
 import threading
 from concurrent.futures import TimeoutError as FutureTimeoutError
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
@@ -16,6 +18,7 @@ T = TypeVar("T")
 _lock = threading.Lock()
 _loops: dict[int, tuple[asyncio.AbstractEventLoop, threading.Thread]] = {}  # by PID: a forked child does not have the thread
 _STOP_SECONDS = 5.0
+_OPEN_FILES = 65536
 
 
 class _Loop(asyncio.SelectorEventLoop):
@@ -27,11 +30,20 @@ def get_loop() -> asyncio.AbstractEventLoop:
     """Return the event loop. Start it on the first call."""
     with _lock:
         if os.getpid() not in _loops:
+            _allow_more_sockets()
             loop = _Loop()
             thread = threading.Thread(target=loop.run_forever, name="nornir-stack loop", daemon=True)
             thread.start()
             _loops[os.getpid()] = loop, thread
         return _loops[os.getpid()][0]
+
+
+def _allow_more_sockets() -> None:
+    """Raise the limit of open files as far as allowed. It is often 1024, and each host needs a socket."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if 0 <= soft < _OPEN_FILES:
+        with suppress(ValueError, OSError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (_OPEN_FILES if hard < 0 else min(hard, _OPEN_FILES), hard))
 
 
 @atexit.register

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import asyncssh
 
+from nornir_stack.changes import PLACE
 from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.connections.shell.connection import ShellConnection
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
 CONNECT_SECONDS = 10.0
+_SILENT_SECONDS = 0.5  # a host that is up accepts a TCP connection sooner, also from another continent
 _CHANNEL_SECONDS = 30.0  # PAM may start a systemd for the user first
 _KEEPALIVE_SECONDS, _KEEPALIVE_COUNT = 5.0, 3  # to notice a connection that hangs
 _USER_CONFIG = Path("~/.ssh/config")
@@ -69,10 +71,10 @@ class SshPlugin(Plugin[ShellConnection]):
             jump = open_shell() if open_shell and not _has_own_proxy(options) else None
             near = jump.open_socket((options.host, options.port)) if jump else None
             # `config` again: a jump host is looked up in these files too
-            opening = asyncssh.connect(
-                login.hostname, options.port, options=options, config=config or (), sock=near, **_fast_options(options)
-            )
-            connection = run_in_loop(asyncio.wait_for(opening, timeout))
+            more = {"options": options, "config": config or (), "sock": near, **_fast_options(options)}
+            # A proxy needs another login for each host, and its sshd refuses too many at the same time.
+            on_silence = None if options.tunnel or options.proxy_command else PLACE.get().leave
+            connection = run_in_loop(asyncio.wait_for(_log_in(login.hostname, options.port, more, on_silence), timeout))
         except (OSError, asyncssh.Error, asyncio.TimeoutError, TimeoutError, ValueError) as error:
             attempt = LoginAttempt(login.hostname, login.port or 22, login.username, known_hosts, timeout, has_credentials)
             raise to_connection_error(error, attempt) from None
@@ -80,6 +82,22 @@ class SshPlugin(Plugin[ShellConnection]):
         transport = SshTransport(connection, f"{options.host}:{options.port}", connect_timeout or _CHANNEL_SECONDS)
         become_root = transport.user != "root" if sudo is None else sudo
         return ShellConnection(transport, Sudo(sudo_password) if become_root else None)
+
+
+async def _log_in(
+    host: str, port: int, arguments: dict[str, Any], on_silence: Callable[[], None] | None
+) -> asyncssh.SSHClientConnection:
+    """Connect and log in. Call `on_silence` if the host does not accept the TCP connection soon."""
+    timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, on_silence or (lambda: None))
+
+    def accepted() -> asyncssh.SSHClient:
+        timer.cancel()
+        return asyncssh.SSHClient()
+
+    try:
+        return await asyncssh.connect(host, port, client_factory=accepted, **arguments)
+    finally:
+        timer.cancel()
 
 
 def _has_own_proxy(options: asyncssh.SSHClientConnectionOptions) -> bool:

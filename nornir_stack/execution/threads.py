@@ -7,6 +7,7 @@ import threading
 import time
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from nornir.core import Nornir
@@ -14,12 +15,13 @@ from nornir.core.task import AggregatedResult, MultiResult
 from nornir.core.task import Result as NornirResult
 
 from nornir_stack.chain import to_bound_task
-from nornir_stack.changes import Deadline, RunState, set_deadline
+from nornir_stack.changes import PLACE, Deadline, Place, RunState, set_deadline
 from nornir_stack.connections import interrupt_command
 from nornir_stack.errors import CancelledError, Interrupted, TimedOutError
 from nornir_stack.execution.events import Emitter
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks
 from nornir_stack.execution.placement import placement_of
+from nornir_stack.execution.places import Places
 from nornir_stack.execution.signals import hide_traceback
 from nornir_stack.results import HostReport, Report, Result, StageReport, Status, Survey
 from nornir_stack.selection import require_selector
@@ -144,7 +146,9 @@ _GRACE_PERIOD = 5.0  # seconds for the thread of a host to end after its command
 
 @dataclass
 class _RunningHost:
+    host: Host
     deadline: Deadline
+    is_paused: bool = False
     interrupted_at: float | None = None
 
 
@@ -155,7 +159,7 @@ class StackRunner:
     not end is abandoned, and its deadline object is closed.
 
     Args:
-        workers: The maximum number of threads.
+        workers: The maximum number of hosts that work at the same time.
         start_deadline: Creates the deadline of a host when its turn comes.
         aborted: Set when the run is aborted.
         only: The hosts to run on.
@@ -196,7 +200,7 @@ class _WorkerPool:
         self._done: queue.SimpleQueue[tuple[Host, MultiResult]] = queue.SimpleQueue()
         self._running: dict[str, _RunningHost] = {}
         self._results: dict[str, MultiResult] = {}
-        self._abandoned: set[str] = set()
+        self._places = Places(self._start_worker)
         self._threads: list[threading.Thread] = []
         for host in hosts:
             self._todo.put(host)
@@ -214,16 +218,16 @@ class _WorkerPool:
 
     def _stop(self) -> None:
         self._is_stopped = True
-        for host in [host for host in self._hosts if host.name in self._running]:
-            self._running[host.name].deadline.close()
+        for running in self._running.copy().values():
+            running.deadline.close()
             with suppress(Exception):  # the command ends by itself
-                interrupt_command(host)
+                interrupt_command(running.host)
 
     def _run(self) -> AggregatedResult:
         for _ in range(self._wanted):
             self._start_worker()
         while len(self._results) < len(self._hosts):
-            working = any(thread.is_alive() for thread in self._threads)
+            working = any(thread.is_alive() for thread in reversed(self._threads))
             self._collect_results(_POLL_INTERVAL if working else 0.0)
             if not working:
                 self._fail_remaining(
@@ -239,7 +243,8 @@ class _WorkerPool:
     def _give_turns(self) -> None:
         """Give the next turns if hosts wait for them, and no other host is running."""
         waiting = self.turns.waiting - self._results.keys() if self.turns else ()
-        if self.turns and waiting and len(waiting) + len(self._results) + self._todo.qsize() == len(self._hosts):
+        idle = len(waiting) + len(self._results) + self._todo.qsize() + len(self._places.waiting)
+        if self.turns and waiting and idle == len(self._hosts):
             self.turns.give(self.turns)
 
     def _start_worker(self) -> bool:
@@ -252,27 +257,45 @@ class _WorkerPool:
         return True
 
     def _work(self) -> None:
-        while not self._is_stopped:
+        while not self._is_stopped and self._places.keep(has_work=not self._todo.empty()):
             try:
                 host = self._todo.get_nowait()
             except queue.Empty:
-                return
+                continue
             try:
                 result = self._run_host(host)
             except BaseException as error:  # noqa: BLE001  the host boundary: SystemExit in a task is a failure of its host
                 result = _failed_result(self._task.name, host, error)
             self._done.put((host, result))
-            if host.name in self._abandoned:
+            if self._places.is_abandoned(host.name):
                 return  # another thread has replaced this one
 
     def _run_host(self, host: Host) -> MultiResult:
         copy = self._task.copy()
-        running = _RunningHost(self._start_deadline())
+        running = _RunningHost(host, self._start_deadline())
         set_deadline(copy, running.deadline)
         self._running[host.name] = running
         if self._is_stopped:
             running.deadline.close()
-        return copy.start(host)
+        PLACE.set(Place(partial(self._leave_place, host.name), partial(self._take_place, running)))
+        try:
+            return copy.start(host)
+        finally:
+            self._take_place(running)  # if the task has opened a connection with Nornir's own method
+
+    def _leave_place(self, name: str) -> None:
+        if not self._todo.empty() and not (self.turns and name in self.turns.admitted):
+            self._places.leave(name)
+
+    def _take_place(self, running: _RunningHost) -> None:
+        """Wait until a host that has left its place has one again. This time does not count for its deadline."""
+        running.is_paused = True
+        if given := self._places.ask(running.host.name):
+            started = time.monotonic()
+            while not (given.wait(_POLL_INTERVAL) or self._is_stopped or self._aborted.is_set()):
+                pass
+            running.deadline.postpone(time.monotonic() - started)
+        running.is_paused = False
 
     def _collect_results(self, wait: float) -> None:
         """Collect all available results. Wait only for the first."""
@@ -291,9 +314,9 @@ class _WorkerPool:
 
     def _enforce_deadlines(self) -> None:
         now = time.monotonic()
-        for host in [h for h in self._hosts if h.name in self._running]:
-            running = self._running.get(host.name)
-            if running is None or host.name in self._results:
+        for running in self._running.copy().values():
+            host = running.host
+            if running.is_paused or host.name in self._results:
                 continue
             late = running.deadline.deadline is not None and now > running.deadline.deadline
             if running.interrupted_at is None and (late or self._aborted.is_set()):
@@ -305,8 +328,7 @@ class _WorkerPool:
                 error: Exception = CancelledError("The task did not end when the run was aborted.")
                 if late:
                     error = TimedOutError("The task did not end by its deadline.")
-                if self._todo.empty() or self._start_worker():
-                    self._abandoned.add(host.name)
+                if self._places.abandon(host.name, has_work=not self._todo.empty()):
                     self._results[host.name] = _failed_result(self._task.name, host, error)
                     self._running.pop(host.name, None)
 
