@@ -113,6 +113,8 @@ class Stage:
         timeout: Seconds for all tasks of one host, including the wait for its turn to restart a service.
         retries: Further attempts of a failed task. A task is not repeated after a change that is not idempotent.
         always: Run the stage even if an earlier part of its chain failed or was cancelled.
+        background: The chain continues while the stage runs. A later part waits for the stage if it reads or changes one of these
+            hosts, and before it stops a service anywhere. So does the end of the chain. The stage cannot have checks or stop services.
     """
 
     name: str
@@ -125,10 +127,15 @@ class Stage:
     timeout: float | None = None
     retries: int = 0
     always: bool = False
+    background: bool = False
 
     def __post_init__(self) -> None:
         _ = self.bound  # wrong arguments are an error before the run
         require_selector(f"Stage '{self.name}'", self.hosts)
+        if self.background and (self.before or self.after or self.always or self.interrupts_hosts):
+            raise UsageError(
+                f"Stage '{self.name}': a background stage cannot have 'before', 'after', 'always' or a task that interrupts hosts."
+            )
 
     @property
     def bound(self) -> tuple[BoundTask, ...]:

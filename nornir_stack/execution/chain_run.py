@@ -2,30 +2,30 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.chain import Chain, Check, Plan, Stage, batches
-from nornir_stack.changes import Deadline
+from nornir_stack.changes import Deadline, RunState
 from nornir_stack.errors import CancelledError, LockedError, RefusedError, UsageError
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks, downgrade_dry_run_failures, format_error, remedy_of
 from nornir_stack.execution.peers import guard_checks, separate_peers
 from nornir_stack.execution.placement import placement_of
 from nornir_stack.execution.processors import isolate_errors
+from nornir_stack.execution.threads import HostRunner
 from nornir_stack.execution.turns import Turns
 from nornir_stack.redaction import escape_controls
 from nornir_stack.results import HostReport, StageReport, Status, worst_status
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from nornir.core import Nornir
 
-    from nornir_stack.changes import RunState
     from nornir_stack.execution.events import Emitter
-    from nornir_stack.execution.threads import HostRunner
     from nornir_stack.selection import Selector
 
 
@@ -38,6 +38,15 @@ def _join(path: str, name: str) -> str:
     return escape_controls(f"{path}/{name}" if path else name)
 
 
+@dataclass(frozen=True)
+class _Background:
+    """A stage that runs in another thread. `index` is the place of its report among those of the run."""
+
+    hosts: frozenset[str]
+    thread: threading.Thread
+    index: int
+
+
 @dataclass
 class ChainRun:
     """The state of a run, and the methods that run the parts of a chain.
@@ -47,6 +56,7 @@ class ChainRun:
         uninterruptible: How many uninterruptible chains are running, one in another.
         hosts_to_change: Hosts that the dry run did not change, so later results may differ.
         lock_attempts: Hosts that may have our lock, in order.
+        background: The background stages of the running chains.
     """
 
     runner: HostRunner
@@ -61,6 +71,7 @@ class ChainRun:
     lock_attempts: dict[str, None] = field(default_factory=dict)
     locked_hosts: set[str] = field(default_factory=set)
     lock_timeout: float = 0.0
+    background: list[_Background] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self.processors = isolate_errors(self.nr.processors, self.emit.warnings.append)
@@ -109,11 +120,13 @@ class ChainRun:
         why = _INTERRUPTED if chain.parts and self._is_stopping else ""
         started = not why
         repaired: list[bool] = []
+        outer = len(self.background)
         self.uninterruptible += chain.uninterruptible
         try:
             for part in chain.parts:
                 where = _join(path, part.name)
-                why = why or (_INTERRUPTED if self._is_stopping else "")
+                failed = self._join_background(self._needed_by(part))
+                why = why or (_INTERRUPTED if self._is_stopping else failed)
                 always = isinstance(part, Stage) and part.always
                 if why and not (always and started and not self.state.aborted.is_set()):
                     self._report_not_reached(part, where, why)
@@ -124,7 +137,10 @@ class ChainRun:
                 if always:
                     repaired.append(ok)
         finally:
+            failed = self._join_background(self.background[outer:])
+            del self.background[outer:]
             self.uninterruptible -= chain.uninterruptible
+        why = why or failed
         if why and started and chain.unfinished and not self.state.dry_run and not (repaired and all(repaired)):
             self.unfinished.append(chain.unfinished)
         return not why
@@ -136,6 +152,13 @@ class ChainRun:
     def _run_part(self, part: Stage | Plan[Any] | Chain, path: str) -> bool:
         if isinstance(part, Chain):
             return self.run_chain(part, path)
+        # A dry run keeps the order, since the pending changes of a stage decide how later results count.
+        if isinstance(part, Stage) and part.background and not self.state.dry_run and self._start_background(part, path):
+            return True
+        return self.run_now(part, path)
+
+    def run_now(self, part: Stage | Plan[Any], path: str) -> bool:
+        """Run a stage or plan in this thread. Return whether it succeeded."""
         started, clock = time.time(), time.monotonic()
         try:
             return self._run_plan(part, path) if isinstance(part, Plan) else self._run_stage(part, path)
@@ -166,6 +189,47 @@ class ChainRun:
         hosts = {host.host: host.status for host in report.hosts}
         self.emit("part-end", report.name, status=report.status, problems=report.problems, hosts=hosts)
         return not report.status.is_failure
+
+    # Background stages
+
+    def _start_background(self, stage: Stage, path: str) -> bool:
+        """Start a stage in another thread. Return False if no thread can start."""
+        state = RunState(run=self.state.run, task_timeout=self.state.task_timeout)
+        state.stop, state.aborted = self.state.stop, self.state.aborted
+        other = replace(self, runner=HostRunner(self.nr, state), stages=[], background=[])
+        index, unfinished = len(self.stages), self._not_reached_report(stage, path, "The stage did not end.")
+
+        def run() -> None:
+            other.run_now(stage, path)
+            self.stages[index] = other.stages[0]
+
+        thread = threading.Thread(target=run, name=f"nornir-stack {path}", daemon=True)
+        self.stages.append(unfinished)
+        try:
+            thread.start()
+        except RuntimeError:
+            self.stages.pop()
+            return False
+        self.background.append(_Background(frozenset(host.host for host in unfinished.hosts), thread, index))
+        return True
+
+    def _needed_by(self, part: Stage | Plan[Any] | Chain) -> list[_Background]:
+        """List the background stages on hosts that a stage or plan reads or changes."""
+        if isinstance(part, Chain) or not self.background:
+            return []
+        checks = (part.before, part.after) if isinstance(part, Stage) else ()
+        try:
+            hosts = {name for one in (part, *checks) if one for name in one.hosts.resolve(self.nr.inventory)}
+        except UsageError:  # the part reports it
+            return []
+        return [stage for stage in self.background if stage.hosts & hosts]
+
+    def _join_background(self, stages: Sequence[_Background]) -> str:
+        """Wait for background stages. Return why the chain cannot continue, or an empty string."""
+        for stage in stages:
+            stage.thread.join()
+        reports = [self.stages[stage.index] for stage in stages]
+        return next((f"{report.name} failed." for report in reports if report.status.is_failure), "")
 
     # Plans
 
@@ -312,6 +376,8 @@ class ChainRun:
         failed = [name for name, one in ended.items() if one.current or one.report(None).status.is_failure]
         if self._is_stopping and not stage.always:
             turns.refuse_all(_INTERRUPTED, CancelledError)
+        elif stage.background:
+            turns.refuse_all("a background stage must not do this")
         elif len(failed) > stage.max_failures:
             turns.refuse_all(f"{failed[0]} failed after its service was stopped or restarted")
         elif problems := self._ask_guards(path, batch, is_first=not turns.admitted):
@@ -325,6 +391,8 @@ class ChainRun:
         """Return why no host of a batch may be interrupted. A dry run interrupts none."""
         if self.state.dry_run:
             return ()
+        if failed := self._join_background(self.background):
+            return (failed,)
         checks = guard_checks(batch, self.nr.inventory, is_first=is_first)
         return next((problems for check in checks if (problems := self._wait_for_check(check, path, []))), ())
 
