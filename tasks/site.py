@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -14,6 +15,7 @@ from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
+from nornir_stack.tasks.loadbalancer.haproxy import install_on_new_host as install_haproxy
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.cloud import CLOUD, INSTANCES, cloud_settings, read_cloud
@@ -32,6 +34,7 @@ from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
 from nornir_stack.tasks.vm.migration.location import list_domains
 from nornir_stack.tasks.vm.uplinks import deploy_uplinks
+from nornir_stack.tasks.web.apache import install_on_new_host as install_apache
 from nornir_stack.tasks.web.deploy import WEB
 from nornir_stack.tasks.web.deploy import deploy as deploy_web
 from nornir_stack.tasks.web.page import page
@@ -191,14 +194,32 @@ def deploy_database(*, lost: Sequence[str] = ()) -> Chain:
         lost: Members that are lost. The cluster starts without them.
     """
     members_answer = Check(probe_listeners, listener_problems, LOADBALANCER, timeout=_PROBE_SECONDS)
+    galera = deploy_galera(lost=lost)
+    # After Galera's checks, which refuse before any change. A host that fails here stops the chain only at its later stage.
+    at = [part.name for part in galera.parts].index("prepare") + 1
+    others = Stage(
+        "install on other hosts", [install_early], (LOADBALANCER | WEB) - DB, background=True, max_failures=sys.maxsize
+    )
     return Chain(
         "site.deploy_database",
-        deploy_galera(lost=lost),
+        Chain(galera.name, *galera.parts[:at], others, *galera.parts[at:]),
         deploy_loadbalancer(),
         Stage("listeners", [], LOADBALANCER, after=members_answer),
         deploy_web(),
         Stage("summary", [show_summary], DB | LOADBALANCER | WEB),
     )
+
+
+def install_early(task: Task) -> Result[None]:
+    """Install the packages of a new load balancer or web server while the cluster starts."""
+    node = Node(task)
+    if node.dry_run:
+        return node.skipped("later stages show the packages")
+    if task.host.has_parent_group("loadbalancer"):
+        install_haproxy(task)
+    if task.host.has_parent_group("web"):
+        install_apache(task)
+    return node.result()
 
 
 def show_summary(task: Task) -> Result[str]:

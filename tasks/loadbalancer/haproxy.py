@@ -19,6 +19,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_runtime import parse_states, query_
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, virtual_address
 from nornir_stack.tasks.system.facts import get_family
+from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.text import parse_pairs
@@ -74,6 +75,19 @@ def haproxy(task: Task) -> Result[str]:
         node.gate.change(f"reload {unit} and keep server states", lambda: _reload(node, mine, unit, text), idempotent=True)
     node.run_task(service, unit=unit, state="started", enabled=True)
     return node.result(text)
+
+
+def install_on_new_host(task: Task) -> Result[None]:
+    """Install HAProxy without starting it, if the host has no configuration for it.
+
+    Red Hat is left out. The file of its package has a frontend, which `haproxy` would keep as one of others.
+    """
+    node = Node(task)
+    family = get_family(node)
+    if family.name == "debian" and node.file_state(CONFIG) is None:
+        hosts_file(task)  # it may have the name of the mirror
+        packages(task, present=family.packages_of("haproxy"), no_start=True)
+    return node.result()
 
 
 def create_socket_folder(node: Node, mine: LoadBalancer) -> None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node, Secret, settings_of
 from nornir_stack.tasks.system.facts import get_family
+from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import reload_service, service, service_status
 from nornir_stack.tasks.system.templates import render
@@ -54,6 +55,16 @@ def apache(task: Task) -> Result[str]:
         node.run_task(_reload_if_running, unit=unit)
     node.run_task(service, unit=unit, state="started", enabled=True)
     return node.result(mine.page)
+
+
+def install_on_new_host(task: Task) -> Result[None]:
+    """Install the packages, if the host has neither Apache nor the page. Otherwise `apache` checks the files of others first."""
+    node = Node(task)
+    family = get_family(node)
+    if not (node.file_state(family.path("apache-sites")) or node.file_state(settings_of(task.host, Web).page)):
+        hosts_file(task)  # it may have the name of the mirror
+        packages(task, present=list_packages(family))
+    return node.result()
 
 
 def list_packages(family: Family) -> tuple[str, ...]:
