@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
+import ssl
 import threading
 import time
 from contextlib import contextmanager, suppress
+from functools import cache
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import pymysql
@@ -35,6 +37,20 @@ _NO_SERVER = 2003  # CR_CONN_HOST_ERROR
 _SERVER_LOST = 2013  # CR_SERVER_LOST
 # PyMySQL's code for a closed connection; server gone away, connection lost, server shutdown, connection killed
 _LOST = frozenset({0, 2006, _SERVER_LOST, 1053, 1927})
+
+
+@cache
+def _unverified_tls() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
+
+
+class _Link(pymysql.Connection):  # type: ignore[type-arg]  # only the stubs have a type parameter
+    """Without options for TLS, PyMySQL 1.2 verifies no certificate. But it reads all CAs of this machine, for each connection."""
+
+    def _create_ssl_ctx(self, sslp: Any) -> Any:
+        return super()._create_ssl_ctx(sslp) if sslp else _unverified_tls()  # type: ignore[misc]
 
 
 def get_mysql(host: Host, config: Config) -> MySqlConnection:
@@ -143,7 +159,7 @@ class MySqlConnection:
     def _connected(self) -> pymysql.Connection[DictCursor]:
         if self._link is None:
             user, password, server = self._open_server()
-            link: pymysql.Connection[DictCursor] = pymysql.Connection(
+            link: pymysql.Connection[DictCursor] = _Link(
                 user=user,
                 password=password,
                 charset="utf8mb4",
@@ -239,6 +255,11 @@ class MySqlClient(Client["MySqlConnection"]):
 
     def _connect(self, host: Host, config: Config) -> MySqlConnection:
         return get_mysql(host, config)
+
+    @staticmethod
+    def new_link(**options: Any) -> pymysql.Connection[pymysql.cursors.Cursor]:
+        """Return a connection of PyMySQL with these options, to test the login of another user. Pass a socket to its `connect`."""
+        return _Link(defer_connect=True, **options)
 
     def read(self, sql: str, *args: object, ignore_pending: bool = False) -> list[dict[str, Any]]:
         """Return the rows of a statement that only reads, by column name."""

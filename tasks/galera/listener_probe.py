@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 import pymysql
 
-from nornir_stack import ConnectError, Node, TimedOutError, UsageError, settings_of
+from nornir_stack import ConnectError, MySqlClient, Node, TimedOutError, UsageError, settings_of
 from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.loadbalancer.haproxy_config import find_listener, list_backends
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
@@ -152,13 +152,12 @@ def _connected_member(node: Node, target: tuple[str, int], login: User, names: d
     """Return the member that answers. An adopted cluster may use other names, so its address identifies it."""
     socket = node.connection.open_socket(target)
     try:
-        client: pymysql.Connection[pymysql.cursors.Cursor] = pymysql.Connection(
+        client = MySqlClient.new_link(
             user=login.name,
             password=login.password.reveal(),
             connect_timeout=_SECONDS,
             read_timeout=_SECONDS,
             write_timeout=_SECONDS,
-            defer_connect=True,
         )
         socket.settimeout(_SECONDS)
         client.connect(socket)
