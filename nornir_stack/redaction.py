@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -43,11 +44,14 @@ def remember_secret(value: str) -> None:
 
 def find_secrets(data: bytes) -> list[str]:
     """List the revealed secrets, and lines of them, that occur in pickled data."""
-    return [value for value in _secret_lines() if value.encode("utf-8", "surrogatepass") in data]
+    return [value for value in _secret_lines(frozenset(_revealed)) if value.encode("utf-8", "surrogatepass") in data]
 
 
-def _secret_lines() -> set[str]:
-    return {line for value in _revealed.copy() for line in (value, *value.splitlines()) if len(line) >= MIN_LENGTH}
+@lru_cache(maxsize=1)
+def _secret_lines(secrets: frozenset[str]) -> tuple[str, ...]:
+    """List secrets and their lines, the longest first."""
+    lines = {line for value in secrets for line in (value, *value.splitlines()) if len(line) >= MIN_LENGTH}
+    return tuple(sorted(lines, key=len, reverse=True))
 
 
 def escape_controls(text: str) -> str:
@@ -66,7 +70,7 @@ def redact(text: str) -> str:
 
 def _hide_secrets(text: str) -> str:
     """Hide revealed secrets. Each line of a secret with several lines is hidden."""
-    for value in sorted(_secret_lines(), key=len, reverse=True):
+    for value in _secret_lines(frozenset(_revealed)):
         if value in text:
             text = text.replace(value, MASK)
     return text

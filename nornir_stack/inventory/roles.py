@@ -7,6 +7,7 @@ a second class of the role `db.backup = mypackage.settings:Backup`. The role `ev
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cache
 from importlib.metadata import entry_points
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import TYPE_CHECKING, Union
@@ -93,7 +94,13 @@ def addresses_of(host: Host) -> set[IPv4Address | IPv6Address]:
         return found
 
 
+@cache
+def _installed_roles() -> Roles:
+    """Read the entry points only once. This opens a file of each installed package."""
+    return known_roles()[0]
+
+
 def _claims(host: Host, *, everyone: bool) -> list[AddressClaim]:
-    roles, _ = known_roles()
+    roles = _installed_roles()
     settings = [settings_of(host, cls) for role, cls in classes_of(host, roles) if everyone or role != EVERYONE]
     return [claim for one in settings for claim in getattr(one, "addresses", tuple)() if not claim.shared]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import traceback
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from jinja2 import Environment, FunctionLoader, StrictUndefined, TemplateError, TemplateSyntaxError
@@ -14,6 +15,7 @@ from nornir_stack import Node, Secret, UsageError
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from jinja2 import Template
     from nornir.core.task import Task
 
     from nornir_stack import Result
@@ -51,8 +53,9 @@ def template(
     return node.result(node.write_file(path, content, mode=mode, owner=owner, backup=backup))
 
 
-def render(name: str, text: str, values: Mapping[str, Any]) -> str:
-    """Render a template. An error names the place: `haproxy.cfg.j2:12: 'port' is undefined`."""
+@lru_cache(maxsize=64)
+def _compile(name: str, text: str) -> Template:
+    """Compile a template once for all hosts. This takes much longer than to render it."""
     environment = Environment(
         loader=FunctionLoader(lambda wanted: (text, name, None) if wanted == name else None),
         undefined=StrictUndefined,
@@ -62,8 +65,13 @@ def render(name: str, text: str, values: Mapping[str, Any]) -> str:
         autoescape=False,  # noqa: S701  configuration files, not HTML
         finalize=lambda value: value.reveal() if isinstance(value, Secret) else value,
     )
+    return environment.get_template(name)
+
+
+def render(name: str, text: str, values: Mapping[str, Any]) -> str:
+    """Render a template. An error names the place: `haproxy.cfg.j2:12: 'port' is undefined`."""
     try:
-        return environment.get_template(name).render(values)
+        return _compile(name, text).render(values)
     except TemplateSyntaxError as error:
         raise UsageError(f"{name}:{error.lineno}: {error.message}") from None
     except (TemplateError, TypeError, ValueError, ArithmeticError, LookupError, AttributeError) as error:
