@@ -27,6 +27,7 @@ T = TypeVar("T")
 READ_SECONDS = 60.0
 CHANGE_SECONDS = 900.0
 _SHOWN_LINES = 10  # in an error
+_RECENT_SECONDS = 1.0  # so long, `write_file` trusts a read that found the desired content
 _UPTIME_PRECISION = 0.02  # seconds: /proc/uptime has hundredths, and two of them are compared
 
 
@@ -59,6 +60,7 @@ class Node:
         self.task = task
         self.host = task.host
         self.gate = ChangeGate(task)
+        self._recent: dict[str, tuple[files.FileState, tuple[int, int], float]] = {}
 
     @property
     def name(self) -> str:
@@ -245,8 +247,28 @@ class Node:
 
     def read_file(self, path: str, *, ignore_pending: bool = False) -> str | None:
         """Read a text file as UTF-8. Other bytes survive as surrogates. The result is None if the file does not exist."""
-        now = self._regular_file(path, ignore_pending=ignore_pending, limit=None)
+        now = self._whole_file(path, ignore_pending=ignore_pending)
         return None if now is None else (now.content or b"").decode("utf-8", "surrogateescape")
+
+    def _whole_file(self, path: str, *, ignore_pending: bool) -> files.FileState | None:
+        """Read a file. Tasks often write the same content next, which then needs no second read."""
+        self._recent.pop(path, None)
+        if now := self._regular_file(path, ignore_pending=ignore_pending, limit=None):
+            self._recent[path] = now, self._progress, time.monotonic() + _RECENT_SECONDS
+        return now
+
+    @property
+    def _progress(self) -> tuple[int, int]:
+        """Differs after each change of this task, and after each subtask."""
+        return len(self.gate.changes), len(self.task.results)
+
+    def _just_had(self, path: str, content: bytes, *, mode: str, owner: str) -> bool:
+        """Return whether a read found this state a moment ago, and the task has changed nothing since then."""
+        if path not in self._recent or self.gate.pending:
+            return False
+        now, progress, end = self._recent.pop(path)
+        is_equal = now.content == content and not files.has_other_attributes(now, mode=mode, owner=owner)
+        return is_equal and progress == self._progress and time.monotonic() < end
 
     def _regular_file(self, path: str, *, ignore_pending: bool, limit: int | None) -> files.FileState | None:
         now = self._file_or_link(path, ignore_pending=ignore_pending, limit=limit, checksum=True)
@@ -280,7 +302,14 @@ class Node:
             ignore_pending: See the class.
         """
         wanted = reveal(content)
+        if self._just_had(path, wanted, mode=mode, owner=owner):
+            return False
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(len(wanted), files.DIFF_BYTES))
+        return self._write(path, now, wanted, mode=mode, owner=owner, backup=backup)
+
+    def _write(
+        self, path: str, now: files.FileState | None, wanted: bytes, *, mode: str, owner: str, backup: bool = False
+    ) -> bool:
         if now is not None and now.content == wanted:
             return self._set_attributes(now, path, mode, owner)
         self._change_file(
@@ -303,7 +332,7 @@ class Node:
         Raises:
             RefusedError: The error lists the lines.
         """
-        now = self._regular_file(path, ignore_pending=True, limit=None)
+        now = self._whole_file(path, ignore_pending=True)
         is_foreign = now is not None and now.is_foreign and header.encode() not in (now.content or b"")
         lost = files.lost_lines(now, reveal(content)) if now and is_foreign else []
         if lost:
@@ -370,11 +399,12 @@ class Node:
             owner: As for `write_file`.
             ignore_pending: See the class.
         """
-        old = self.read_file(path, ignore_pending=ignore_pending)
-        new = files.edit_lines(old or "", edit)
-        if old is None and not new:
-            return False
-        return self.write_file(path, new, mode=mode, owner=owner, ignore_pending=ignore_pending)
+        return self._edit(path, lambda old: files.edit_lines(old, edit), mode=mode, owner=owner, ignore_pending=ignore_pending)
+
+    def _edit(self, path: str, edit: Callable[[str], str], *, mode: str, owner: str, ignore_pending: bool) -> bool:
+        now = self._regular_file(path, ignore_pending=ignore_pending, limit=None)
+        new = edit((now.content or b"").decode("utf-8", "surrogateescape") if now else "")
+        return bool(now or new) and self._write(path, now, reveal(new), mode=mode, owner=owner)
 
     def edit_ini(
         self,
@@ -399,11 +429,7 @@ class Node:
             ignore_pending: See the class.
         """
         wanted = {section: {key: () if value is None else (value,) for key, value in values.items()}}
-        old = self.read_file(path, ignore_pending=ignore_pending)
-        new = ini.edit_ini(old or "", wanted)
-        if old is None and not new:
-            return False
-        return self.write_file(path, new, mode=mode, owner=owner, ignore_pending=ignore_pending)
+        return self._edit(path, lambda old: ini.edit_ini(old, wanted), mode=mode, owner=owner, ignore_pending=ignore_pending)
 
     # Results and other tasks
 

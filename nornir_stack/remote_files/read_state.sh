@@ -11,9 +11,10 @@ path=$(readlink -f -- "$1") && [ -e "$path" ] || {
 }
 find_store "$2"
 [ ! -r "$store/written$path.sha256" ] || read -r sum _ <"$store/written$path.sha256"
-size=$(stat -c %s -- "$path") || exit 1
+state=$(stat -c '%F|%a|%U|%G|%s' -- "$path") || exit 1
+size=${state##*|}
 if [ -f "$path" ] && [ "$3" ] && [ "$size" -gt "$3" ]; then skip=yes; fi
 if [ "$skip$4" = yesyes ]; then now=$(sha256sum <"$path"); fi
-stat -c "%F|%a|%U|%G|%s|$link|$store|$sum|${now%% *}|%n" -- "$path" || exit 1
+printf '%s\n' "$state|$link|$store|$sum|${now%% *}|$path"
 [ -f "$path" ] && [ -z "$skip" ] && exec cat -- "$path"
 :

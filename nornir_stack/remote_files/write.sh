@@ -33,7 +33,8 @@ keep_copy "$path" "$4"
 find_store "$7"
 record=$store/written$path.sha256
 # If there is no space for it, the next change only keeps a copy too many.
-(umask 077 && mkdir -p -- "${record%/*}" && printf '%s  %s\n' "$6" "$path" >"$record") 2>/dev/null || :
+(umask 077 && { [ -d "${record%/*}" ] || mkdir -p -- "${record%/*}"; } && printf '%s  %s\n' "$6" "$path" >"$record") 2>/dev/null || :
 mv -f -- "$new" "$path"
+trap - EXIT
 sync -- "$folder"
 if [ "$fresh" = yes ]; then restorecon -- "$path"; fi

@@ -38,7 +38,7 @@ def hostname(task: Task, *, to: str) -> Result[str]:
     node = Node(task)
     old = node.read("uname", "-n").text
     node.write_file("/etc/hostname", f"{to}\n")
-    for path in _hosts_files(node):
+    for path in ("/etc/hosts", *_templates(node, node.read_file("/etc/hosts") or "")):
         node.edit_lines(path, lambda lines: with_hostname(lines, old, to))
     if old != to:
         node.change("hostname", to, diff=format_diff("hostname", [old], [to]), idempotent=True)
@@ -59,18 +59,24 @@ def hosts_file(task: Task, *, entries: Mapping[str, Sequence[str]] | None = None
     hosts = task.nornir.inventory.hosts.values()
     extra_hosts = settings_of(task.host, System).extra_hosts
     desired = check_entries(entries) if entries is not None else inventory_entries(hosts, extra_hosts)
-    path, *templates = _hosts_files(node)
-    node.edit_lines(path, lambda lines: with_entries(lines, desired, node.name))
+    old: list[str] = []
+
+    def edit(lines: list[str]) -> list[str]:
+        old.extend(lines)
+        return with_entries(lines, desired, node.name)
+
+    node.edit_lines("/etc/hosts", edit)
+    templates = _templates(node, "\n".join(old))
     own = node.read("uname", "-n").text if templates else ""
     for template in templates:
         node.edit_lines(template, lambda lines: with_entries(without_own_name(lines, own, desired), desired, node.name))
     return node.result(desired)
 
 
-def _hosts_files(node: Node) -> list[str]:
-    """Return /etc/hosts, and the template from which cloud-init writes it at each boot."""
-    found = _TEMPLATE.search(node.read_file("/etc/hosts") or "")
-    return ["/etc/hosts", *([found[1]] if found and node.file_state(found[1]) else [])]
+def _templates(node: Node, hosts: str) -> list[str]:
+    """Return the template from which cloud-init writes /etc/hosts at each boot, if the text of that file names one."""
+    found = _TEMPLATE.search(hosts)
+    return [found[1]] if found and node.file_state(found[1]) else []
 
 
 def inventory_entries(

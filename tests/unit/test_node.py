@@ -440,3 +440,53 @@ def test_no_step_is_given_no_time_at_all(wanted: float | None, deadline: float |
     assert door.remaining(wanted) == 0.01
     assert Deadline().remaining(None) is None
     assert Deadline().remaining(5) == 5
+
+
+@pytest.mark.parametrize(
+    ("work", "reads"),
+    [
+        (lambda node, path: node.edit_lines(path, lambda lines: lines), 1),
+        (lambda node, path: node.edit_ini(path, "a", {"b": "d"}), 1),
+        (lambda node, path: node.write_file(path, node.read_file(path)), 1),
+        (lambda node, path: node.write_file(path, node.read_file(path) + "# new\n"), 2),
+    ],
+    ids=["edit_lines", "edit_ini", "the same content", "another content"],
+)
+def test_a_file_is_not_read_twice(
+    run: Run,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+    *,
+    work: Callable[[Node, str], object],
+    reads: int,
+) -> None:
+    """An edit reads once. `write_file` reads again after `read_file` only if it has something to change."""
+    monkeypatch.setattr("nornir_stack.node._RECENT_SECONDS", 600.0)
+    caplog.set_level("DEBUG", "nornir_stack.commands")
+    (path := tmp_path / "file").write_text("[a]\nb = c\n")
+
+    def task(task: Task) -> Result[None]:
+        work(Node(task), str(path))
+        return Result(task.host, None)
+
+    assert not run(task).status.is_failure
+    assert caplog.messages.count(f"one $ read {path}") == reads
+
+
+@pytest.mark.parametrize("is_subtask", [False, True])
+def test_a_file_is_restored_after_a_change_by_another_node(run: Run, tmp_path: Path, is_subtask: bool) -> None:
+    """`write_file` does not trust a read from before a change."""
+    (path := tmp_path / "file").write_text("old")
+
+    def task(task: Task) -> Result[bool]:
+        node = Node(task)
+        old = node.read_file(str(path)) or ""
+        if is_subtask:
+            task.run(put, path=str(path), text="new")
+        else:
+            put(task, path=str(path), text="new")
+        return node.result(node.write_file(str(path), old))
+
+    assert run(task).value
+    assert path.read_text() == "old"
