@@ -34,7 +34,7 @@ class CertificateState:
 
     Attributes:
         managed: Whether the certificates of this library are for this member. False if the inventory has `galera.tls`.
-        in_use: Whether the member's server runs or has data.
+        in_use: Whether the member's server runs or has data. Only read without a CA, since it decides nothing otherwise.
         authority: The content of `AUTHORITY`, or None.
         accepts_plain: Whether the member accepts unencrypted connections, because `galera.enable_tls` is not complete.
     """
@@ -67,12 +67,13 @@ def observe_certificates(task: Task) -> Result[CertificateState]:
     node = Node(task)
     if not is_managed(settings_of(node.host, Galera)):
         return node.result(CertificateState())
-    member = read_member(node)
+    authority = read_secret_file(node, AUTHORITY)
+    member = None if authority else read_member(node)
     return node.result(
         CertificateState(
             managed=True,
-            in_use=member.running or member.has_data,
-            authority=read_secret_file(node, AUTHORITY),
+            in_use=member is not None and (member.running or member.has_data),
+            authority=authority,
             accepts_plain=node.file_state(ACCEPT_PLAIN, ignore_pending=True) is not None,
         )
     )
