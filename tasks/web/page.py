@@ -16,11 +16,10 @@ if TYPE_CHECKING:
 
 _MARK = "---- nornir-stack: status "
 _LOAD = r"""
-i=0
-while [ "$i" -lt "$1" ]; do
-    curl -s --max-time 20 -w "\n$2%{http_code}\n" http://127.0.0.1/
-    i=$((i + 1))
-done
+tries=$1 mark=$2
+set --
+while [ $# -lt "$tries" ]; do set -- "$@" http://127.0.0.1/; done
+curl -s --max-time 20 -H 'Connection: close' -w "\n$mark%{http_code}\n" "$@" || :
 """
 _SETTING = re.compile(r"<tr><th>(\w+)</th><td>(.*?)</td></tr>")
 _ROW = re.compile(r"<tr>((?:<td [^>]*>.*?</td>)+)</tr>", re.DOTALL)
