@@ -21,6 +21,18 @@ _MAX_ADDRESSES = 16  # of one sshd: MAX_LISTEN_SOCKS in its source
 _PRIVATE = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /var/lib && exec "$@"', "sshd"]
 
 
+def loopback_addresses(count: int) -> list[str]:
+    """Return different addresses of this machine."""
+    return [f"127.0.{1 + number // 250}.{1 + number % 250}" for number in range(count)]
+
+
+@contextlib.contextmanager
+def silent_port() -> Iterator[int]:
+    """Yield a port of 127.0.0.1 that does not answer. Linux drops new connections while the queue of a socket is full."""
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as server, socket.create_connection(server.getsockname()):
+        yield server.getsockname()[1]
+
+
 @contextlib.contextmanager
 def sshd(folder: Path, addresses: Sequence[str] = ("127.0.0.1",)) -> Iterator[int]:
     """Run an sshd that accepts the key `folder/client` for this user. Yield its port. `folder/known_hosts` has the host key."""
@@ -37,6 +49,7 @@ def sshd(folder: Path, addresses: Sequence[str] = ("127.0.0.1",)) -> Iterator[in
         f"Port {port}\nHostKey {folder}/host\nAuthorizedKeysFile {folder}/authorized\n"
         f"PidFile none\nPermitRootLogin yes\nPasswordAuthentication no\nUsePAM no\nStrictModes no\n"
         f"MaxStartups 1000\nSubsystem sftp internal-sftp\n"
+        f"KexAlgorithms curve25519-sha256,curve25519-sha256@libssh.org\n"  # the same for all: OpenSSH prefers a much slower one
         f"SetEnv HOME={folder}\n",  # without the user's .bashrc, whose time would count for each command
         "utf-8",
     )

@@ -1,7 +1,8 @@
-"""ansible-playbook without facts, with pipelining. A second run uses the open connections of OpenSSH."""
+"""ansible-playbook with pipelining, and with facts only if the job asks for them. A second run uses the open connections of OpenSSH."""
 
 import json
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -37,4 +38,9 @@ def run(times: int) -> Iterator[str]:
     return (JOB.answer for _ in range(output.count(f'"stdout": "{JOB.answer}"')))
 
 
-serve(run, lambda: play([{"copy": {"src": JOB.source, "dest": JOB.target + "{{ inventory_hostname }}"}}]))
+def kernels() -> list[str]:
+    output = play([{"setup": {}}, {"debug": {"msg": "kernel {{ ansible_facts.kernel }}"}}])
+    return re.findall(r'"msg": "kernel (.*)"', output)
+
+
+serve(run, lambda: play([{"copy": {"src": JOB.source, "dest": JOB.target + "{{ inventory_hostname }}"}}]), kernels)

@@ -39,8 +39,14 @@ def copy() -> None:
         raise SystemExit(report.to_json())
 
 
+def kernels() -> list[str]:
+    from nornir_stack.tasks.system.facts import facts  # noqa: PLC0415  the other jobs do not need it
+
+    return [one.kernel for one in survey(nr, facts, all_hosts).values()]
+
+
 os.environ["XDG_STATE_HOME"] = JOB.folder
 nr = nornir_stack.open(inventory())
 nr.config.runner.options["num_workers"] = JOB.parallel
-serve(lambda times: chain(*survey(nr, bind(commands, times=times), all_hosts).values()), copy)
+serve(lambda times: chain(*survey(nr, bind(commands, times=times), all_hosts).values()), copy, kernels)
 nr.close_connections()

@@ -6,8 +6,11 @@ from itertools import chain
 from common import JOB, serve
 from pyinfra.api import Config, Inventory, State
 from pyinfra.api.connect import connect_all
+from pyinfra.api.facts import get_facts
 from pyinfra.api.operation import add_op
 from pyinfra.api.operations import run_ops
+from pyinfra.facts.hardware import Cpus, Memory
+from pyinfra.facts.server import Arch, Hostname, KernelVersion, LinuxDistribution, Mounts
 from pyinfra.operations import files, server
 
 LOGIN = {"ssh_port": JOB.port, "ssh_user": JOB.user, "ssh_key": JOB.key, "ssh_known_hosts_file": JOB.known_hosts}
@@ -30,4 +33,11 @@ def copy() -> None:
     run_ops(state, no_wait=True)
 
 
-serve(run, copy)
+def kernels() -> Iterable[str]:
+    """Collect a part of the facts that nornir_stack has."""
+    for fact in (LinuxDistribution, Arch, Hostname, Cpus, Memory, Mounts):
+        get_facts(state, fact)
+    return get_facts(state, KernelVersion).values()
+
+
+serve(run, copy, kernels)

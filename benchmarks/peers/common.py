@@ -1,11 +1,13 @@
 """What the peers of fleet.py share. fleet.py starts each peer as a program, with a job in JSON as its argument.
 
 A peer passes two functions to `serve`: one runs the command some times on each host, the other copies a file to each host.
+A third one collects facts, and returns the kernel release of each host.
 """
 
 from __future__ import annotations
 
 import json
+import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -17,12 +19,16 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 # Attributes: hosts, port, user, key, known_hosts, parallel, folder (the peer may write there), command, answer, and the work:
-# `cold` times the command, then `warm` times on the same connections; or the file `source` to the path `target` + host.
+# `cold` times the command, then `warm` times on the same connections; or the file `source` to the path `target` + host; or `facts`.
 JOB = SimpleNamespace(**json.loads(sys.argv[1]))
 
 
-def serve(run: Callable[[int], Iterable[str]], copy: Callable[[], object]) -> None:
+def serve(run: Callable[[int], Iterable[str]], copy: Callable[[], object], facts: Callable[[], Iterable[str]] = tuple) -> None:
     """Do the job. Print the seconds of the warm commands."""
+    if JOB.facts:
+        if list(facts()) != [os.uname().release] * len(JOB.hosts):
+            sys.exit("wrong facts")
+        return
     if JOB.source:
         copy()
         return

@@ -1,0 +1,105 @@
+"""Measure the engine on large inventories, and on hosts of which half do not answer.
+
+    python benchmarks/scale.py [HOSTS]
+
+The hosts that answer are loopback addresses of an sshd that the benchmark starts. The others drop each attempt to connect, as a host
+behind a firewall does. They cost the whole time limit of a login, 10 s. HOSTS is the sum of both, by default 1000.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import sys
+import tempfile
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from sshd import loopback_addresses, silent_port, sshd
+
+import nornir_stack
+from nornir_stack import Chain, Node, Result, Stage, all_hosts, survey
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from nornir.core import Nornir
+
+LARGE = 10_000
+ENGINE_HOSTS = 2000
+
+
+def main(count: int = 1000) -> None:
+    print("| | |\n| --- | --- |")
+    for measure in (open_inventory, engine, lambda folder: dead_hosts(folder, count)):
+        if not (child := os.fork()):  # each figure of memory is that of one process
+            with tempfile.TemporaryDirectory() as folder:
+                os.environ["XDG_STATE_HOME"] = folder
+                for title, figure in measure(Path(folder)):
+                    print(f"| {title} | {figure} |", flush=True)
+            return
+        if os.waitpid(child, 0)[1]:
+            sys.exit(1)
+
+
+def inventory(folder: Path, hosts: list[str], defaults: str = "{}") -> Nornir:
+    """Write an inventory with these entries of hosts, and open it."""
+    (folder / "hosts.yaml").write_text("".join(f"h{number}: {entry}\n" for number, entry in enumerate(hosts)))
+    (folder / "defaults.yaml").write_text(defaults)
+    return nornir_stack.open(folder)
+
+
+def memory() -> str:
+    return f"{resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1000:.0f} MB"
+
+
+def processor_time(function: Callable[[], object]) -> float:
+    started = time.process_time()
+    function()
+    return time.process_time() - started
+
+
+def open_inventory(folder: Path) -> Iterator[tuple[str, str]]:
+    inventory(folder, ["{hostname: 127.0.0.1}"])  # for the imports
+    hosts = [f"{{hostname: {address}}}" for address in loopback_addresses(LARGE)]
+    yield f"open {LARGE:,} hosts", f"{processor_time(lambda: inventory(folder, hosts)):.2f} s of CPU, {memory()}"
+
+
+def nothing(task: Task) -> Result[None]:
+    return Result(task.host, None)
+
+
+def engine(folder: Path) -> Iterator[tuple[str, str]]:
+    nr = inventory(folder, ["{data: {connection: netmiko}}"] * ENGINE_HOSTS)  # such a host has no lock
+    chain = Chain("nothing", Stage("nothing", [nothing], all_hosts))
+    for title, run in (("survey", lambda: survey(nr, nothing, all_hosts)), ("chain with its history", lambda: chain.run(nr))):
+        seconds = min(processor_time(run) for _ in range(3))
+        yield f"the engine in a {title}", f"{seconds / ENGINE_HOSTS * 1000:.2f} ms of CPU for each host"
+
+
+def answer(task: Task) -> Result[float]:
+    node = Node(task)
+    node.read("id", "-u")
+    return node.result(time.monotonic())
+
+
+def dead_hosts(folder: Path, count: int) -> Iterator[tuple[str, str]]:
+    addresses = loopback_addresses(count // 2)
+    with sshd(folder, addresses) as port, silent_port() as silent:
+        logins = [login for address in addresses for login in (("127.0.0.1", silent), (address, port))]
+        options = {"known_hosts": f"{folder}/known_hosts", "client_keys": [f"{folder}/client"], "config": [], "sudo": False}
+        defaults = f"{{connection_options: {{ssh: {{extras: {options}}}}}}}"
+        nr = inventory(folder, [f"{{hostname: {address}, port: {number}}}" for address, number in logins], defaults)
+        started = time.monotonic()
+        found = survey(nr, answer, all_hosts)
+        seconds = time.monotonic() - started
+        nr.close_connections()
+    title = f"{count:,} hosts, every second one dead"
+    yield f"{title}: the last answer", f"{max(found.values()) - started:.1f} s"
+    yield f"{title}: the end", f"{seconds:.1f} s, {memory()}, {len(found)} answers, {len(found.missing)} reported as missing"
+
+
+if __name__ == "__main__":
+    main(*map(int, sys.argv[1:]))
