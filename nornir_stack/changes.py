@@ -139,7 +139,7 @@ class Place:
     """The place of a host among those that work at the same time. See `execution.places`.
 
     Attributes:
-        leave: Call this, in any thread, if the host does not answer a new connection. Another host then begins.
+        leave: Call this if the host does not answer a new connection. Another host then begins.
         take: Call this before the task continues. After `leave`, it waits for a place.
     """
 

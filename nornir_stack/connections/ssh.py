@@ -7,6 +7,8 @@ import contextlib
 import os
 import socket
 import threading
+import time
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -64,18 +66,22 @@ class SshPlugin(Plugin[ShellConnection]):
         if not login.hostname:
             raise UsageError("The connection 'ssh' needs a hostname.")
         timeout = connect_timeout or CONNECT_SECONDS
-        has_credentials = True
+        has_credentials, near = True, None
         try:
             options = _client_options(login, known_hosts=known_hosts, client_keys=client_keys, config=config)
             has_credentials = bool(options.client_keys or options.agent_path or options.password)
             jump = open_shell() if open_shell and not _has_own_proxy(options) else None
             near = jump.open_socket((options.host, options.port)) if jump else None
+            started = time.monotonic()
+            near = near or _open_tcp(options, timeout)
             # `config` again: a jump host is looked up in these files too
-            more = {"options": options, "config": config or (), "sock": near, **_fast_options(options)}
-            # A proxy needs another login for each host, and its sshd refuses too many at the same time.
-            on_silence = None if options.tunnel or options.proxy_command else PLACE.get().leave
-            connection = run_in_loop(asyncio.wait_for(_log_in(login.hostname, options.port, more, on_silence), timeout))
+            opening = asyncssh.connect(
+                login.hostname, options.port, options=options, config=config or (), sock=near, **_fast_options(options)
+            )
+            connection = run_in_loop(asyncio.wait_for(opening, timeout - (time.monotonic() - started)))
         except (OSError, asyncssh.Error, asyncio.TimeoutError, TimeoutError, ValueError) as error:
+            if near:
+                near.close()
             attempt = LoginAttempt(login.hostname, login.port or 22, login.username, known_hosts, timeout, has_credentials)
             raise to_connection_error(error, attempt) from None
         # the socket does not know the address behind a ProxyCommand or ProxyJump
@@ -84,20 +90,26 @@ class SshPlugin(Plugin[ShellConnection]):
         return ShellConnection(transport, Sudo(sudo_password) if become_root else None)
 
 
-async def _log_in(
-    host: str, port: int, arguments: dict[str, Any], on_silence: Callable[[], None] | None
-) -> asyncssh.SSHClientConnection:
-    """Connect and log in. Call `on_silence` if the host does not accept the TCP connection soon."""
-    timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, on_silence or (lambda: None))
+def _open_tcp(options: asyncssh.SSHClientConnectionOptions, timeout: float) -> socket.socket | None:
+    """Connect to the host, and let another host begin if this one is silent. Return None if asyncssh has to find the way.
 
-    def accepted() -> asyncssh.SSHClient:
-        timer.cancel()
-        return asyncssh.SSHClient()
+    This runs in the thread of the task, where only the kernel decides whether the host is silent. In a busy event loop all hosts would
+    look silent, and more logins would make the loop still busier.
+    """
+    if options.tunnel or options.proxy_command or options.family or _is_read_again(options):
+        return None
+    connect = partial(socket.create_connection, (options.host, options.port), source_address=options.local_addr)
+    if timeout > _SILENT_SECONDS:
+        with contextlib.suppress(TimeoutError):
+            return connect(_SILENT_SECONDS)
+        PLACE.get().leave()
+        timeout -= _SILENT_SECONDS
+    return connect(timeout)
 
-    try:
-        return await asyncssh.connect(host, port, client_factory=accepted, **arguments)
-    finally:
-        timer.cancel()
+
+def _is_read_again(options: asyncssh.SSHClientConnectionOptions) -> bool:
+    """Check whether asyncssh reads ssh_config again with the final name of the host, which can have other settings."""
+    return bool(options.canonicalize_hostname or options.config.has_match_final())
 
 
 def _has_own_proxy(options: asyncssh.SSHClientConnectionOptions) -> bool:
@@ -132,8 +144,8 @@ def _client_options(
 
 def _fast_options(options: asyncssh.SSHClientConnectionOptions) -> dict[str, Any]:
     """Return options that change nothing but the time that a connection takes."""
-    if options.canonicalize_hostname or options.config.has_match_final():
-        return {}  # asyncssh reads ssh_config again with the final name, which can have other settings
+    if _is_read_again(options):
+        return {}
     found: dict[str, Any] = {}
     known = options.known_hosts
     if isinstance(known, (str, list)) and (files := [known] if isinstance(known, str) else known or _default_known_hosts()):
