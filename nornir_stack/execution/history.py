@@ -9,7 +9,8 @@ import shutil
 import threading
 import time
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -42,13 +43,17 @@ class RunRecord:
     # Reentrant: a signal handler can emit an event in the thread that is writing.
     _lock: threading.RLock = field(default_factory=threading.RLock, repr=False, compare=False)
 
+    @cached_property
+    def _events(self) -> Path:
+        return self.folder / "events.jsonl"
+
     def listener(self, event: Event) -> None:
         """Write an event. Any thread may call this, since a line is one write."""
-        line = json.dumps(to_jsonable_python(asdict(event), fallback=repr))  # the event has redacted its texts
+        line = json.dumps(to_jsonable_python(event, fallback=repr))  # the event has redacted its texts
         with (
             self.tolerate_disk_errors("the events"),
             self._lock,
-            (self.folder / "events.jsonl").open("ab", buffering=0) as file,
+            self._events.open("ab", buffering=0) as file,
         ):
             file.write(f"{line}\n".encode())
 
