@@ -111,9 +111,6 @@ def measure(peer: str, python: str, title: str, job: dict[str, Any], row: dict[s
         argument = json.dumps({"cold": 0, "warm": 0, "facts": 0, "folder": folder, **files, **job})
         environment = {"PATH": os.environ["PATH"], "HOME": folder, "PYTHONPATH": "" if PEERS[peer] else str(HERE.parent)}
         for name in (title, AGAIN) if title == JOBS["small"][0] and peer in MANAGERS else (title,):
-            for socket in Path(folder).iterdir():
-                if socket.is_socket():  # a second run logs in again, also with OpenSSH
-                    socket.unlink()
             written = {path: path.stat().st_mtime_ns for path in Path(folder).glob("copy-*")}
             started, before = time.perf_counter(), time_of_hosts()
             process = subprocess.Popen(
@@ -123,6 +120,7 @@ def measure(peer: str, python: str, title: str, job: dict[str, Any], row: dict[s
             _, status, usage = os.wait4(process.pid, 0)
             seconds, client = time.perf_counter() - started, usage.ru_utime + usage.ru_stime
             process.returncode = os.waitstatus_to_exitcode(status)
+            end_sessions(Path(folder))
             copies = sum(filecmp.cmp(path, source, shallow=False) for path in Path(folder).glob("copy-*"))
             again = sum(path.stat().st_mtime_ns != then for path, then in written.items())
             if process.returncode or again or (files["source"] and copies != len(job["hosts"])):
@@ -136,9 +134,15 @@ def measure(peer: str, python: str, title: str, job: dict[str, Any], row: dict[s
             if name == JOBS["20"][0]:
                 row[CPU].append(client)
                 row[MEMORY].append(usage.ru_maxrss / 1000)
-            time.sleep(0.3)  # the sessions of the hosts end
             times = f"CPU of the client {client:.2f} s, of the hosts {time_of_hosts() - before:.2f} s"
             print(f"{peer}: {name} {row[name][-1]:.2f}, {times}", file=sys.stderr)
+
+
+def end_sessions(folder: Path) -> None:
+    """Close the connections that OpenSSH keeps, so that the next run logs in again. Give the sessions of the hosts time to end."""
+    for socket in filter(Path.is_socket, folder.iterdir()):
+        subprocess.run(["ssh", "-F", "none", "-S", socket, "-O", "exit", "any"], check=False, capture_output=True)
+    time.sleep(0.3)
 
 
 def time_of_hosts() -> float:
