@@ -46,7 +46,7 @@ def _unverified_tls() -> ssl.SSLContext:
     return context
 
 
-class _Link(pymysql.Connection):  # type: ignore[type-arg]  # only the stubs have a type parameter
+class _Link(pymysql.Connection):
     """Without options for TLS, PyMySQL 1.2 verifies no certificate. But it reads all CAs of this machine, for each connection."""
 
     def _create_ssl_ctx(self, sslp: Any) -> Any:
@@ -159,7 +159,7 @@ class MySqlConnection:
     def _connected(self) -> pymysql.Connection[DictCursor]:
         if self._link is None:
             user, password, server = self._open_server()
-            link: pymysql.Connection[DictCursor] = _Link(
+            link: pymysql.Connection[Any] = _Link(
                 user=user,
                 password=password,
                 charset="utf8mb4",

@@ -43,8 +43,13 @@ def doing(action: Callable[[Task], object] = lambda _: None) -> Callable[..., Re
     return body
 
 
-def refuse(_: Task) -> None:
+def refuse(_: Task) -> bool:
     raise RefusedError("no")
+
+
+def take_turn(task: Task) -> Task:
+    Node(task).wait_for_turn()
+    return task
 
 
 def test_stages_on_other_hosts_run_at_the_same_time(nr: Nornir) -> None:
@@ -63,7 +68,7 @@ def test_stages_on_other_hosts_run_at_the_same_time(nr: Nornir) -> None:
         lambda task: Plan("later", task, lambda _: Chain("nothing"), ONE),
         lambda task: Stage("later", [], TWO, before=Check(task, lambda _: [], ONE)),
         lambda task: Stage("later", [interrupts_host(task)], TWO),
-        lambda task: Stage("later", [doing(lambda inner: (Node(inner).wait_for_turn(), task(inner)))], TWO),
+        lambda task: Stage("later", [doing(lambda inner: task(take_turn(inner)))], TWO),
     ],
     ids=["stage", "inner stage", "plan", "check", "interruption", "turn"],
 )
@@ -84,7 +89,7 @@ def test_a_failure_ends_the_chain_where_it_waits(nr: Nornir) -> None:
 
 def test_a_background_stage_stops_no_service(nr: Nornir) -> None:
     """Otherwise two members could be down, one for each stage."""
-    report = Chain("c", Stage("early", [doing(lambda task: Node(task).wait_for_turn())], ONE, background=True)).run(nr)
+    report = Chain("c", Stage("early", [doing(take_turn)], ONE, background=True)).run(nr)
     assert "a background stage must not do this" in report.stage("early").host("one").tasks[0].error
     with pytest.raises(UsageError, match="a background stage cannot have"):
         Stage("early", [interrupts_host(doing())], ONE, background=True)
