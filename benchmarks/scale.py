@@ -8,11 +8,13 @@ behind a firewall does. They cost the whole time limit of a login, 10 s. HOSTS i
 
 from __future__ import annotations
 
+import multiprocessing
 import os
 import resource
 import sys
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -32,16 +34,21 @@ ENGINE_HOSTS = 2000
 
 
 def main(count: int = 1000) -> None:
-    print("| | |\n| --- | --- |")
-    for measure in (open_inventory, engine, lambda folder: dead_hosts(folder, count)):
-        if not (child := os.fork()):  # each figure of memory is that of one process
-            with tempfile.TemporaryDirectory() as folder:
-                os.environ["XDG_STATE_HOME"] = folder
-                for title, figure in measure(Path(folder)):
-                    print(f"| {title} | {figure} |", flush=True)
-            return
-        if os.waitpid(child, 0)[1]:
+    print("| | |\n| --- | --- |", flush=True)
+    for measure in (open_inventory, engine, partial(dead_hosts, count=count)):
+        # A new process for each figure of memory.
+        process = multiprocessing.get_context("spawn").Process(target=print_rows, args=(measure,))
+        process.start()
+        process.join()
+        if process.exitcode:
             sys.exit(1)
+
+
+def print_rows(measure: Callable[[Path], Iterator[tuple[str, str]]]) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        os.environ["XDG_STATE_HOME"] = folder
+        for title, figure in measure(Path(folder)):
+            print(f"| {title} | {figure} |", flush=True)
 
 
 def inventory(folder: Path, hosts: list[str], defaults: str = "{}") -> Nornir:
