@@ -7,11 +7,14 @@ import contextlib
 import os
 import socket
 import threading
+import time
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import asyncssh
 
+from nornir_stack.changes import PLACE
 from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.connections.shell.connection import ShellConnection
@@ -24,6 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
 CONNECT_SECONDS = 10.0
+_SILENT_SECONDS = 0.5  # a host that is up accepts a TCP connection sooner, also from another continent
 _CHANNEL_SECONDS = 30.0  # PAM may start a systemd for the user first
 _KEEPALIVE_SECONDS, _KEEPALIVE_COUNT = 5.0, 3  # to notice a connection that hangs
 _USER_CONFIG = Path("~/.ssh/config")
@@ -62,24 +66,50 @@ class SshPlugin(Plugin[ShellConnection]):
         if not login.hostname:
             raise UsageError("The connection 'ssh' needs a hostname.")
         timeout = connect_timeout or CONNECT_SECONDS
-        has_credentials = True
+        has_credentials, near = True, None
         try:
             options = _client_options(login, known_hosts=known_hosts, client_keys=client_keys, config=config)
             has_credentials = bool(options.client_keys or options.agent_path or options.password)
             jump = open_shell() if open_shell and not _has_own_proxy(options) else None
             near = jump.open_socket((options.host, options.port)) if jump else None
+            started = time.monotonic()
+            near = near or _open_tcp(options, timeout)
             # `config` again: a jump host is looked up in these files too
             opening = asyncssh.connect(
                 login.hostname, options.port, options=options, config=config or (), sock=near, **_fast_options(options)
             )
-            connection = run_in_loop(asyncio.wait_for(opening, timeout))
+            connection = run_in_loop(asyncio.wait_for(opening, timeout - (time.monotonic() - started)))
         except (OSError, asyncssh.Error, asyncio.TimeoutError, TimeoutError, ValueError) as error:
+            if near:
+                near.close()
             attempt = LoginAttempt(login.hostname, login.port or 22, login.username, known_hosts, timeout, has_credentials)
             raise to_connection_error(error, attempt) from None
         # the socket does not know the address behind a ProxyCommand or ProxyJump
         transport = SshTransport(connection, f"{options.host}:{options.port}", connect_timeout or _CHANNEL_SECONDS)
         become_root = transport.user != "root" if sudo is None else sudo
         return ShellConnection(transport, Sudo(sudo_password) if become_root else None)
+
+
+def _open_tcp(options: asyncssh.SSHClientConnectionOptions, timeout: float) -> socket.socket | None:
+    """Connect to the host, and let another host begin if this one is silent. Return None if asyncssh has to find the way.
+
+    This runs in the thread of the task, where only the kernel decides whether the host is silent. In a busy event loop all hosts would
+    look silent, and more logins would make the loop still busier.
+    """
+    if options.tunnel or options.proxy_command or options.family or _is_read_again(options):
+        return None
+    connect = partial(socket.create_connection, (options.host, options.port), source_address=options.local_addr)
+    if timeout > _SILENT_SECONDS:
+        with contextlib.suppress(TimeoutError):
+            return connect(_SILENT_SECONDS)
+        PLACE.get().leave()
+        timeout -= _SILENT_SECONDS
+    return connect(timeout)
+
+
+def _is_read_again(options: asyncssh.SSHClientConnectionOptions) -> bool:
+    """Check whether asyncssh reads ssh_config again with the final name of the host, which can have other settings."""
+    return bool(options.canonicalize_hostname or options.config.has_match_final())
 
 
 def _has_own_proxy(options: asyncssh.SSHClientConnectionOptions) -> bool:
@@ -114,8 +144,8 @@ def _client_options(
 
 def _fast_options(options: asyncssh.SSHClientConnectionOptions) -> dict[str, Any]:
     """Return options that change nothing but the time that a connection takes."""
-    if options.canonicalize_hostname or options.config.has_match_final():
-        return {}  # asyncssh reads ssh_config again with the final name, which can have other settings
+    if _is_read_again(options):
+        return {}
     found: dict[str, Any] = {}
     known = options.known_hosts
     if isinstance(known, (str, list)) and (files := [known] if isinstance(known, str) else known or _default_known_hosts()):
