@@ -156,6 +156,8 @@ class MySqlConnection:
                 # SHOW.
                 init_command="SET SESSION TRANSACTION READ ONLY",
                 defer_connect=True,
+                # The Unix socket needs no TLS. PyMySQL 1.2 would load all CA certificates for it, which takes 0.14 seconds.
+                ssl_disabled=not self._username,
             )
             try:
                 link.connect(server)

@@ -105,6 +105,12 @@ def test_root_needs_no_password(db: MySqlConnection) -> None:
     assert db.read("SELECT CURRENT_USER() AS who, %s AS n", (7,)) == [{"who": "root@localhost", "n": 7}]
 
 
+def test_the_socket_needs_no_certificates(db: MySqlConnection, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The login by the Unix socket does not load the CA certificates of the controller."""
+    monkeypatch.delattr("ssl.create_default_context")
+    assert db.read("SELECT 1 AS one") == [{"one": 1}]
+
+
 def test_show_works(db: MySqlConnection) -> None:
     """SHOW returns rows by column name."""
     assert db.read("SHOW GLOBAL STATUS LIKE 'uptime'")[0]["Variable_name"] == "Uptime"
