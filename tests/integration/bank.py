@@ -59,6 +59,7 @@ class Client:
             connect_timeout=_SECONDS,
             read_timeout=_SECONDS,
             write_timeout=_SECONDS,
+            ssl_disabled=True,  # otherwise each attempt loads all CA certificates, and slows the recovery that it waits for
         )
         try:
             with link.cursor() as cursor:
