@@ -99,5 +99,4 @@ def restart_member(task: Task) -> Result[Member]:
     require_no_leftovers(node, now)
     if not now.running:
         prepare_to_join(node, now)
-    start_service(node, product.unit, verb="restart", diff=f"+{node.name} restarts")
-    return node.result(lambda: read_member(node))
+    return start_service(node, product.unit, verb="restart", diff=f"+{node.name} restarts")

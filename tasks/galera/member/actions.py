@@ -178,8 +178,7 @@ def join(task: Task, *, seen: Position) -> Result[Member]:
     require_position(node, now.position, seen)
     prepare_to_join(node, now)
     _, product = get_member_settings(node)
-    start_service(node, product.unit, diff=f"+{node.name} joins")
-    return node.result(lambda: read_member(node))
+    return start_service(node, product.unit, diff=f"+{node.name} joins")
 
 
 def prepare_to_join(node: Node, now: Member) -> None:
@@ -236,5 +235,4 @@ def restart_without_bootstrap(task: Task, *, bootstrapped: bool = False) -> Resu
         stopping = command("systemctl", "stop", product.bootstrap_unit)
         run_while_progressing(node, stopping, diff=f"-{node.name} in service", drained=drained)
         drained = False
-    start_service(node, product.unit, verb="restart", diff=f"+{node.name} restarts normally", drained=drained)
-    return node.result(lambda: read_member(node))
+    return start_service(node, product.unit, verb="restart", diff=f"+{node.name} restarts normally", drained=drained)

@@ -13,7 +13,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, read_m
 from nornir_stack.tasks.galera.member.probe import PROCESSES
 
 if TYPE_CHECKING:
-    from nornir_stack import Command, Node, Output
+    from nornir_stack import Command, Node, Output, Result
     from nornir_stack.tasks.galera.planning.member import Member
 
 # An SST of a large database takes long. It may, as long as the data directory changes: that is where data are received, prepared and
@@ -90,13 +90,13 @@ def wait_for_transition(node: Node, *, has_primary: bool = True) -> Member:
         limit = STILL_SECONDS if now.wsrep else STUCK_SECONDS
         if time.monotonic() - since > (SEEK_SECONDS if now.seeks_component and not has_primary else limit):
             break
-        node.read("sleep", f"{pause:g}")
-        pause = min(2 * pause, 1.0)
+        node.read("sleep", f"{pause:.2f}")
+        pause = min(1.25 * pause, 1.0)
     return now
 
 
-def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "", drained: bool = False) -> None:
-    """Start a unit, or with the verb `restart` restart it. Return when the member has caught up.
+def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "", drained: bool = False) -> Result[Member]:
+    """Start a unit, or with the verb `restart` restart it. Return the state of the member when it has caught up.
 
     A unit that fails is stopped. systemd would start it again every few seconds (Restart=on-abnormal), and each time the member would
     join and leave the cluster, and perhaps request an SST.
@@ -108,12 +108,9 @@ def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "",
         CommandError: The start failed. The error has the last errors of the server.
     """
     done = run_while_progressing(node, command("systemctl", verb, unit), diff=diff, drained=drained, check=False)
-    if node.dry_run:
-        return
-    if done.ok:
+    if node.dry_run or done.ok:
         wait_for_mariadb_upgrade(node)
-        wait_for_transition(node)
-        return
+        return node.result(lambda: wait_for_transition(node))
     errors = node.read(sh(_READ_ERRORS, unit, label=f"journal of {unit}"), exit_codes=None).stdout.strip()
     node.change("systemctl", "stop", unit, exit_codes=None, diff=f"-{node.name} keeps trying to start")
     first = done.stderr.strip().partition("\n")[0]
