@@ -1,4 +1,4 @@
-"""Accounts, backups and restores on MariaDB 11.8, while clients write through the load balancer. Each command runs twice."""
+"""Operations on a cluster of MariaDB 11.8, while clients write through the load balancer. Each command runs twice."""
 
 from __future__ import annotations
 
@@ -17,11 +17,12 @@ from nornir_stack.tasks.galera.list_backups import list_backups
 from nornir_stack.tasks.galera.remove_accounts import remove_accounts
 from nornir_stack.tasks.galera.restore import restore
 from nornir_stack.tasks.galera.restore_database import restore_database
+from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.loadbalancer.deploy import deploy
-from tests.integration.backup_lab import STORE, WIPE, Kept, s3_bucket
+from tests.integration.backup_lab import HOME, STORE, WIPE, Kept, s3_bucket
 from tests.integration.bank import ACCOUNTS, START
-from tests.integration.cluster_lab import DB, PASSWORD, measured
-from tests.integration.life import well
+from tests.integration.cluster_lab import DATADIR, DB, PASSWORD, inside, measured
+from tests.integration.life import recovered, well
 from tests.integration.served import Served, wait_for_transfers
 
 if TYPE_CHECKING:
@@ -70,6 +71,53 @@ def test_accounts(cluster: Site) -> None:
     assert not cluster.can_log_in("ed", "--skip-ssl")
 
 
+def test_a_grant_leaves_the_inventory(cluster: Site) -> None:
+    """The user loses this grant on all members and keeps the other one, but only after the dry run."""
+    line = f"        - {{name: less, password: !secret file:{cluster.folder}/password, grants: [%s]}}\n"
+    with cluster.under_load("a revoked grant"):
+        cluster.write(galera=line % "SELECT ON my_test_db.*, DELETE ON my_test_db.*")
+        well(cluster.form())
+        cluster.write(galera=line % "SELECT ON my_test_db.*")
+        shown = cluster.cli("run", "galera.remove_accounts", "--dry-run").said
+        assert all("GRANT SELECT, DELETE ON" in text for text in cluster.rows("SHOW GRANTS FOR less").values())
+        measured(re.findall(r"revoke DELETE.*", shown)[0])
+        well(cluster.run(remove_accounts(confirm=re.findall(r"confirm=(\w+)", shown)[0])))
+        assert well(cluster.run(remove_accounts())).changed == ()
+    assert all("GRANT SELECT ON" in text for text in cluster.rows("SHOW GRANTS FOR less").values())
+    cluster.write()
+
+
+def test_a_new_provider_option(cluster: Site) -> None:
+    """A rolling restart applies the option to all members. The options of the library stay."""
+    with cluster.under_load("a new provider option, by a rolling restart"):
+        cluster.write(galera="      provider_options: {gcs.fc_limit: 64}\n")
+        well(cluster.form())
+        well(cluster.run(rolling_restart()))
+        assert well(cluster.run(rolling_restart())).changed == ()
+    for options in cluster.rows("SELECT @@wsrep_provider_options").values():
+        assert {"gcs.fc_limit = 64", f"gcache.size = {16 << 20}"} <= set(options.split("; "))
+    cluster.write()
+
+
+def test_the_writer_is_not_the_donor(cluster: Site) -> None:
+    """db1 takes the writes, so db2 gets the missed writes from db3, and an empty db3 gets all data from db2."""
+    with cluster.under_load("an IST and an SST") as bank:
+        cluster.stopped("db2")
+        wait_for_transfers(bank)
+        recovered(cluster)
+        cluster.stopped("db3")
+        inside(cluster.lab, "db3", f"find {DATADIR} -mindepth 1 -delete")
+        recovered(cluster)
+    assert (cluster.donor_of("db2"), cluster.donor_of("db3")) == ("db3", "db2")
+
+
+def test_all_members_crash(cluster: Site) -> None:
+    """The recovery keeps each acknowledged commit."""
+    with cluster.under_load("recovery of three crashed members"):
+        cluster.killed()
+        recovered(cluster)
+
+
 def test_a_backup_on_its_member(cluster: Site) -> None:
     """The dry run and galera.status warn about a backup that stays on its member. The status also has the time for an IST."""
     with cluster.under_load("backup to a folder"):
@@ -88,6 +136,8 @@ def test_backup_drill_and_one_table(cluster: Site) -> None:
     with cluster.under_load("backup to a host"):
         well(cluster.run(backup(storage_host=STORE)))
         well(cluster.run(backup(storage_host=STORE, incremental=True)))
+    full = cluster.manifest(cluster.labels()[0])
+    measured(f"zstd: {full['unpacked_size']} bytes of data need {full['size']} bytes")
     with cluster.under_load("restore drill"):
         for _ in range(2):
             result = well(cluster.run(restore_drill.test_restore(storage_host=STORE))).value(
@@ -103,9 +153,23 @@ def test_backup_drill_and_one_table(cluster: Site) -> None:
     assert set(cluster.rows("SELECT SUM(balance) FROM rescue.account").values()) == {f"{ACCOUNTS * START}\n"}
 
 
+def test_the_drill_in_the_schedule(cluster: Site) -> None:
+    """The weekly job restores the backup of the nightly job, and is silent. It reports a damaged backup once."""
+    with (cluster.folder / "defaults.yaml").open("a") as defaults:
+        defaults.write(f"  schedule: {{backup_host: {STORE}}}\n")
+    with cluster.under_load("scheduled backup and drill"):
+        assert [cluster.cli("schedule", "run", job).said for job in ("backup", "restore")] == ["", ""]
+        inside(cluster.lab, STORE, f"printf x >>{HOME}/{cluster.labels()[-1]}/data.tar.zst")
+        shown = cluster.cli("schedule", "run", "restore").said
+        assert "data.tar.zst" in shown
+        assert cluster.cli("schedule", "run", "restore").said == ""
+    measured(" ".join(shown.split()))
+    cluster.write()
+
+
 @pytest.mark.skipif(not shutil.which("micromamba"), reason="the S3 server comes from conda-forge, by micromamba")
 def test_backup_to_a_bucket(cluster: Site, tmp_path: Path) -> None:
-    """Backups and the binary logs after them reach the bucket."""
+    """Backups and the binary logs after them reach the bucket. The server stores them encrypted."""
     with s3_bucket(cluster, tmp_path), cluster.under_load("backup to a bucket"):
         well(cluster.run(backup()))
         well(cluster.run(backup(incremental=True)))
@@ -113,6 +177,10 @@ def test_backup_to_a_bucket(cluster: Site, tmp_path: Path) -> None:
         wait_for(lambda: cluster.streamed("db3") > ended, 120, "the binary logs in the bucket")
         listed = " ".join(well(cluster.run(list_backups(max_age="1h"))).stage("backups").decided)
         assert all(f"bucket {label}: " in listed for label in cluster.labels("db3")[-2:])
+        # The first text begins each file that rclone has encrypted. The second is in each manifest.
+        count = "find /srv/s3 -type f -exec cat {} + | grep -a -c %s || true"
+        encrypted, plain = (int(inside(cluster.lab, STORE, count % text)) for text in ("RCLONE", "unpacked_size"))
+        assert (encrypted > 0, plain) == (True, 0)
 
 
 def test_all_members_lost(cluster: Site) -> None:
