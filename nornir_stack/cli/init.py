@@ -1,4 +1,4 @@
-"""The command `init`: write a first inventory, with a script and a notebook for it."""
+"""The command `init`: write a first inventory, with a script, a notebook and a schedule for it."""
 
 from __future__ import annotations
 
@@ -8,15 +8,20 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.cloud_inventory import IMAGE_URL, QUESTIONS, ask, create_secrets, print_next_steps, render
+from nornir_stack.cli.jobs import fitting_jobs
 from nornir_stack.cli.output import print_line
+from nornir_stack.cli.schedule import site_of
+from nornir_stack.cli.schedule_files import crontab_files
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
+from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
 
 if TYPE_CHECKING:
     from argparse import Namespace
     from collections.abc import Mapping
 
+    from nornir_stack.inventory import LoadedInventory
     from nornir_stack.inventory.writer import InventoryData
 
 _TEMPLATES = Path(__file__).with_name("templates")
@@ -28,6 +33,7 @@ _NEXT = """\
   inventory/     your hosts and their settings. Begin with hosts.yaml
   status.py      a script that reads all hosts
   explore.ipynb  the same in a notebook, and the health of all hosts
+  cron.d/        a schedule of checks and backups. Copy it to /etc/cron.d, or use `schedule install`
 
 Next steps:
   cd {directory}
@@ -52,16 +58,12 @@ def command(args: Namespace) -> int:
         return _write_cloud(args, folder)
     found = _read_source(args)
     inventory = found.files() if found else {name: _read(name) for name in _INVENTORY}
-    files = {f"inventory/{name}": text for name, text in inventory.items()} | tools()
-    if (folder / _EDITOR_FILE).exists():  # of another project in the same folder
-        del files[_EDITOR_FILE]
-    write_new_files(folder, files)
-    (folder / "status.py").chmod(0o755)
+    loaded = _write_folder(folder, inventory)
     chain = found.first_check if found else "galera.deploy"
     print_line(_NEXT.format(folder=folder, directory=shlex.quote(str(folder)), chain=chain))
     for note in found.notes if found else ():
         print_line(f"\n{note}")
-    load(folder / "inventory").require()
+    loaded.require()
     return 0
 
 
@@ -71,11 +73,26 @@ def _write_cloud(args: Namespace, folder: Path) -> int:
     image, secrets = folder / IMAGE_URL.rpartition("/")[2], folder / "secrets"
     paths = {"folder": str(folder / "inventory"), "secrets": str(secrets), "image": str(image)}
     files = render(machine, **paths, public_key=create_secrets(secrets))
-    write_new_files(folder, {f"inventory/{name}": text for name, text in files.items()} | tools())
-    (folder / "status.py").chmod(0o755)
+    loaded = _write_folder(folder, files)
     print_next_steps(folder, machine, image)
-    load(folder / "inventory").require()
+    loaded.require()
     return 0
+
+
+def _write_folder(folder: Path, inventory: Mapping[str, str]) -> LoadedInventory:
+    """Write the files of an inventory, its tools and its schedule. Return the loaded inventory."""
+    site = site_of(folder / "inventory")
+    crontab = f"cron.d/{site.crontab}"  # its jobs depend on the roles, so it gets its content last
+    files = {f"inventory/{name}": text for name, text in inventory.items()} | tools() | {crontab: ""}
+    if (folder / _EDITOR_FILE).exists():  # of another project in the same folder
+        del files[_EDITOR_FILE]
+    write_new_files(folder, files)
+    (folder / "status.py").chmod(0o755)
+    loaded = load(folder / "inventory")
+    jobs = fitting_jobs(loaded.inventory, schedule_settings(loaded.inventory))
+    (folder / crontab).write_text(crontab_files(site, jobs)[site.crontab], encoding="utf-8")
+    (folder / crontab).chmod(0o644)  # cron ignores a file that a group can write
+    return loaded
 
 
 def _read_source(args: Namespace) -> InventoryData | None:

@@ -139,7 +139,7 @@ def _init(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None
     init = _command(
         commands,
         "init",
-        "write a first inventory, with a script and a notebook",
+        "write a first inventory, with a script, a notebook and a schedule",
         """\
 No file is overwritten, and no host is changed.
 

@@ -51,15 +51,24 @@ _PENDING, _INTERRUPTED = 3, 130
 
 def command(args: Namespace) -> int:
     """Run a verb of `schedule`."""
-    folder = Path(args.inventory).resolve()
-    if not folder.is_dir():
+    site = site_of(Path(args.inventory))
+    if not site.inventory.is_dir():
         raise UsageError(f"Inventory folder '{args.inventory}' does not exist. Name a folder with -i DIR.")
-    site = Site(folder, os.environ.get("SUDO_USER") or getpass.getuser(), program_path())
     if args.verb == "run":
         return _run(site, args)
     if args.verb == "show":
         return _show(site)
     return _install(site, () if args.verb == "remove" else _jobs(site), dry_run=args.dry_run)
+
+
+def site_of(inventory: Path) -> Site:
+    """Return how the jobs of an inventory run: with this installation, as the user who called `sudo`."""
+    return Site(inventory.resolve(), os.environ.get("SUDO_USER") or getpass.getuser(), program_path())
+
+
+def _uses_timers(site: Site) -> bool:
+    """Check whether systemd starts the jobs. With an installed crontab it does not, or each job would run twice."""
+    return _BOOTED.is_dir() and not (CRONTABS / site.crontab).exists()
 
 
 def _jobs(site: Site) -> tuple[Job, ...]:
@@ -83,9 +92,9 @@ def _jobs(site: Site) -> tuple[Job, ...]:
 
 def _install(site: Site, jobs: tuple[Job, ...], *, dry_run: bool) -> int:
     """Write the files of these jobs, delete those of all others, and start the new timers."""
-    has_systemd = _BOOTED.is_dir()
-    folder = UNITS if has_systemd else CRONTABS
-    wanted = (systemd_files if has_systemd else crontab_files)(site, jobs) if jobs else {}
+    timers = _uses_timers(site)
+    folder = UNITS if timers else CRONTABS
+    wanted = (systemd_files if timers else crontab_files)(site, jobs) if jobs else {}
     found = read_files(site, folder)
     changes = plan_files(site, wanted, found)
     for name in changes.foreign:
@@ -95,10 +104,10 @@ def _install(site: Site, jobs: tuple[Job, ...], *, dry_run: bool) -> int:
     if not changes.write and not changes.delete:
         print_line("The schedule is up to date." if jobs else f"No jobs of {site.inventory} are installed.")
         return 0
-    if has_systemd:
+    if timers:
         _stop_timers(changes.delete)
     _change_files(folder, changes)
-    if has_systemd:
+    if timers:
         _start_timers([name for name in changes.write if name.endswith(".timer")], found)
     if jobs:
         print_line(f"{len(jobs)} jobs run as the user {site.user}. `nornir-stack schedule show` lists them.")
@@ -154,11 +163,11 @@ def _systemctl(*words: str) -> str:
 
 def _show(site: Site) -> int:
     jobs = _jobs(site)
-    has_systemd = _BOOTED.is_dir()
-    installed = read_files(site, UNITS if has_systemd else CRONTABS)
+    timers = _uses_timers(site)
+    installed = read_files(site, UNITS if timers else CRONTABS)
     for job in jobs:
-        name = f"{unit_name(site, job)}.timer" if has_systemd else f"nornir-stack-{site.name}"
-        when = (_next_start(name) if has_systemd else f"at {job.cron}") if name in installed else "not installed"
+        name = f"{unit_name(site, job)}.timer" if timers else site.crontab
+        when = (_next_start(name) if timers else f"at {job.cron}") if name in installed else "not installed"
         print_line(f"{job.name:13} {when:36} {job.summary}")
         for step in job.steps:
             print_line(f"{'':13} {' '.join([step.command, step.chain, *step.words])}")

@@ -48,6 +48,11 @@ class Site:
         folder = self.inventory.parent if self.inventory.name == "inventory" else self.inventory
         return re.sub(r"[^a-z0-9]+", "-", folder.name.lower()).strip("-") or "site"
 
+    @property
+    def crontab(self) -> str:
+        """The name of the file in /etc/cron.d."""
+        return f"nornir-stack-{self.name}"
+
     def command(self, job: Job) -> list[str]:
         return [self.program, "schedule", "run", job.name, "--inventory", str(self.inventory)]
 
@@ -126,7 +131,7 @@ def crontab_files(site: Site, jobs: Iterable[Job]) -> dict[str, str]:
         folder = shlex.quote(str(site.inventory.parent)).replace("%", "\\%")
         delay = f"sleep $(shuf -n 1 -i 0-{job.delay})"
         lines += [f"# {job.summary}", f"{job.cron} {site.user} cd {folder} && {delay} && {command}"]
-    return {f"nornir-stack-{site.name}": _signed(site, "\n".join([*lines, ""]))}
+    return {site.crontab: _signed(site, "\n".join([*lines, ""]))}
 
 
 def _signed(site: Site, text: str) -> str:

@@ -1,13 +1,16 @@
-"""`nornir-stack init`: a first inventory, a script and a notebook that work at once."""
+"""`nornir-stack init`: a first inventory, a script, a notebook and a schedule that work."""
 
 from __future__ import annotations
 
 import json
+import os
+import re
 import subprocess
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack.cli import schedule
 from nornir_stack.cli.main import main
 from nornir_stack.inventory import load
 
@@ -17,7 +20,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.slow
 
 FILES = [
-    *(".vscode/settings.json", "explore.ipynb", "inventory/.schema.json"),
+    *(".vscode/settings.json", "cron.d/nornir-stack-my-cloud", "explore.ipynb", "inventory/.schema.json"),
     *("inventory/defaults.yaml", "inventory/groups.yaml", "inventory/hosts.yaml", "status.py"),
 ]
 
@@ -66,6 +69,28 @@ def test_the_notebook_runs(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Non
         if cell["cell_type"] == "code":
             exec(compile("".join(cell["source"]), "cell", "exec", dont_inherit=True), names)  # noqa: S102  as Jupyter does
     assert not names["survey"].missing
+
+
+def test_the_schedule_runs(folder: Path, tmp_path: Path) -> None:
+    """The line of the job `status` works with the environment of cron. It reports that the cluster does not exist, and only once."""
+    (line,) = re.findall(r".* schedule run status .*", (folder / "cron.d/nornir-stack-my-cloud").read_text())
+    command = re.sub(r"sleep \$\(.*?\)", "true", line.split(maxsplit=6)[6])
+    environment = {"HOME": str(tmp_path), "PATH": os.defpath}
+    first, second = (
+        subprocess.run(["sh", "-c", command], env=environment, capture_output=True, text=True, check=True) for _ in range(2)
+    )
+    assert first.stdout.startswith("my-cloud galera.status: problem since")
+    assert (second.stdout, second.stderr) == ("", "")
+
+
+def test_a_copied_schedule_gets_no_timers(
+    folder: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """With systemd, `schedule install` accepts the file in /etc/cron.d as its own. Timers would run each job twice."""
+    monkeypatch.setattr(schedule, "CRONTABS", folder / "cron.d")
+    monkeypatch.setattr(schedule, "_BOOTED", folder)
+    assert main(["schedule", "install", "--dry-run", "-i", str(folder / "inventory")]) == 0
+    assert capsys.readouterr().out.endswith("There is nothing to change.\n")
 
 
 def test_a_second_run_changes_nothing(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
