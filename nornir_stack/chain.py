@@ -127,8 +127,8 @@ class Stage:
     always: bool = False
 
     def __post_init__(self) -> None:
+        require_selector(f"Stage '{self.name}'", self.hosts)  # first, because it also finds hosts and tasks in the wrong order
         _ = self.bound  # wrong arguments are an error before the run
-        require_selector(f"Stage '{self.name}'", self.hosts)
 
     @property
     def bound(self) -> tuple[BoundTask, ...]:

@@ -10,6 +10,7 @@ import signal
 import sys
 import traceback
 from argparse import _SubParsersAction
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.output import escape_unencodable, exit_code, ignore_broken_pipe, print_error, print_line
@@ -19,12 +20,18 @@ from nornir_stack.execution.signals import handled_signals
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
     from types import FrameType
 
 _INTERRUPTED = 130
 _MODULES = {"check": "run", "list": "list_command"}
 _WITH_PARAMETERS = {"run", "check", "explain"}
+# Options of Ansible and pyinfra.
+_FOREIGN_OPTIONS = {
+    "--check": "Use --dry-run.",
+    "--diff": "A dry run shows diffs. In a real run, use -v.",
+    "--parallel": "Use --forks.",
+}
 _FRAMES = -3  # the last frames of a traceback show the place of the error
 
 
@@ -39,8 +46,11 @@ def main(argv: Sequence[str] | None = None) -> int:
         import argcomplete  # noqa: PLC0415  only while completing
 
         argcomplete.autocomplete(parser)
-    args, extra = parser.parse_known_args(argv)
-    args.command_line = shlex.join(["nornir-stack", *(sys.argv[1:] if argv is None else argv)])
+    words = list(sys.argv[1:] if argv is None else argv)
+    if words[:1] == ["exec"] and "-h" in words[2:] and not words[1].startswith("-"):  # `exec df -h /` does not ask for help
+        _ask_for_quotes(parser, takewhile(lambda word: not commands_with(parser, word), words[1:]))
+    args, extra = parser.parse_known_args(words)
+    args.command_line = shlex.join(["nornir-stack", *words])
     if args.command in _WITH_PARAMETERS:
         # argparse does not find parameters between options
         args.words += [word for word in extra if not word.startswith("-")]
@@ -49,7 +59,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         option = extra[0].partition("=")[0]
         parser.error(f"`{_name(args)}` does not have the option {option}. Use it with: {', '.join(commands)}")
     if extra and args.command == "exec":
-        parser.error(f"Quote the command: nornir-stack exec {shlex.quote(' '.join([args.script, *extra]))}")
+        _ask_for_quotes(parser, [args.script, *extra])
     if extra:
         parser.error(f"unknown option {extra[0]}" + _hint(args, extra[0]))
     if args.version:
@@ -115,7 +125,13 @@ def version() -> str:
     return importlib.metadata.version("nornir-stack")
 
 
+def _ask_for_quotes(parser: ArgumentParser, words: Iterable[str]) -> None:
+    parser.error(f"Quote the command: nornir-stack exec {shlex.quote(' '.join(words))}")
+
+
 def _hint(args: Namespace, option: str) -> str:
+    if args.command in _WITH_PARAMETERS and option in _FOREIGN_OPTIONS:
+        return f". {_FOREIGN_OPTIONS[option]}"
     if args.command in _WITH_PARAMETERS and option.startswith("--"):
         name = option.lstrip("-").partition("=")[0]
         return f". Write parameters of {args.name} without dashes: {name}=..."

@@ -6,6 +6,7 @@ import importlib
 import inspect
 import sys
 from dataclasses import dataclass
+from difflib import get_close_matches
 from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
 
 # entry point group: kind of its functions
 GROUPS = {"nornir_stack.chains": "chain", "nornir_stack.operations": "task"}
+_SAME_GROUP = 0.8  # similarity of a word to the name of a group: one typing error
 
 
 @dataclass(frozen=True)
@@ -61,7 +63,12 @@ def find(name: str) -> Entry:
     for entry in known:
         if entry.name == name:
             return entry
-    hint = did_you_mean(name, [entry.name for entry in known]) or ". `nornir-stack list` shows all names."
+    if "." not in name and (
+        groups := get_close_matches(name, {entry.name.partition(".")[0] for entry in known}, n=1, cutoff=_SAME_GROUP)
+    ):
+        hint = f". `nornir-stack list {groups[0]}` shows the names in this group."
+    else:
+        hint = did_you_mean(name, [entry.name for entry in known]) or ". `nornir-stack list` shows all names."
     raise UsageError(f"Unknown chain or task '{name}'{hint}")
 
 

@@ -82,7 +82,7 @@ def resolve_run(name: str | None, known: list[str]) -> str:
         return fitting[0]
     if fitting:
         raise UsageError(f"{len(fitting)} runs match '{name}'. The last one is {fitting[-1]}.")
-    raise UsageError(f"Unknown run '{name}'{did_you_mean(name, known)} `nornir-stack report --list` shows all runs.")
+    raise UsageError(f"Unknown run '{name}'{did_you_mean(name, known) or '.'} `nornir-stack report --list` shows all runs.")
 
 
 def _has_report(run: str) -> bool:

@@ -204,7 +204,7 @@ def _run(site: Site, args: Namespace) -> int:
     found = {"inventory": Problems(errors, (check,))}
     jobs = {job.name: job for job in fitting_jobs(loaded.inventory, settings)}
     if not errors and args.job not in jobs:
-        raise UsageError(f"The inventory has no job '{args.job}'{did_you_mean(args.job, jobs)}")
+        raise UsageError(f"The inventory has no job '{args.job}'. Jobs: {', '.join(jobs)}.")
     with job_lock(history):
         if not errors:
             found |= _run_steps(site, jobs[args.job], history)
