@@ -141,7 +141,7 @@ def build_base_image(suite: str, on_progress: OnProgress) -> Path:
     """Build a Debian with systemd and sshd, and without Python. It was never booted."""
     with cached_build("base", suite, *BASE_PACKAGES) as (wanted, new):
         if new is not None:
-            on_progress(f"building the base image of {suite} (once, half a minute)")
+            on_progress(f"building the base image of {suite} (once, about a minute)")
             bootstrap(new, suite, BASE_PACKAGES)
             _use_mirror(new)
     return wanted

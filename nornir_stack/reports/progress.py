@@ -85,7 +85,8 @@ class History:
         if status.is_failure and not any(host.is_failure for host in hosts):  # the counts alone would look well
             counts = f"{word}  {counts}"
         line.append(f"  {counts.strip() or word}  {duration}", style if status.is_failure else "")
-        errors = list(part.errors.values()) if part else []
+        # In a dry run, a read can fail only because a change was not made. The host is then unknown, and did not fail.
+        errors = [text for host, text in part.errors.items() if event.data["hosts"].get(host) != Status.UNKNOWN] if part else []
         return [line, *(errors or [Text(f"    {problem}", "red") for problem in event.data["problems"]])]
 
 

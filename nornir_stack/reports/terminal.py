@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 import time
 from typing import TYPE_CHECKING
 
@@ -11,6 +12,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from nornir_stack.redaction import MASK
 from nornir_stack.reports.formatting import (
     count_hosts,
     count_statuses,
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
 
 _FILE_WIDTH = 4000  # columns
 _SHORT_DIFF = 10  # lines. A longer diff is printed only for the first host that has it
+_MASKED_LINES = re.compile(rf"^([-+ ]{re.escape(MASK)}\n)\1+", re.MULTILINE)
 _DIFF_STYLES = (("+++", "bold"), ("---", "bold"), ("@@", "cyan"), ("+", "green"), ("-", "red"))
 
 
@@ -233,9 +236,9 @@ def _change(stage: StageReport, host: HostReport, task: TaskReport) -> Iterator[
 
 
 def color_diff(diff: str) -> Text:
-    """Return a unified diff in colors."""
+    """Return a unified diff in colors. The masked lines of a key become one line."""
     text = Text()
-    for line in diff.rstrip("\n").split("\n"):
+    for line in _MASKED_LINES.sub(r"\1", diff).rstrip("\n").split("\n"):
         style = next((style for start, style in _DIFF_STYLES if line.startswith(start)), "dim")
         text.append(line + "\n", style)
     text.rstrip()

@@ -91,6 +91,12 @@ def test_a_failed_host_has_a_line_with_its_error() -> None:
     assert said.endswith("x prepare  1 failed  4.5 s\n    db1 failed: disk full\n")
 
 
+def test_an_unknown_host_did_not_fail() -> None:
+    """A dry run cannot read a server that it did not install. The error of this read is not shown."""
+    said = plain(part(), ended("db1", Status.FAILED, "no server answers"), part_end(Status.UNKNOWN, db1=Status.UNKNOWN))
+    assert said.endswith("? prepare  1 unknown  4.5 s\n")
+
+
 def test_the_problem_of_a_check_has_a_line() -> None:
     """It explains a failed stage without a failed host."""
     said = plain(part(), ended("db1", Status.OK), part_end(Status.FAILED, ("db2 is Donor, not Synced",), db1=Status.OK))

@@ -271,6 +271,11 @@ def test_a_notebook_shows_the_report() -> None:
     assert "1 changed on 1 host" in render_fragment(GOOD)
 
 
+def test_a_masked_key_is_one_line() -> None:
+    """The old and the new key each have a line. Other equal lines stay."""
+    assert color_diff("-********\n" * 9 + "+********\n" * 9 + "+a\n+a\n").plain == "-********\n+********\n+a\n+a"
+
+
 def test_a_long_diff_is_printed_once() -> None:
     """Other hosts with the same diff name the first one. A host whose diff differs in one line has its whole diff."""
     diffs = {"db1": "+a\n" * 20, "db2": "+a\n" * 20, "db3": "+a\n" * 20 + "+b\n"}
