@@ -94,6 +94,8 @@ def _install(site: Site, jobs: tuple[Job, ...], *, dry_run: bool) -> int:
     """Write the files of these jobs, delete those of all others, and start the new timers."""
     timers = _uses_timers(site)
     folder = UNITS if timers else CRONTABS
+    if jobs and not dry_run and not folder.is_dir():
+        raise UsageError(f"This machine does not run systemd, and {folder} does not exist. Install the package cron.")
     wanted = (systemd_files if timers else crontab_files)(site, jobs) if jobs else {}
     found = read_files(site, folder)
     changes = plan_files(site, wanted, found)

@@ -167,6 +167,13 @@ def test_install_show_and_remove(crontabs: Path, capsys: pytest.CaptureFixture[s
     assert [path.name for path in crontabs.iterdir()] == ["popularity-contest"]
 
 
+def test_a_machine_without_cron(crontabs: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """A minimal Debian in a container has neither systemd nor cron. The error names the package."""
+    crontabs.rmdir()
+    assert main(["schedule", "install"]) == 2
+    assert "Install the package cron." in capsys.readouterr().err
+
+
 @pytest.fixture
 def made_up_job(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
     """Replace the job `status` by steps of the tests."""
