@@ -175,7 +175,9 @@ def test_retention_of_an_old_ceilometer(lab: Lab) -> None:
 
     def kept(*, dry_run: bool = False) -> Report:
         with nornir(lab, {"controller": ["conf1"]}) as nr:
-            return Chain("trial", Stage("it", [bind(retention, days=31)], hosts("conf1"))).run(nr, dry_run=dry_run)
+            return Chain("trial", Stage("it", [bind(retention, days=31, history=False)], hosts("conf1"))).run(
+                nr, dry_run=dry_run
+            )
 
     assert kept(dry_run=True).exit_code == 3
     assert "time_to_live = 99" in inside(lab, f"cat {path}")

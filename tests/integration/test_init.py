@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING
 import libvirt
 import pytest
 
+from nornir_stack import role, survey
 from nornir_stack.cli.main import main
 from nornir_stack.inventory import load
 from nornir_stack.tasks.vm.deploy import deploy
+from nornir_stack.tasks.vm.lifecycle import status
 from tests.integration.hypervisors import sockets
 from tests.integration.libvirtd import reason_against
 
@@ -51,5 +53,7 @@ def test_a_hypervisor_stays_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixtu
         assert (sorted(loaded.inventory.hosts), sorted(loaded.networks)) == (["hv1", "old-web"], ["default"])
         nr = loaded.nornir()
         report = deploy().run(nr, dry_run=True)
+        vms = survey(nr, status, role("hypervisor"))
         nr.close_connections()
+        assert list(vms["hv1"]) == ["old_web"]
         assert (report.exit_code, report.changed) == (0, ())

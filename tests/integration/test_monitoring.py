@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -17,6 +18,7 @@ from nornir_stack.tasks.monitoring.prometheus_config import FOLDER
 from tests import CASES_DIR
 from tests.integration.cluster_lab import DB, GALERA, inside
 from tests.integration.conftest import nornir
+from tests.integration.shown_output import shown_blocks
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -98,11 +100,8 @@ def test_a_dead_member_is_an_alert_until_it_returns(lab: Lab, nr: Nornir) -> Non
     wait_for_alerts(lab, [])
     lab.kill("db2")
     (alert,) = wait_for_alerts(lab, ["GaleraMemberDown"])
-    assert alert["annotations"] == {
-        "summary": "db2: MariaDB does not answer.",
-        "description": "2 of 3 members serve clients.",
-        "command": "nornir-stack run galera.recover",
-    }
+    (shown,) = shown_blocks()["tests/integration/test_monitoring.py"]
+    assert alert["annotations"] == dict(re.findall(r"(\w+): +(.+)", shown))
     lab.start("db2")
     report = recover().run(nr)
     assert report.exit_code == 0, report.to_json()

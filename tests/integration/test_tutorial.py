@@ -1,12 +1,14 @@
-"""The tutorial, as a new user follows it."""
+"""The tutorial and the commands of other pages, as a new user types them."""
 
 from __future__ import annotations
 
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
@@ -15,6 +17,7 @@ import pytest
 
 from tests import ROOT
 from tests.integration.shown_output import shown_blocks, unprinted_lines
+from tests.unit.shown_commands import typed_commands
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -26,6 +29,13 @@ _STOP_WHEN_STARTED = """>log 2>&1 &
 while kill -0 $! && ! grep -s 'is running at' log; do sleep 0.2; done
 kill -9 $!"""
 _BLOCK = re.compile(r"^```(?:sh|python)\n.*?^```$", re.MULTILINE | re.DOTALL)
+_PYTHON = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+# Paths and names of runs, as the pages have them.
+_AS_SHOWN = {
+    r"\S+/bin/nornir-stack": "/usr/local/bin/nornir-stack",
+    r"\S+/cloud/inventory": "/srv/cloud/inventory",
+    r"-[0-9a-f]{4}-dry": "-f0a1-dry",
+}
 
 
 def notebook(code: str) -> str:
@@ -63,6 +73,7 @@ def shell() -> Iterator[Callable[[str], str]]:
 
         def run(script: str) -> str:
             script = script.replace(INSTALLED, f"{home}/nornir-stack").replace("/etc/cron.d", home)
+            script = script.replace("/etc/bash_completion.d", home)
             command = ["sh", "-ec", f"[ ! -e ~/nornir-stack ] || . ~/nornir-stack/bin/activate\n{script}"]
             done = subprocess.run(
                 command, cwd=checkout, env=environment, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
@@ -90,3 +101,35 @@ def test_tutorial(shell: Callable[[str], str]) -> None:
     assert "is running at" in shell(f"{start} {_STOP_WHEN_STARTED}")
     shown = "".join(shown_blocks()[PAGE])
     assert unprinted_lines(shown, printed) == []
+
+
+def save_snippets() -> str:
+    """Return commands that save the Python snippets of all pages, and the two modules of "Write your own"."""
+    pages = [page for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")) if "nornir_stack.open(" in page.read_text()]
+    files = {
+        f"snippets/{page.parent.name}-{page.stem}-{number}.py": code
+        for page in pages
+        for number, code in enumerate(_PYTHON.findall(page.read_text()))
+        if "nornir_stack.open(" in code
+    }
+    for name in ("task", "chain"):
+        snippets = _PYTHON.findall((ROOT / f"docs/write-your-own/{name}.md").read_text())
+        files[f"cloud/my{name}s.py"] = "".join(code for code in snippets if "def " in code)
+    return "mkdir ~/snippets ~/cloud\n" + "".join(f"cat >~/{name} <<'END'\n{code}END\n" for name, code in files.items())
+
+
+@pytest.mark.campaign("minutes")
+def test_commands_of_the_other_pages(shell: Callable[[str], str]) -> None:
+    """Each command of tests/cases/docs/typed.txt has its exit code, and the outputs are those on the pages."""
+    shell(save_snippets())
+    lines = [
+        f"echo {shlex.quote(f'$ {command}')}\n{command}\ncode=$?; [ $code = {code} ] || echo FAILED: exit code $code"
+        for command, code in typed_commands()
+    ]
+    printed = shell("\n".join(["set +e; exec </dev/null", f"PATH={Path(sys.executable).parent}:$PATH", *lines]))
+    sys.stdout.write(printed)
+    assert [part for part in printed.split("\n$ ") if "FAILED: " in part.partition("\n")[2]] == []
+    for pattern, shown in _AS_SHOWN.items():
+        printed = re.sub(pattern, shown, printed)
+    blocks = shown_blocks()["tests/cases/docs/typed.txt"]
+    assert [line for block in blocks for line in unprinted_lines(block, printed)] == []

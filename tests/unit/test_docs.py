@@ -9,17 +9,28 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from jsonschema import Draft202012Validator
+from ruamel.yaml import YAML
 
+from nornir_stack import Chain, Node, Result, Stage, all_hosts
 from nornir_stack.cli import registry as catalogue
 from nornir_stack.cli.arguments import arguments
 from nornir_stack.cli.main import main
 from nornir_stack.cli.parser import build
+from nornir_stack.inventory.json_schema import inventory_schema
 from nornir_stack.inventory.roles import known_roles
-from tests import ROOT
+from nornir_stack.inventory.yaml_source import read_source
+from nornir_stack.tasks.galera.backups.windows import describe_windows
+from tests import CASES_DIR, ROOT
 from tests.integration.shown_output import shown_blocks, unprinted_lines
+from tests.unit.fleets import fleet
+from tests.unit.inventory.test_json_schema import plain
+from tests.unit.shown_commands import command_lines, typed_commands, uses_of, uses_on_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+    from nornir.core.task import Task
 
 pytestmark = pytest.mark.slow
 
@@ -128,6 +139,51 @@ def test_command_lines_are_taken(page: Path, line: str) -> None:
             arguments(catalogue.find(given.name).load(), given.words)
 
 
+def test_a_test_runs_each_command() -> None:
+    """Each shown command is in the tutorial or in typed.txt, or tests on hosts run its chain or task with each of its parameters.
+
+    tests/cases/docs/commands.yaml has the remaining commands, and no others.
+    """
+    listed = YAML(typ="safe", pure=True).load(CASES_DIR / "docs/commands.yaml")
+    for test in listed["run_by"]:
+        file, _, name = test.partition("::")
+        assert re.search(rf"\b{name}\b", (ROOT / file).read_text()), test
+    beginnings = tuple(line for part in listed.values() for lines in part.values() for line in lines)
+    typed = {*dict(typed_commands()), *command_lines((ROOT / "docs/tutorial/index.md").read_text())}
+    used = uses_on_hosts()
+    shown = {line for page in PAGES if page.name != "api.md" for line in command_lines(page.read_text())}  # api.md has Python
+    rest = sorted(line for line in shown - typed if not uses_of(line) or uses_of(line) - used)
+    assert [line for line in rest if not line.startswith(beginnings)] == [], "Add these commands to a test, or to typed.txt."
+    assert [one for one in beginnings if not any(line.startswith(one) for line in rest)] == []
+
+
+def test_a_test_compares_each_output() -> None:
+    """Each block with an output names the test that prints it."""
+    for page in PAGES:
+        text = page.read_text()
+        assert len(_RUN.findall(text)) == text.count("```text\n"), page.name
+    for test in shown_blocks():
+        file, _, name = test.partition("::")
+        assert f"def {name}(" in (ROOT / file).read_text() or not name, test
+
+
+def test_yaml_snippets_match_the_schema(tmp_path: Path) -> None:
+    """Each key of a snippet is a valid host, group, entry of the defaults, or setting."""
+    schema, file = inventory_schema(), tmp_path / "snippet.yaml"
+    hosts, defaults = (Draft202012Validator({**schema, "$ref": f"#/$defs/{name}"}) for name in ("hosts", "defaults"))
+    wrong = []
+    for page in PAGES:
+        for block in re.findall(r"^```yaml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL):
+            file.write_text(block)
+            source = read_source(file)
+            wrong += [f"{page.name}: {problem.text}" for problem in source.problems]
+            for key, value in plain(source.data).items():
+                host = {"host": {"data": value if key == "data" else {key: value}}}
+                if not (hosts.is_valid({key: value}) or hosts.is_valid(host) or defaults.is_valid({key: value})):
+                    wrong.append(f"{page.name}: {key}")
+    assert wrong == []
+
+
 def test_examples_of_the_help_can_be_typed() -> None:
     """Each example in `--help` names an existing chain or task with valid parameters."""
     texts = [build().format_help(), *(build().parse_args([word]).parser.format_help() for word in ("run", "check"))]
@@ -212,6 +268,42 @@ def test_output_of_a_wrong_inventory(
     Path("inventory/hosts.yaml").write_text(WRONG_NETWORKING)
     assert main(["inventory", "check"]) == INVENTORY_ERROR
     assert unprinted_here("test_output_of_a_wrong_inventory", capsys.readouterr().err) == []
+
+
+def test_output_of_a_misspelled_key(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """docs/reference/inventory.md shows the error for a typing error in the inventory of the demo."""
+    monkeypatch.chdir(tmp_path)
+    Path("inventory").mkdir()
+    for file in (ROOT / "inventory").glob("*.yaml"):
+        Path("inventory", file.name).write_text(file.read_text().replace("buffer_pool", "bufer_pool"))
+    assert main(["inventory", "check"]) == INVENTORY_ERROR
+    assert unprinted_here("test_output_of_a_misspelled_key", capsys.readouterr().err) == []
+
+
+def test_output_of_a_jump_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """docs/how-to/vms.md shows how the hosts of a cloud on one machine are reached."""
+    assert main(["init", str(tmp_path), "--cloud", "--name", "shop", "--memory", "64", "--address", "198.51.100.7"]) == 0
+    assert main(["inventory", "show", "-i", str(tmp_path / "inventory")]) == 0
+    assert unprinted_here("test_output_of_a_jump_host", capsys.readouterr().out) == []
+
+
+def test_output_of_a_refused_command() -> None:
+    """docs/explanation/rollback.md shows the error for a network change without a rollback."""
+
+    def link_up(task: Task) -> Result[None]:
+        node = Node(task)
+        node.change("ip", "link", "set", "host0", "up")
+        return node.result()
+
+    report = Chain("up", Stage("up", [link_up], all_hosts)).run(fleet({"network": ["n1"]}), dry_run=True)
+    assert unprinted_here("test_output_of_a_refused_command", report.stage("up").host("n1").error) == []
+
+
+def test_output_of_a_gap() -> None:
+    """docs/how-to/backup.md shows the sentences for two periods that can be restored."""
+    assert unprinted_here("test_output_of_a_gap", "\n".join(describe_windows([(0, 36), (94, 119)]))) == []
 
 
 def unprinted_here(test: str, printed: str) -> list[str]:

@@ -1,0 +1,48 @@
+# Commands of the pages that tests/unit/test_docs.py cannot find in a test by itself. Each entry is the beginning of a line.
+
+# These tests run the command with their own names, addresses and paths.
+run_by:
+  tests/integration/test_demo.py::test_the_demo: [./scripts/demo]
+  tests/integration/test_schedule.py::test_timers_run_the_jobs: [sudo /opt/nornir-stack/bin/nornir-stack schedule install]
+  tests/integration/test_tutorial.py::test_commands_of_the_other_pages:
+    - nornir-stack exec 'ip route replace default via
+    - nornir-stack lab up -i
+    - cat /var/lib/nornir-stack/rolled-back/log
+    - ip address; ip route
+    - 0 3 * * * root cd /srv/cloud && /opt/nornir-stack/bin/nornir-stack check galera.deploy --quiet
+    - "*/5 * * * * root cd /srv/cloud && /opt/nornir-stack/bin/nornir-stack check galera.status --quiet"
+    - ls /var/backups/site/
+    - tar -tzf
+    - tar -xzf
+  tests/unit/cli/test_from_ansible.py::test_hosts_have_the_values_that_ansible_uses: [nornir-stack init cloud --from-ansible]
+  tests/integration/test_init.py::test_a_hypervisor_stays_as_it_is: [nornir-stack init cloud --from-libvirt]
+  tests/integration/test_adopt.py::test_an_inventory_of_the_running_cluster: [nornir-stack init cloud --from-galera]
+  tests/integration/test_cloud_plane.py::test_an_inventory_of_the_running_cloud: [nornir-stack init cloud --from-openstack]
+  tests/unit/cli/test_init_cloud.py::test_questions_in_a_terminal: [nornir-stack init my-cloud --cloud]
+  tests/dask_cluster.py::DaskCluster: [openssl req -x509 -newkey ed25519, options="--protocol tls, dask scheduler, dask worker]
+  # These tasks are a step of the chain in the test.
+  tests/integration/test_care_horizon.py::tune: [nornir-stack run horizon.check_login]
+  tests/integration/test_logical.py::volume_groups: [nornir-stack run storage.volume_group]
+
+# No test runs these commands. The key is the reason.
+not_run:
+  They have a name that the reader replaces, or only set variables:
+    - git clone REPOSITORY
+    - scp root@CONTROLLER:/etc/nornir-stack/https/ca.pem
+    - export OS_CACERT=
+    - PATH=/opt/nornir-stack/bin:$PATH
+  They start tests or benchmarks:
+    - .venv/bin/pytest --campaign
+    - python benchmarks/fleet.py
+    - sudo .venv/bin/python -m benchmarks.life
+    - PYTHONPATH=. python benchmarks/far_site.py
+  They differ from tested commands only in the Python packages that they install:
+    - scripts/environment openstack
+    - ./scripts/install dask
+  It needs a kernel with SELinux: [restorecon]
+  The tests on a cloud run these chains, but not yet with this parameter:
+    - nornir-stack run nova.evacuate_node node=n2 fenced=n2 instances=
+    - nornir-stack check keystone.rotate_keys days=
+    - nornir-stack run maintenance.purge days=
+    - nornir-stack run keystone.check_endpoints service=object-store address=
+    - nornir-stack run swift.deploy_s3 user=
