@@ -73,7 +73,7 @@ def shell() -> Iterator[Callable[[str], str]]:
 
         def run(script: str) -> str:
             script = script.replace(INSTALLED, f"{home}/nornir-stack").replace("/etc/cron.d", home)
-            script = script.replace("/etc/bash_completion.d", home)
+            script = script.replace("/etc/bash_completion.d/", f"{home}/completion-")
             command = ["sh", "-ec", f"[ ! -e ~/nornir-stack ] || . ~/nornir-stack/bin/activate\n{script}"]
             done = subprocess.run(
                 command, cwd=checkout, env=environment, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True

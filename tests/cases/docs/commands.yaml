@@ -7,7 +7,6 @@ run_by:
   tests/integration/test_tutorial.py::test_commands_of_the_other_pages:
     - nornir-stack exec 'ip route replace default via
     - nornir-stack lab up -i
-    - cat /var/lib/nornir-stack/rolled-back/log
     - ip address; ip route
     - 0 3 * * * root cd /srv/cloud && /opt/nornir-stack/bin/nornir-stack check galera.deploy --quiet
     - "*/5 * * * * root cd /srv/cloud && /opt/nornir-stack/bin/nornir-stack check galera.status --quiet"
@@ -18,7 +17,8 @@ run_by:
   tests/integration/test_init.py::test_a_hypervisor_stays_as_it_is: [nornir-stack init cloud --from-libvirt]
   tests/integration/test_adopt.py::test_an_inventory_of_the_running_cluster: [nornir-stack init cloud --from-galera]
   tests/integration/test_cloud_plane.py::test_an_inventory_of_the_running_cloud: [nornir-stack init cloud --from-openstack]
-  tests/unit/cli/test_init_cloud.py::test_questions_in_a_terminal: [nornir-stack init my-cloud --cloud]
+  tests/unit/cli/test_init_cloud.py::test_an_inventory_without_a_terminal: [nornir-stack init my-cloud --cloud, cd my-cloud]
+  tests/integration/test_confirmed.py::test_the_controller_killed_before_it_confirmed: [cat /var/lib/nornir-stack/rolled-back/log]
   tests/dask_cluster.py::DaskCluster: [openssl req -x509 -newkey ed25519, options="--protocol tls, dask scheduler, dask worker]
   # These tasks are a step of the chain in the test.
   tests/integration/test_care_horizon.py::tune: [nornir-stack run horizon.check_login]
