@@ -130,8 +130,8 @@ class Stage:
     background: bool = False
 
     def __post_init__(self) -> None:
+        require_selector(f"Stage '{self.name}'", self.hosts)  # first, because it also finds hosts and tasks in the wrong order
         _ = self.bound  # wrong arguments are an error before the run
-        require_selector(f"Stage '{self.name}'", self.hosts)
         if self.background and (self.before or self.after or self.always or self.interrupts_hosts):
             raise UsageError(
                 f"Stage '{self.name}': a background stage cannot have 'before', 'after', 'always' or a task that interrupts hosts."
