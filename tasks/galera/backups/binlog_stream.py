@@ -42,6 +42,7 @@ _IDENTITY_DAYS = 3650  # a stream ends with the next backup
 _START_SECONDS = 180.0
 _POSITION_WORDS = 5  # label, log, offset, ID of the log, time. There is no time before the first complete copy
 _NOTE = "# Written by nornir_stack (galera.backup)."
+# The copy has the normal priority. With a lower one, it falls behind on a busy member, and a restore loses more commits.
 _SERVICE = """{note}
 [Unit]
 Description={description}
@@ -51,7 +52,6 @@ After=network-online.target
 [Service]
 ExecStart=/bin/sh {script}
 StandardInput=file:{secrets}
-Nice=10
 Restart=always
 RestartSec=10
 # The binary logs no longer continue the backup.
