@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
-from nornir_stack import Check, Node, Survey, settings_of, sh
+from nornir_stack import Check, Node, RefusedError, Survey, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
     ALIVE_SCRIPT,
@@ -157,6 +157,8 @@ def virtual_ip_status(task: Task) -> Result[VirtualIpStatus]:
     """Show whether this load balancer has the virtual IP."""
     node = Node(task)
     balancers = load_balancers(task.nornir.inventory)
+    if node.name not in balancers:
+        raise RefusedError(f"{node.name}: this host is not a load balancer. Add --limit loadbalancer.")
     mine = balancers[node.name]
     running = set(node.read(sh(_STATUS, str(mine.virtual_address), label="read the state of the virtual IP")).lines)
     return node.result(
