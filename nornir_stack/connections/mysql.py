@@ -172,8 +172,7 @@ class MySqlConnection:
                 # SHOW.
                 init_command="SET SESSION TRANSACTION READ ONLY",
                 defer_connect=True,
-                # The Unix socket needs no TLS. PyMySQL 1.2 would load all CA certificates for it, which takes 0.14 seconds.
-                ssl_disabled=not self._username,
+                ssl_disabled=not self._username,  # the Unix socket needs no TLS
             )
             try:
                 link.connect(server)
