@@ -82,7 +82,7 @@ def keys_rotated(lab: Lab, nr: Nornir) -> None:
     assert not any(key in report.to_json() for key in enter(lab, "c1", "cat /etc/keystone/fernet-keys/*").split("=") if key)
     enter(lab, "c1", FORGET)
     assert enter(lab, "c1", HOLDS, token, address(lab, "c1")) == "200"
-    assert well(rotate_keys().run(nr)).changed == ()
+    assert well(rotate_keys(days=7).run(nr)).changed == ()
     assert enter(lab, "c1", KEYS) == after
     enter(lab, "n1", "rm -r /etc/keystone/fernet-keys")
 

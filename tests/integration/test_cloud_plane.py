@@ -499,6 +499,7 @@ def test_deleted_rows_go_for_good(up: Report, nr: Nornir, lab: Lab) -> None:
     assert plan.exit_code == 3, plan
     for table in ("nova.instances", "cinder.volumes", "glance.image_properties"):
         assert f"{table} " in plan.to_json()
+    assert well(purge(days=3650).run(nr)).changed == ()
     assert [int(word) for word in enter(lab, "c1", LEFT).split()] == before
     some = well(purge(services=["nova"], rows=1, batches=1).run(nr))  # one batch has one instance with all dependent rows
     assert some.exit_code == 3

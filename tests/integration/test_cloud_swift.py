@@ -100,6 +100,17 @@ def test_the_check_finds_every_wrong_endpoint_and_changes_nothing(nr: Nornir, la
     assert check_endpoints(service="identity").run(nr).ok
 
 
+def test_endpoints_get_the_named_address(nr: Nornir, lab: Lab) -> None:
+    """With `address`, only the endpoints of the named service change. A second run changes nothing."""
+    before, storage = endpoints(nr), address(lab, "st1")
+    chain = check_endpoints(service="object-store", address=storage, fix=True)
+    well(chain.run(nr))
+    changed = {key: url for key, (_, url) in endpoints(nr).items() if url != before[key][1]}
+    assert {name for name, _ in changed} == {"swift"}
+    assert all(url.startswith(f"http://{storage}:8080") for url in changed.values())
+    assert well(chain.run(nr)).changed == ()
+
+
 def test_swift_is_put_right(nr: Nornir, lab: Lab) -> None:
     """fix_endpoint corrects the URLs and keeps the endpoints' IDs. It replaces the old options of the proxy.
 
@@ -202,6 +213,9 @@ def test_s3_is_served(nr: Nornir, lab: Lab) -> None:
     assert deploy_s3().run(nr).changed == ()
     client.delete_object(Bucket="trial", Key="a/b.txt")
     client.delete_bucket(Bucket="trial")
+    other = well(deploy_s3(user="swift", project="services").run(nr)).value(s3_keys, "cloud1")
+    assert other.access != keys.access
+    assert buckets(lab, other.access, other.secret.reveal()).list_buckets()["Buckets"] == []
 
 
 def buckets(lab: Lab, access: str, secret: str) -> Any:

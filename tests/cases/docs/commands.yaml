@@ -40,9 +40,5 @@ not_run:
     - scripts/environment openstack
     - ./scripts/install dask
   It needs a kernel with SELinux: [restorecon]
-  The tests on a cloud run these chains, but not yet with this parameter:
+  The tests on a cloud run this chain, but not yet with this parameter:
     - nornir-stack run nova.evacuate_node node=n2 fenced=n2 instances=
-    - nornir-stack check keystone.rotate_keys days=
-    - nornir-stack run maintenance.purge days=
-    - nornir-stack run keystone.check_endpoints service=object-store address=
-    - nornir-stack run swift.deploy_s3 user=
