@@ -351,6 +351,33 @@ def test_an_instance_with_a_floating_address_and_a_volume(
     assert (again.changed, why in again.stage("inventory/instances").host("cloud1").error) == ((), True)
 
 
+def test_a_virtual_ip_of_an_instance(up: Report, lab: Lab, tmp_path: Path) -> None:
+    """Neutron allows the virtual IP, and keeps an address that others allowed. The address of the router is refused."""
+
+    def run(name: str, address: str) -> Report:
+        (tmp_path / name).mkdir()
+        shop = {**SHOP, "virtual_ip": address, "virtual_floating_ip": "203.0.113.211"}
+        nova = {"keypairs": {"ops": PUBLIC_KEY}, "instances": {"shop": shop}}
+        return deploy_instances().run(site(lab, tmp_path / name, EXTERNAL, nova=nova))
+
+    nr = site(lab, tmp_path, EXTERNAL)
+    port = asked(nr, lambda c: next(c.network.ports(device_id=c.compute.find_server("shop", all_projects=True).id)).id)
+    asked(nr, lambda c: c.network.update_port(port, allowed_address_pairs=[{"ip_address": "10.9.0.0/24"}]))
+    refused = run("router", "10.1.0.1")
+    assert (refused.changed, "is the address of a device of the kind 'network:router" in refused.to_json()) == ((), True)
+    assert [line.partition(": ")[2] for line in well(run("first", "10.1.0.5")).changed] == [
+        "reserve the virtual IP 10.1.0.5",
+        "allow 10.1.0.5 on shop",
+        "add 203.0.113.211 to the virtual IP 10.1.0.5",
+    ]
+    assert well(run("second", "10.1.0.5")).changed == ()
+    pairs = asked(nr, lambda c: c.network.get_port(port).allowed_address_pairs)
+    assert {pair["ip_address"] for pair in pairs} == {"10.9.0.0/24", "10.1.0.5"}
+    floating_ip = asked(nr, lambda c: next(c.network.ips(floating_ip_address="203.0.113.211")))
+    assert floating_ip.fixed_ip_address == "10.1.0.5"
+    asked(nr, lambda c: (c.network.delete_ip(floating_ip), c.network.delete_port(floating_ip.port_id)))
+
+
 WRONG_PASSWORD = "sed -i '/^\\[keystone_authtoken\\]/,/^\\[[^k]/s/^password *=.*/password = wrong/' /etc/cinder/cinder.conf"
 NO_GROUP = (
     "sed -i 's/^target_helper *=.*/target_helper = iscsi/; s/^volume_driver *=.*/volume_driver ="
