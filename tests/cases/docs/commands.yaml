@@ -34,6 +34,8 @@ not_run:
   They start tests or benchmarks:
     - .venv/bin/pytest --campaign
     - python benchmarks/fleet.py
+    - python benchmarks/scale.py
+    - sudo .venv/bin/python benchmarks/round_trips.py
     - sudo .venv/bin/python -m benchmarks.life
     - PYTHONPATH=. python benchmarks/far_site.py
   They differ from tested commands only in the Python packages that they install:
