@@ -72,7 +72,12 @@ def test_the_notebook_runs(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 def test_the_schedule_runs(folder: Path, tmp_path: Path) -> None:
-    """The line of the job `status` works with the environment of cron. It reports that the cluster does not exist, and only once."""
+    """The line of the job `status` works with the environment of cron. It reports that the members are unreachable, and only once."""
+    # Not this machine: other tests start and stop database servers here, and each of them would be news.
+    defaults = folder / "inventory" / "defaults.yaml"
+    defaults.write_text(defaults.read_text().replace("  connection: local\n", ""))
+    (tmp_path / ".ssh").mkdir()
+    (tmp_path / ".ssh/config").write_text("Hostname 127.0.0.1\nPort 1\n")
     (line,) = re.findall(r".* schedule run status .*", (folder / "cron.d/nornir-stack-my-cloud").read_text())
     command = re.sub(r"sleep \$\(.*?\)", "true", line.split(maxsplit=6)[6])
     environment = {"HOME": str(tmp_path), "PATH": os.defpath}
