@@ -112,7 +112,7 @@ def test_ending_a_command_spares_older_processes(shell: ShellConnection, tmp_pat
     """A daemon of an earlier command keeps running, and so do the processes that it starts."""
     script = """
         cd "$1"
-        { >up; until [ -e flag ]; do sleep 0.05; done; >began; sleep 30; :; } >/dev/null 2>&1 &
+        { >up; until [ -e flag ]; do sleep 0.05; done; >began; sleep 600; :; } >/dev/null 2>&1 &
         until [ -e up ]; do sleep 0.05; done
         echo $! $PPID
     """
@@ -124,7 +124,7 @@ def test_ending_a_command_spares_older_processes(shell: ShellConnection, tmp_pat
     with pytest.raises(TimedOutError, match="and was ended"):
         shell.run(sh("sleep 60", stdin="x" * (INLINE_STDIN + 1)), timeout=0.2)
     assert runs(pid)
-    shell.run(command("kill", str(pid)), timeout=10)
+    shell.run(command("pkill", "-P", str(pid)), timeout=10)
 
 
 def test_arguments_are_passed_unchanged(shell: ShellConnection) -> None:
