@@ -50,7 +50,8 @@ def one(lab: Lab, task: Callable[..., Result[Any]], *, dry_run: bool = False, **
 
 
 def in_use(lab: Lab) -> str:
-    return inside(lab, "grep -c swapfile /proc/swaps")
+    """Count the entries of PATH. /proc/swaps also lists the swap files of other tests and of this machine."""
+    return inside(lab, f"grep -c '^{PATH} ' /proc/swaps")
 
 
 def test_swap_file_is_made_once(lab: Lab) -> None:
@@ -61,11 +62,11 @@ def test_swap_file_is_made_once(lab: Lab) -> None:
     plan = one(lab, swap_file, dry_run=True, size="64M", path=PATH)
     assert plan.changed
     assert f"+{PATH} none swap" in plan.diff
-    assert inside(lab, f"ls {PATH}; grep -c swapfile /etc/fstab /proc/swaps").count(":0") == 2
+    assert (inside(lab, f"ls {PATH}; grep -c {PATH} /etc/fstab"), in_use(lab)) == ("0", "0")
     assert one(lab, swap_file, size="64M", path=PATH).changed
     assert inside(lab, f"stat -c '%a %s %U' {PATH}") == f"600 {64 << 20} root"
     assert in_use(lab) == "1"
-    assert inside(lab, "grep swapfile /etc/fstab") == f"{PATH} none swap defaults 0 0"
+    assert inside(lab, f"grep {PATH} /etc/fstab") == f"{PATH} none swap defaults 0 0"
     again = one(lab, swap_file, size="64M", path=PATH)
     assert (again.changed, again.diff) == (False, "")
 
@@ -76,7 +77,7 @@ def test_another_size_replaces_it(lab: Lab) -> None:
     one(lab, swap_file, size="32M", path=PATH)
     assert inside(lab, f"stat -c %s {PATH}") == str(32 << 20)
     assert in_use(lab) == "1"
-    assert inside(lab, "grep -c swapfile /etc/fstab") == "1"
+    assert inside(lab, f"grep -c {PATH} /etc/fstab") == "1"
 
 
 def test_mode_and_activation_are_mended(lab: Lab) -> None:
