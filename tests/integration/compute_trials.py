@@ -214,8 +214,12 @@ def known(nr: Nornir, provider: str) -> bool:
 
 
 def evacuated(lab: Lab, nr: Nornir) -> None:
-    """The chain refuses to evacuate n2 while n2 is up or answers, or without `fenced`. A second evacuation changes nothing."""
+    """The chain refuses to evacuate n2 while n2 is up or answers, or without `fenced`.
+
+    `instances` leaves the others where they are. A second evacuation changes nothing.
+    """
     boot(nr, "lost", "n2")
+    boot(nr, "urgent", "n2")
     assert "nova-compute was up within the last minute" in refused(evacuate_node(node="n2", fenced="n2"), nr)
     enter(lab, "n2", "systemctl stop nova-compute")
     until(nr, lambda now: not any(one.up for one in now.nodes if one.host == "n2"))
@@ -225,7 +229,8 @@ def evacuated(lab: Lab, nr: Nornir) -> None:
     plan = evacuate_node(node="n2", fenced="n2").run(nr, dry_run=True)
     assert plan.exit_code == 3, plan
     assert "lost (ACTIVE) will be rebuilt on another compute node than n2. WARNING: the data on its local disk" in reasons(plan)
-    assert where(nr)["lost"][0] == "n2"
+    well(evacuate_node(node="n2", fenced="n2", instances=["urgent"]).run(nr))
+    assert (where(nr)["urgent"], where(nr)["lost"][0]) == (("n1", "ACTIVE"), "n2")
     well(evacuate_node(node="n2", fenced="n2").run(nr))
     assert where(nr)["lost"] == ("n1", "ACTIVE")
     assert well(evacuate_node(node="n2", fenced="n2").run(nr)).changed == ()

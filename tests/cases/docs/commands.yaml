@@ -42,5 +42,3 @@ not_run:
     - scripts/environment openstack
     - ./scripts/install dask
   It needs a kernel with SELinux: [restorecon]
-  The tests on a cloud run this chain, but not yet with this parameter:
-    - nornir-stack run nova.evacuate_node node=n2 fenced=n2 instances=
