@@ -27,13 +27,14 @@ systemctl daemon-reload
 """
 
 
-def test_two_members_join_together(boot: Callable[..., Lab], tmp_path: Path) -> None:
+@pytest.mark.parametrize("suite", ["bookworm", "trixie"])
+def test_two_members_join_together(boot: Callable[..., Lab], tmp_path: Path, suite: str) -> None:
     """Two empty members join together, in a new cluster and while clients write. The writer is not a donor.
 
     A second run changes nothing, also if the earlier joiner does not list the later one in `wsrep_incoming_addresses`.
     """
     names = (*DB, "db4", "db5")
-    cluster = Served(boot(*names, "lb1", image="db"), tmp_path / "inventory", names)
+    cluster = Served(boot(*names, "lb1", image="db", suite=suite), tmp_path / "inventory", names)
     joins = {stage.name: stage.duration for stage in well(cluster.form()).stages if stage.name.startswith("cluster/join")}
     measured(", ".join(f"{name} {seconds:.0f} s" for name, seconds in joins.items()))
     assert list(joins) == ["cluster/join db2", "cluster/join db3", "cluster/join db4 and db5"]
