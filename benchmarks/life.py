@@ -56,6 +56,7 @@ class Benchmark:
         (self.folder / "hosts").write_text("".join(f"{self.cluster.address(name)} {name}\n" for name in DB))
         well(self.cluster.run(deploy_load_balancer()))
         self.cluster.everywhere(INSTALL_PYTHON)
+        os.sync()  # otherwise the first tool waits for the disk
         for operation in ("restart", "recover", "backup"):
             for tool in TOOLS:
                 self.under_load(operation, tool)
@@ -82,7 +83,8 @@ class Benchmark:
         config = str(self.lab.spec.state / "ssh_config")
         started = time.monotonic()
         if tool == OURS:
-            well(self.cluster.run(CHAINS[operation]()))
+            stages = well(self.cluster.run(CHAINS[operation]())).stages
+            print(", ".join(f"{one.name} {one.duration:.1f} s" for one in stages if one.duration >= 1))
         elif tool == HAND:
             run("sh", f"{STEPS}/{operation}.sh", config, str(self.folder), *DB)
         else:
