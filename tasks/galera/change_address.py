@@ -159,7 +159,7 @@ def _member_chain(name: str, state: AddressState) -> Chain:
         Stage("restart", [restart_with_new_address], hosts(name), before=safe, after=has_joined(name)),
         Stage("health endpoint", [health_endpoint], hosts(name)),
         Stage("update load balancers", [haproxy, bind(drain_by_name, server=name)], LOADBALANCER, serial=1),
-        *return_to_service(name),
+        return_to_service(name),
         uninterruptible=True,
         unfinished=still_drained(name, "galera.change_address"),
     )

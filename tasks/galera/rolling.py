@@ -40,22 +40,26 @@ def safe_to_stop(name: str, waiting: Sequence[str] = ()) -> Check[RollingTarget]
     return Check(observe_target, partial(stop_blockers, name=name, waiting=tuple(waiting)), DB | LOADBALANCER)
 
 
-def drain_stages(name: str, safe: Check[RollingTarget]) -> list[Stage]:
+def drain_stage(name: str, safe: Check[RollingTarget]) -> Stage:
     """Drain a member in the declared load balancers, and by its own flag for all others."""
-    return [
-        Stage("drain in load balancers", [bind(set_server, server=name, state="drain")], LOADBALANCER, before=safe),
-        Stage("set drain flag", [bind(drain, drained=True)], hosts(name), before=safe),
-    ]
+    return Stage("drain", [bind(set_drained, member=name, drained=True)], LOADBALANCER | hosts(name), before=safe)
 
 
-def return_to_service(name: str) -> list[Stage]:
+def return_to_service(name: str) -> Stage:
     """Undrain a member, also after a failure. A member that is not healthy stays drained."""
     trusted = Check(backend_status, partial(rotation_problems, name=name), LOADBALANCER, timeout=RETURN_SECONDS)
-    undrain = bind(set_server, server=name, state="ready")
-    return [
-        Stage("clear drain flag", [bind(drain, drained=False)], hosts(name), before=is_ready(name), always=True),
-        Stage("undrain in load balancers", [undrain], LOADBALANCER, before=is_ready(name), after=trusted, always=True),
-    ]
+    undrain = bind(set_drained, member=name, drained=False)
+    return Stage("undrain", [undrain], LOADBALANCER | hosts(name), before=is_ready(name), after=trusted, always=True)
+
+
+def set_drained(task: Task, *, member: str, drained: bool) -> Result[None]:
+    """Drain or undrain a member: by its flag if this host is the member, and in HAProxy if this host is a load balancer."""
+    node = Node(task)
+    if node.name == member:
+        drain(task, drained=drained)
+    if LOADBALANCER.matches(task.host):
+        set_server(task, server=member, state="drain" if drained else "ready")
+    return node.result()
 
 
 def member_chain(
@@ -79,11 +83,11 @@ def member_chain(
         restart = Stage(
             "upgrade" if upgrade else "restart", [upgrade or restart_member], hosts(name), before=safe, after=has_joined(name)
         )
-        parts = [*drain_stages(name, safe), restart]
+        parts = [drain_stage(name, safe), restart]
     if step.restart and upgrade:
         download = Stage("download packages", [download_packages], hosts(name), before=safe)
         parts = [download, *parts, Stage("upgrade system tables", [upgrade_tables], hosts(name), before=safe)]
-    return Chain(name, *parts, *return_to_service(name), uninterruptible=True, unfinished=still_drained(name, command))
+    return Chain(name, *parts, return_to_service(name), uninterruptible=True, unfinished=still_drained(name, command))
 
 
 def still_drained(name: str, command: str) -> str:

@@ -11,7 +11,7 @@ from nornir_stack.tasks.galera.checks import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
 from nornir_stack.tasks.galera.planning.health import join_problems
-from nornir_stack.tasks.galera.rolling import drain_stages, return_to_service, safe_to_stop
+from nornir_stack.tasks.galera.rolling import drain_stage, return_to_service, safe_to_stop
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.loadbalancer.deploy import FAILOVER_SECONDS
 from nornir_stack.tasks.loadbalancer.keepalived import (
@@ -222,11 +222,11 @@ def _upgrade_member(name: str, upgrading: list[Any]) -> list[Stage]:
     joined = Check(member_status, partial(join_problems, name=name), DB, timeout=AGREE_SECONDS)
     settled = Check(member_status, partial(rejoin_problems, name=name), DB, timeout=_REJOIN_SECONDS)
     return [
-        *drain_stages(name, safe_to_stop(name)),
+        drain_stage(name, safe_to_stop(name)),
         Stage("stop", [stop_member], hosts(name), before=safe_to_stop(name)),
         Stage("upgrade", upgrading, hosts(name), after=settled),
         Stage("start", [start_upgraded_member], hosts(name), before=safe_to_stop(name), after=joined),
-        *return_to_service(name),
+        return_to_service(name),
     ]
 
 

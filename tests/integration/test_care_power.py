@@ -106,18 +106,8 @@ def test_a_member_is_patched(lab: Lab) -> None:
     with fleet(lab) as nr:
         done = patch().run(nr)
         assert done.ok, done
-        assert [stage.name.rpartition("/")[2] for stage in done.stages if "/db2/" in stage.name] == [
-            *(
-                "drain in load balancers",
-                "set drain flag",
-                "stop",
-                "upgrade",
-                "start",
-                "clear drain flag",
-                "undrain in load balancers",
-                "check services",
-            ),
-        ]
+        stages = [stage.name.rpartition("/")[2] for stage in done.stages if "/db2/" in stage.name]
+        assert stages == ["drain", "stop", "upgrade", "start", "undrain", "check services"]
         assert inside(lab, "db2", "dpkg-query -W -f '${Version}' iputils-ping").endswith(".1")
         assert survey(nr, member_status, DB_ROLE)["db2"].synced
         assert inside(lab, "db2", f"ls {DRAIN_FLAG}") == ""

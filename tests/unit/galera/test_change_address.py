@@ -59,8 +59,7 @@ def test_another_address() -> None:
         "restart",
         "health endpoint",
         "update load balancers",
-        "clear drain flag",
-        "undrain in load balancers",
+        "undrain",
     ]
 
 

@@ -121,19 +121,18 @@ def test_the_chain_of_a_member() -> None:
         part for part in plan_restarts(seen(), members=("db2",), upgrade=False, only_changed=True).parts if part.name == "db2"
     ]
     assert isinstance(unit, Chain)
-    drain, restore = ["drain in load balancers", "set drain flag"], ["clear drain flag", "undrain in load balancers"]
-    assert [part.name for part in unit.parts] == [*drain, "restart", *restore]
-    assert [getattr(part, "always", None) for part in unit.parts] == [False, False, False, True, True]
+    assert [part.name for part in unit.parts] == ["drain", "restart", "undrain"]
+    assert [getattr(part, "always", None) for part in unit.parts] == [False, False, True]
     assert unit.uninterruptible
     newer = seen(db2=changed(pending=("+mariadb-server 2",)))
     upgrading = plan_restarts(newer, members=(), upgrade=True, only_changed=True).parts[0]
     assert isinstance(upgrading, Chain)
     assert [part.name for part in upgrading.parts] == [
         "download packages",
-        *drain,
+        "drain",
         "upgrade",
         "upgrade system tables",
-        *restore,
+        "undrain",
     ]
 
 

@@ -178,19 +178,11 @@ def held(*peers: str, **words: bool) -> VirtualIpStatus:
 def test_how_each_role_leaves_service() -> None:
     """Each step of a database member starts with a check. A load balancer gives up its virtual IP if another can take it."""
     member = patch_host("db1", PendingUpdates(NEWER, role="db"), reboot=True)
-    steps = [
-        "drain in load balancers",
-        "set drain flag",
-        "stop",
-        "upgrade",
-        "start",
-        "clear drain flag",
-        "undrain in load balancers",
-    ]
+    steps = ["drain", "stop", "upgrade", "start", "undrain"]
     assert names(member) == [*steps, "check services"]
     stages = {part.name: part for part in member.parts if isinstance(part, Stage)}
-    assert all(stages[name].before for name in ("drain in load balancers", "set drain flag", "stop", "start"))
-    assert stages["undrain in load balancers"].always
+    assert all(stages[name].before for name in ("drain", "stop", "start"))
+    assert stages["undrain"].always
     pair = patch_host("lb1", PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held("lb2")), reboot=True)
     away, back = "stop keepalived", "start keepalived"
     assert names(pair) == [away, "upgrade", back, "check services"]
