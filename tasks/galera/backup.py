@@ -51,7 +51,7 @@ def backup(
     The source is a member that takes no writes, if there is one. The tool is mariadb-backup, or xtrabackup for Percona. The backup is
     prepared and gets checksums before it counts as complete. A failed run leaves nothing. During the backup the member leaves flow
     control, so it is not Synced, and other commands do not restart members. Binary logs since the last backup of the member are
-    included. If the inventory has `galera.backup_bucket`, the backup is copied to it.
+    included. If the inventory has `galera.backup_bucket`, the backup is copied to it. `galera.backup_password` encrypts it.
 
     From then on, the member copies its binary logs every ten seconds to the bucket, or to the storage host if there is no bucket.
 
@@ -174,6 +174,7 @@ def backup_stages(
             [bind(install_tools, receiver=plan.storage_host if is_remote else "", remedy=remedy)],
             member | storage,
         ),
+        *([Stage("install rclone", [install_rclone], storage)] if plan.password_id else []),
         Stage("remove unfinished backups", [bind(remove_unfinished, folder=folder)], storage),
         *([Stage("receive", [receive], storage)] if is_remote else []),
         Stage("back up", [take], member, before=safe),

@@ -23,6 +23,7 @@ from nornir_stack.tasks.galera.backups.restore_plan import (
 )
 from nornir_stack.tasks.galera.backups.restore_run import (
     create_staging,
+    decrypt_stages,
     mark_complete,
     prepare_data,
     swap_datadir,
@@ -126,7 +127,7 @@ def _prepare_stages(
     stopped = [host for host, one in members.items() if not one.running and host not in request.lost]
     setup: list[Callable[..., Result[Any]]] = [check_secrets, hosts_file, install_packages, open_galera_ports]
     paths = [f"{one.label}/{name}" for one in plan.backups for name in (f"{DATA}*", "files.sha256")]
-    paths += [*plan.binlogs.stored, *([plan.binlogs.stream] if plan.binlogs.stream else [])]
+    paths += [*(f"{path}*" for path in plan.binlogs.stored), *([plan.binlogs.stream] if plan.binlogs.stream else [])]
     senders = hosts(*({plan.member, plan.storage_host, plan.binlog_host} - {"", BUCKET}))
     prepare: list[Stage | Plan[Any]] = [
         Stage("prepare members", setup, hosts(*stopped)),
@@ -138,6 +139,7 @@ def _prepare_stages(
         Stage("install tools", [bind(install_tools, receiver=plan.member)], senders),
         Stage("create staging folder", [create_staging], hosts(plan.member)),
         *transfer_stages(plan.storage_host, plan.member, "backup", identity, folder=folder, paths=tuple(paths)),
+        *decrypt_stages(plan.member, plan.sources),
     ]
     if plan.binlog_host:
         found += transfer_stages(

@@ -110,7 +110,6 @@ class BackupBucket:
     access_key: Text
     secret_key: Secret
     region: Text = "us-east-1"
-    password: Secret | None = None  # encrypts the copies. Without it they are lost
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -141,6 +140,7 @@ class Galera:
     databases: tuple[Identifier, ...] = ()
     users: tuple[User, ...] = ()
     backup_bucket: BackupBucket | None = None  # galera.backup copies each backup to it
+    backup_password: Secret | None = None  # encrypts all backups. Without it they are lost
     server_options: Mapping[Setting, Line | int] = field(default_factory=dict)  # more options for [mysqld]
     provider_options: Mapping[ProviderOption, int | float | ProviderValue] = field(
         default_factory=dict

@@ -112,7 +112,7 @@ def s3_bucket(cluster: Kept, folder: Path) -> Iterator[None]:
     cluster.write(
         galera="      backup_bucket:\n        name: backups\n        access_key: backups\n"
         f"        url: http://{cluster.address(STORE)}:8333\n        secret_key: !secret file:{cluster.folder}/s3\n"
-        f"        password: !secret file:{cluster.folder}/password\n"
+        f"      backup_password: !secret file:{cluster.folder}/password\n"
     )
     try:
         yield

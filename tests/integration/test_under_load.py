@@ -22,7 +22,7 @@ from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.backup_lab import HOME, STORE, WIPE, Kept, s3_bucket
 from tests.integration.bank import ACCOUNTS, START
 from tests.integration.cluster_lab import DATADIR, DB, PASSWORD, inside, measured
-from tests.integration.life import recovered, well
+from tests.integration.life import recovered, refusal, well
 from tests.integration.served import Served, wait_for_transfers
 
 if TYPE_CHECKING:
@@ -183,8 +183,37 @@ def test_backup_to_a_bucket(cluster: Site, tmp_path: Path) -> None:
         assert (encrypted > 0, plain) == (True, 0)
 
 
+def test_encrypted_backups(cluster: Site) -> None:
+    """No file on the storage host has readable data. Increments and the drill work, and another password is refused."""
+    cluster.everywhere(f"rm -rf {FOLDER}", (*DB, STORE))
+    cluster.write(galera=f"      backup_password: !secret file:{cluster.folder}/password\n")
+    with cluster.under_load("encrypted backup to a host"):
+        well(cluster.run(backup(storage_host=STORE)))
+        report = well(cluster.run(backup(storage_host=STORE, incremental=True)))
+        for _ in range(2):
+            result = well(cluster.run(restore_drill.test_restore(storage_host=STORE))).value(
+                restore_drill.compare_tables, "db3"
+            )
+            assert result is not None
+            assert result.checksums == result.tables >= 2
+    assert PASSWORD not in report.to_json()
+    assert [label.rpartition("-")[2] for label in cluster.labels()] == ["full", "incremental"]
+    files = inside(cluster.lab, STORE, f"cd {HOME} && find . -type f ! -path '*/data/*' ! -name '*.bin' -printf '%f\\n'")
+    assert set(files.split()) == {"manifest.json", "files.sha256", "unpacked.kib", "prepare.log", "until"}
+    assert inside(cluster.lab, STORE, f"grep -r -l -a my_test_db {HOME} || true") == ""
+    (cluster.folder / "other").write_text("another password")
+    cluster.write(galera=f"      backup_password: !secret file:{cluster.folder}/other\n")
+    measured(shown := refusal(cluster.run(restore_drill.test_restore(storage_host=STORE))))
+    assert "-full is encrypted" in shown
+    cluster.write()
+
+
 def test_all_members_lost(cluster: Site) -> None:
-    """All members and their disks are lost. The restore has each commit that was acknowledged before the last copy of the logs."""
+    """All members and their disks are lost. The restore has each commit that was acknowledged before the last copy of the logs.
+
+    The backup and the binary logs are encrypted.
+    """
+    cluster.write(galera=f"      backup_password: !secret file:{cluster.folder}/password\n")
     with cluster.writing() as bank:
         well(cluster.run(backup(storage_host=STORE)))
         wait_for_transfers(bank)

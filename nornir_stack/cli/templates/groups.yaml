@@ -44,7 +44,7 @@ db:
       #  name: cloud-backups
       #  access_key: nornir
       #  secret_key: !secret cmd:pass show cloud/s3
-      #  password: !secret cmd:pass show cloud/backups # encrypts the copies. Without it they are lost
+      #backup_password: !secret cmd:pass show cloud/backups # encrypts all backups. Without it they are lost
       #server_options: # other options for [mysqld]
       #  innodb_io_capacity: 2000
       #  sql_mode: TRADITIONAL

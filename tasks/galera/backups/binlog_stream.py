@@ -13,10 +13,11 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, Stage, bind, hosts, sh
+from nornir_stack import Chain, Node, Plan, Secret, Stage, bind, hosts, sh
 from nornir_stack.tasks.galera.backups.binlogs import next_binlog
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access
 from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest
+from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password
 from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.member.observe import find_datadir
 from nornir_stack.tasks.galera.vendors import DB
@@ -30,13 +31,13 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Secret, Survey
+    from nornir_stack import Result, Survey
 
 PORT = 4570
 UNIT, RECEIVER = "galera-binlogs", "galera-binlogs-receiver"
 POSITION = f"/var/lib/nornir-stack/{UNIT}"
 _SCRIPTS = Path(__file__).parent
-STORAGE_HOST = (_SCRIPTS / "storage_host.sh").read_text()
+STORAGE_HOST = READ_PASSWORD + (_SCRIPTS / "storage_host.sh").read_text()
 STREAM_BINLOGS = (_SCRIPTS / "stream_binlogs.sh").read_text()
 _IDENTITY_DAYS = 3650  # a stream ends with the next backup
 _START_SECONDS = 180.0
@@ -183,7 +184,9 @@ def stream_to_host(task: Task, *, storage_host: str, label: str, log: str, ident
     """
     node = Node(task)
     url = f"https://{_endpoint(transfer_address(task.nornir.inventory, storage_host))}"
-    _start_stream(node, ("", label, log), STORAGE_HOST, access=(url, _secrets(UNIT)), secrets=identity)
+    # rclone finds the key in the same file: text before a PEM block is permitted (RFC 7468, section 2).
+    secrets = Secret(literal=f"{get_password(task.nornir.inventory)}\n{identity.reveal()}")
+    _start_stream(node, ("", label, log), STORAGE_HOST, access=(url, _secrets(UNIT)), secrets=secrets)
     return node.result()
 
 

@@ -6,7 +6,6 @@ is complete. Each password has its own folder, because rclone reads no file of a
 
 from __future__ import annotations
 
-import hashlib
 import json
 import re
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Node, RefusedError, Secret, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import BackupStore, cluster_folder, parse_manifest
+from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.packages import packages
@@ -32,7 +32,7 @@ _LIST_SECONDS = 60.0
 _NO_COMMAND = 127  # the shell's exit code if a program is not installed
 _NO_FOLDER = 3  # rclone's exit code before the first upload
 _STREAMED = re.compile(r"^streamed (\S+) (\d+)\n", re.MULTILINE)
-RCLONE = Path(__file__).with_name("bucket.sh").read_text()
+RCLONE = READ_PASSWORD + Path(__file__).with_name("bucket.sh").read_text()
 _LIST = r"""
 command -v rclone >/dev/null || exit 127
 date +%s
@@ -57,9 +57,9 @@ def get_bucket(inventory: Inventory) -> BackupBucket | None:
 
 
 def install_rclone(task: Task) -> Result[None]:
-    """Install rclone, if the inventory declares a bucket for backups."""
+    """Install rclone, if the inventory declares a bucket or a password for backups."""
     node = Node(task)
-    if get_bucket(task.nornir.inventory):
+    if get_bucket(task.nornir.inventory) or get_password(task.nornir.inventory):
         packages(task, present=("rclone",))
     return node.result()
 
@@ -130,13 +130,8 @@ def download_files(node: Node, folder: str, paths: Sequence[str]) -> None:
 
 
 def copies_folder(folder: str, bucket: str, password: str) -> str:
-    """Return the folder of the copies with this password: the cluster's folder, with a hash of the password if there is one.
-
-    The hash is as slow as that of rclone's own keys (scrypt with these parameters), so it does not help to guess the password.
-    """
-    if not password:
-        return folder
-    return f"{folder}.{hashlib.scrypt(password.encode(), salt=bucket.encode(), n=16384, r=8, p=1, dklen=6).hex()}"
+    """Return the folder of the copies with this password: the cluster's folder, with a hash of the password if there is one."""
+    return f"{folder}.{password_id(password, bucket)}" if password else folder
 
 
 def bucket_access(node: Node) -> tuple[tuple[str, ...], Secret]:
@@ -144,9 +139,9 @@ def bucket_access(node: Node) -> tuple[tuple[str, ...], Secret]:
     bucket = get_bucket(node.task.nornir.inventory)
     if bucket is None:
         raise RefusedError(f"{node.name}: galera.backup_bucket is not declared.")
-    password = bucket.password.reveal() if bucket.password else ""
+    password = get_password(node.task.nornir.inventory)
     place = f"{bucket.name}{copies_folder(cluster_folder(node, '/'), bucket.name, password)}"
-    secrets = Secret(literal=f"{bucket.secret_key.reveal()}\n{password}\n")
+    secrets = Secret(literal=f"{password}\n{bucket.secret_key.reveal()}\n")
     return (bucket.url, bucket.region, bucket.access_key, place), secrets
 
 

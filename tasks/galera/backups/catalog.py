@@ -45,6 +45,7 @@ class Backup:
         logs: Binary logs in the backup, oldest first. They begin at the last backup of the same member.
         checksum: SHA-256 of the list of all files' checksums.
         unpacked_size: Size of the data after unpacking, or 0 if the backup is not compressed.
+        password_id: Identifies the password that encrypts the backup, or ''.
     """
 
     label: str
@@ -67,6 +68,7 @@ class Backup:
     logs: tuple[str, ...]
     checksum: str
     unpacked_size: int = 0
+    password_id: str = ""
 
     def as_json(self) -> str:
         """Return the text of the manifest."""
@@ -131,7 +133,7 @@ def parse_store(text: str) -> BackupStore:
 
 def parse_manifest(data: Mapping[str, Any]) -> Backup:
     """Create a backup from its manifest. Raise ValueError if the format is unknown."""
-    data = {"unpacked_size": 0, **data} if data.get("format") == 1 else data
+    data = {"unpacked_size": 0, "password_id": "", **data}  # older manifests do not have these
     names = {one.name for one in fields(Backup)}
     if data.get("format") not in {1, _FORMAT} or not names <= set(data):
         raise ValueError(f"the manifest of {data.get('label', 'a backup')} has an unknown format")

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Node, sh
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
-from nornir_stack.tasks.galera.backups.catalog import read_store
+from nornir_stack.tasks.galera.backups.catalog import cluster_folder, read_store
+from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.restart_preflight import RollingTarget, observe_target
@@ -47,8 +48,9 @@ def observe_host(task: Task, *, folder: str, storage_host: str = "") -> Result[B
     store = None
     if node.name == storage_host or (is_member and not storage_host):
         store = replace(read_store(node, folder), bucket=list_bucket(node))
+    password = password_id(get_password(inventory), cluster_folder(node, "/"))
     if target.maintenance is None or not target.maintenance.member.in_service:
-        return node.result(BackupInputs(target, store, root_can_log_in=False))
+        return node.result(BackupInputs(target, store, root_can_log_in=False, password_id=password))
     galera, _ = get_member_settings(node)
     script = BACKUP_TOOLS[galera.product].shell_variables + READ_SIZES
     output = node.read(sh(script, galera.datadir, label=f"size of {galera.datadir}"), timeout=SIZE_SECONDS).stdout
@@ -62,6 +64,7 @@ def observe_host(task: Task, *, folder: str, storage_host: str = "") -> Result[B
             binlogs=binlogs,
             root_can_log_in=root_can_log_in,
             product=galera.product,
+            password_id=password,
         )
     )
 

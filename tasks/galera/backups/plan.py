@@ -32,6 +32,7 @@ class BackupInputs:
         server_start: Identifies this run of the server.
         binlogs: Binary logs with their bytes, oldest first. Empty if they are disabled.
         root_can_log_in: Whether root can log in by the socket.
+        password_id: Identifies the declared password of the backups, or ''.
     """
 
     target: RollingTarget = field(default_factory=RollingTarget)
@@ -41,6 +42,7 @@ class BackupInputs:
     binlogs: tuple[tuple[str, int], ...] = ()
     root_can_log_in: bool = True
     product: str = "mariadb"
+    password_id: str = ""
 
 
 @dataclass(frozen=True)
@@ -51,6 +53,7 @@ class BackupPlan:
         base: The backup that this increment continues, or None for a full backup.
         desync: Whether the member leaves flow control during the backup.
         first_binlog: The backup includes the binary logs from this one on.
+        password_id: Identifies the password that encrypts the backup, or ''.
     """
 
     member: str
@@ -63,6 +66,7 @@ class BackupPlan:
     needed_bytes: int
     reasons: tuple[str, ...]
     product: str = "mariadb"
+    password_id: str = ""
 
 
 def rolling_targets(survey: Survey[BackupInputs]) -> Survey[RollingTarget]:
@@ -128,6 +132,8 @@ def choose_source(
             f" {format_size(needed)}. Delete files or extend the disk."
         )
     reasons = [f"{'Incremental backup after ' + base.label if base else 'Full backup'} from {member} to {storage_host}."]
+    if survey[member].password_id:
+        reasons.append("The backup is encrypted with galera.backup_password.")
     if no_base_reason:
         reasons.append(f"An increment is not possible: {no_base_reason}")
     if member in writers:
@@ -143,6 +149,7 @@ def choose_source(
         needed_bytes=needed,
         reasons=tuple(reasons),
         product=survey[member].product,
+        password_id=survey[member].password_id,
     )
 
 
@@ -176,6 +183,8 @@ def _choose_base(survey: Survey[BackupInputs], usable: Sequence[str], storage_ho
         return None, f"{last.label} is from {last.member}, which is not available now."
     if last.server_start != survey[last.member].server_start:
         return None, f"{last.member} restarted after {last.label}, and an SST may have replaced its data."
+    if last.password_id != survey[last.member].password_id:
+        return None, f"galera.backup_password changed after {last.label}."
     return last, ""
 
 
@@ -187,11 +196,14 @@ def _first_binlog(survey: Survey[BackupInputs], member: str) -> str:
 
 
 def _needed_bytes(inputs: BackupInputs, first_binlog: str, base: Backup | None) -> int:
-    """Return the space for the copy, its compression and its binary logs. An increment is verified with a copy of its base."""
+    """Return the space for the copy, its compression and its binary logs.
+
+    An increment is verified with a copy of its base. The encryption writes a copy of the compressed data.
+    """
     names = [name for name, _ in inputs.binlogs]
     start = names.index(first_binlog) if first_binlog in names else max(len(names) - 1, 0)
     logs = sum(size for _, size in inputs.binlogs[start:])
-    return int((inputs.data_bytes * (2 if base else _PACKING) + logs) * SPARE)
+    return int((inputs.data_bytes * (2 if base or inputs.password_id else _PACKING) + logs) * SPARE)
 
 
 # retention

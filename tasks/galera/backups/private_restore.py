@@ -10,8 +10,8 @@ from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, Backup, newe
 from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS
 from nornir_stack.tasks.galera.backups.plan import rolling_targets
 from nornir_stack.tasks.galera.backups.restore_observe import observe_restore
-from nornir_stack.tasks.galera.backups.restore_plan import backup_places, member_survey, require_space
-from nornir_stack.tasks.galera.backups.restore_run import UNIT, create_staging, staging_folder, transfer_stages
+from nornir_stack.tasks.galera.backups.restore_plan import backup_places, member_survey, require_password, require_space
+from nornir_stack.tasks.galera.backups.restore_run import UNIT, create_staging, decrypt_stages, staging_folder, transfer_stages
 from nornir_stack.tasks.galera.backups.run import install_tools
 from nornir_stack.tasks.galera.planning.restart_order import current_writers
 from nornir_stack.tasks.galera.vendors import DB
@@ -70,6 +70,7 @@ def choose_private_restore(survey: Survey[RestoreInputs], label: str = "") -> Pr
     if survey[member].staged:
         raise RefusedError(f"{member} has the prepared data of an unfinished galera.restore. Complete that first.")
     backups = restore_chain(backup, stores[place].backups) or ()
+    require_password(survey, member, backups)
     require_space(survey, member, backups)
     return PrivateRestore(backups, place, member)
 
@@ -81,6 +82,7 @@ def private_restore_stages(plan: PrivateRestore, *, folder: str, identity: Secre
         Stage("install tools", [bind(install_tools, receiver=plan.member)], hosts(*({plan.member, plan.place} - {BUCKET}))),
         Stage("create staging folder", [create_staging], hosts(plan.member)),
         *transfer_stages(plan.place, plan.member, "backup", identity, folder=folder, paths=(*bases, plan.label)),
+        *decrypt_stages(plan.member, plan.backups),
     ]
 
 

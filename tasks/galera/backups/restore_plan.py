@@ -106,6 +106,7 @@ class RestorePlan:
 
     Attributes:
         backups: The backups to restore: a full one, then its increments.
+        sources: These backups, and the later ones whose binary logs are replayed.
         member: The member that gets the backup and bootstraps the cluster.
         until: The point in time, `latest`, or ''.
         binlog_host: The member that sends its own binary logs, or ''.
@@ -114,6 +115,7 @@ class RestorePlan:
 
     backup: Backup
     backups: tuple[Backup, ...]
+    sources: tuple[Backup, ...]
     storage_host: str
     member: str
     until: str
@@ -147,20 +149,24 @@ def decide_restore(survey: Survey[RestoreInputs], request: RestoreRequest) -> Re
     members = member_survey(survey)
     _require_members(survey, members, request)
     storage_host, backup = _choose_backup(survey, request)
-    backups = restore_chain(backup, backup_places(survey)[storage_host].backups)
+    store = backup_places(survey)[storage_host]
+    backups = restore_chain(backup, store.backups)
     if backups is None:
         raise RefusedError(f"{backup.label} is not restorable, because {backup.base} or a backup before it is missing.")
     member = _choose_member(survey, members, request, storage_host, backup)
     phase = _resume_point(survey, member, backup, request)
     if phase != "done":
         _require_confirmation(members, request, survey[member].cluster)
-    binlogs, binlog_host = BinlogSources(), ""
+    binlogs, binlog_host, sources = BinlogSources(), "", backups
     if not phase:  # an earlier run replayed the logs already, and the old data may be gone with them
         binlogs, binlog_host = _choose_binlogs(survey, request, storage_host, backup)
+        sources = tuple(one for one in store.backups if one in backups or one.label in binlogs.labels)
+        require_password(survey, member, sources)
         require_space(survey, member, backups)
     return RestorePlan(
         backup=backup,
         backups=backups,
+        sources=sources,
         storage_host=storage_host,
         member=member,
         until=request.until_text,
@@ -176,7 +182,7 @@ def decide_restore(survey: Survey[RestoreInputs], request: RestoreRequest) -> Re
             f"{backup.label} on {storage_host} ({backup.uuid}:{backup.seqno})",
             member,
             phase,
-            _describe_end(request, backup_places(survey)[storage_host], binlogs),
+            _describe_end(request, store, binlogs),
         ),
     )
 
@@ -327,6 +333,12 @@ def _describe_end(request: RestoreRequest, store: BackupStore, found: BinlogSour
     if found.live or not found.stored:
         return ", and all later transactions"
     return f", and all transactions before {format_time(_stored_until(store, found))} UTC"
+
+
+def require_password(survey: Survey[RestoreInputs], host: str, backups: Sequence[Backup]) -> None:
+    """Raise RefusedError if the declared password does not open one of these backups."""
+    if locked := [one.label for one in backups if one.password_id not in {"", survey[host].inputs.password_id}]:
+        raise RefusedError(f"{locked[0]} is encrypted. Set galera.backup_password to the password of that time.")
 
 
 def require_space(survey: Survey[RestoreInputs], host: str, backups: Sequence[Backup]) -> None:

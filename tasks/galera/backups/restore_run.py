@@ -18,6 +18,7 @@ from nornir_stack.tasks.galera.backups.binlogs import (
 )
 from nornir_stack.tasks.galera.backups.bucket import download_files, install_rclone
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, cluster_folder
+from nornir_stack.tasks.galera.backups.encryption import DECRYPT, with_password
 from nornir_stack.tasks.galera.backups.restore_observe import PLACED, STAGED
 from nornir_stack.tasks.galera.backups.restore_plan import LATEST, RestoreMarker, parse_marker
 from nornir_stack.tasks.galera.backups.run import transfer_address
@@ -27,7 +28,7 @@ from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_se
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, socat_send, start_receiver, wait_received
-from nornir_stack.tasks.system.transient_unit import TLS_FILE, run_transient_unit
+from nornir_stack.tasks.system.transient_unit import DAY_SECONDS, TLS_FILE, run_transient_unit
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -125,6 +126,20 @@ def download_backups(task: Task, *, paths: tuple[str, ...]) -> Result[None]:
     node = Node(task)
     download_files(node, f"{staging_folder(node)}/from", paths)
     return node.result()
+
+
+def decrypt_files(task: Task) -> Result[None]:
+    """Decrypt the files in the staging folder. Raise CommandError if one is damaged."""
+    node = Node(task)
+    decrypt = with_password(task.nornir.inventory, DECRYPT, f"{staging_folder(node)}/from", label="decrypt the backup")
+    node.change(decrypt, timeout=DAY_SECONDS)
+    return node.result()
+
+
+def decrypt_stages(member: str, backups: Sequence[Backup]) -> list[Stage]:
+    """Decrypt the received files, if one of these backups is encrypted."""
+    is_encrypted = any(one.password_id for one in backups)
+    return [Stage("decrypt backup", [install_rclone, decrypt_files], hosts(member))] if is_encrypted else []
 
 
 def prepare_backups(node: Node, backups: Sequence[Backup]) -> None:

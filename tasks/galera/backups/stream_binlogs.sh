@@ -1,8 +1,9 @@
 # shellcheck shell=sh disable=SC2154
-# Copy what is new in the binary logs of this member to a store, every ten seconds, as parts named LOG.OFFSET. The caller sets $store.
+# Copy what is new in the binary logs of this member to a store, every ten seconds, as parts named LOG.OFFSET.
+# The caller sets $store, and $encrypted if only the parts are encrypted.
 # $1: folder in the store, $2: label of the backup that the logs continue, $3: the first log after those in the backup, $4: data directory,
 # $5: a file for the position, so that a restart continues. Its last word is the time before which all commits are in the store.
-store=$store$1 label=$2 log=$3 data=$4 state=$5
+parts=${encrypted:-$store}$1/parts store=$store$1 label=$2 log=$3 data=$4 state=$5
 offset=0 id='' complete='' most=67108864
 if { read -r found name start mark time <"$state"; } 2>/dev/null && [ "$found" = "$label" ]; then
     log=$name offset=$start id=$mark complete=$time
@@ -36,7 +37,7 @@ copy_new() {
         while [ "$size" -gt "$offset" ]; do
             count=$((size - offset))
             [ "$count" -le "$most" ] || count=$most
-            part=$store/parts/$log.$(printf %012d "$offset")
+            part=$parts/$log.$(printf %012d "$offset")
             tail -c "+$((offset + 1))" -- "$data/$log" | head -c "$count" | rclone rcat --quiet "$part" || return
             offset=$((offset + count)) id=$created
             save || return

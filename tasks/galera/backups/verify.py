@@ -17,6 +17,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
     cluster_folder,
     read_store,
 )
+from nornir_stack.tasks.galera.backups.encryption import ENCRYPT, with_password
 from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, wait_received
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
@@ -59,7 +60,7 @@ def remove_unfinished(task: Task, *, folder: str) -> Result[None]:
 def verify_backup(
     task: Task, *, plan: BackupPlan, folder: str, bases: Sequence[str], server_start: str, is_remote: bool
 ) -> Result[Backup]:
-    """Prepare and compress the backup, write its checksums and its manifest, and rename it to its label.
+    """Prepare, compress and encrypt the backup, write its checksums and its manifest, and rename it to its label.
 
     Args:
         bases: Labels of the backups that this increment continues, oldest first.
@@ -72,12 +73,14 @@ def verify_backup(
         wait_received(node, f"{unfinished}/{DATA}")
     tool = BACKUP_TOOLS[plan.product]
     folders = (unfinished, *(f"{home}/{base}" for base in bases))
-    verify = sh(
-        tool.shell_variables + VERIFY_BACKUP, *folders, label=f"{tool.name} --prepare of {plan.label}, and its checksums"
-    )
+    inventory = task.nornir.inventory
+    what = f"{tool.name} --prepare of {plan.label}, and its checksums"
+    verify = with_password(inventory, tool.shell_variables + VERIFY_BACKUP, *folders, label=what)
     node.change(verify, timeout=DAY_SECONDS, diff=f"+{home}/{plan.label}")
     description = node.read(sh(DESCRIBE_BACKUP, unfinished, label=f"read the position of {plan.label}")).stdout
     manifest = build_manifest(description, plan, cluster=home.rpartition("/")[2], server_start=server_start)
+    if plan.password_id:
+        node.change(with_password(inventory, ENCRYPT, unfinished, label=f"encrypt {plan.label}"), timeout=DAY_SECONDS)
     node.write_file(f"{unfinished}/{MANIFEST}", manifest.as_json(), mode="0600")
     node.change(sh(_COMMIT, unfinished, f"{home}/{plan.label}", label=f"mark {plan.label} as complete"))
     return node.result(manifest)
@@ -114,6 +117,7 @@ def build_manifest(text: str, plan: BackupPlan, *, cluster: str, server_start: s
         unpacked_size=int(unpacked) * 1024,
         logs=tuple(logs),
         checksum=checksum,
+        password_id=plan.password_id,
     )
 
 

@@ -244,6 +244,7 @@ def test_an_increment_continues_the_last_backup() -> None:
         (shelf(replace(FULL, server_start="boot:6")), "db3 restarted after"),
         (shelf(replace(FULL, member="db1")), "not available now"),
         (shelf(TWO), "there is no earlier backup"),
+        (shelf(replace(FULL, password_id="old")), "galera.backup_password changed after"),
     ],
 )
 def test_a_full_backup_if_no_increment_is_possible(kept: BackupStore, why: str) -> None:

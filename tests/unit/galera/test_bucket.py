@@ -34,7 +34,7 @@ def test_the_rest_of_an_interrupted_upload_is_deleted(tmp_path: Path, password: 
     def upload(*labels: str) -> list[str]:
         words = ["sh", "-c", RCLONE + UPLOAD, "sh", "http://s3", "r", "key", "backups/shop", str(tmp_path / "local"), *labels]
         env = {**os.environ, "PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
-        subprocess.run(words, input=f"secret\n{password}\n", env=env, text=True, check=True)
+        subprocess.run(words, input=f"{password}\nsecret\n", env=env, text=True, check=True)
         return sorted(path.name for path in (tmp_path / "backups/shop").iterdir())
 
     assert upload(OLD, BROKEN) == [OLD, BROKEN]

@@ -91,6 +91,28 @@ def steps_of(where: Survey[RestoreInputs], wish: RestoreRequest) -> list[str]:
     return names(plan_restore(where, request=wish, folder="/b", identity=new_tls_identity()))
 
 
+@pytest.mark.parametrize(
+    ("full", "later", "wish", "locked"),
+    [
+        ("", "old", RestoreRequest(backup=FULL.label), ""),
+        ("new", "new", RestoreRequest(backup=FULL.label, latest=True), ""),
+        ("", "new", RestoreRequest(backup=FULL.label, latest=True), ""),
+        ("old", "new", RestoreRequest(backup=FULL.label), FULL.label),
+        ("new", "old", RestoreRequest(backup=FULL.label, latest=True), ONE.label),
+    ],
+)
+def test_a_restore_needs_the_password(full: str, later: str, wish: RestoreRequest, locked: str) -> None:
+    """The declared password must open each backup that a restore reads, also a later one that only has binary logs for it."""
+    kept = shelf(replace(FULL, password_id=full), replace(ONE, password_id=later, logs=("mysql-bin.000014",)))
+    found = seen(EMPTY, kept={"store": kept})
+    survey = Survey({host: replace(one, inputs=replace(one.inputs, password_id="new")) for host, one in found.items()})
+    if locked:
+        with pytest.raises(RefusedError, match=f"{locked} is encrypted. Set galera.backup_password"):
+            steps_of(survey, wish)
+    else:
+        assert ("decrypt backup" in steps_of(survey, wish)) == wish.latest
+
+
 def test_to_empty_members() -> None:
     """Empty members need no confirmation and no backup. One member gets the restored data, and the others join."""
     found = decide_restore(seen(EMPTY), RestoreRequest(backup=ONE.label))

@@ -1,0 +1,55 @@
+"""Encrypt backups with `galera.backup_password`, by rclone on the host.
+
+The manifest, the checksums and the position of a backup stay readable. So a list of the backups needs no password.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from functools import cache
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from nornir_stack import Secret, settings_of, sh
+from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.galera.vendors import DB
+
+if TYPE_CHECKING:
+    from nornir.core.inventory import Inventory
+
+    from nornir_stack import Command
+
+USE_CRYPT = Path(__file__).with_name("encryption.sh").read_text()
+READ_PASSWORD = f"IFS= read -r password\n{USE_CRYPT}"
+"""The beginning of a script that has the password in the first line of its standard input."""
+ENCRYPT = r"""
+umask 077
+use_crypt "$1"
+rclone move --retries 1 --filter '- *.bin' --filter '+ /{data.tar.zst,binlogs/*,tables/*}' --filter '- **' -- "$1" crypt:
+"""
+DECRYPT = r"""
+umask 077
+use_crypt "$1"
+rclone move --quiet --retries 1 -- crypt: "$1"
+"""
+
+
+def get_password(inventory: Inventory) -> str:
+    """Return the declared password of the backups, or ''."""
+    members = DB.resolve(inventory)
+    password = settings_of(inventory.hosts[members[0]], Galera).backup_password if members else None
+    return password.reveal() if password else ""
+
+
+@cache
+def password_id(password: str, salt: str) -> str:
+    """Return a short hash that tells passwords apart, or '' for no password.
+
+    The hash is as slow as that of rclone's own keys (scrypt with these parameters), so it does not help to guess the password.
+    """
+    return password and hashlib.scrypt(password.encode(), salt=salt.encode(), n=16384, r=8, p=1, dklen=6).hex()
+
+
+def with_password(inventory: Inventory, script: str, *values: str, label: str) -> Command:
+    """Build the command for a script that may call `use_crypt`."""
+    return sh(READ_PASSWORD + script, *values, stdin=Secret(literal=f"{get_password(inventory)}\n"), label=label)
