@@ -227,7 +227,8 @@ class ChainRun:
     def _join_background(self, stages: Sequence[_Background]) -> str:
         """Wait for background stages. Return why the chain cannot continue, or an empty string."""
         for stage in stages:
-            stage.thread.join()
+            while stage.thread.is_alive():
+                stage.thread.join(_MIN_PAUSE)  # Python handles a signal to another thread only when this one wakes up
         reports = [self.stages[stage.index] for stage in stages]
         return next((f"{report.name} failed." for report in reports if report.status.is_failure), "")
 

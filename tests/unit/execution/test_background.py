@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import threading
 from typing import TYPE_CHECKING, Any
@@ -111,7 +110,7 @@ def test_ctrl_c_reaches_a_background_stage(nr: Nornir, signals: int, status: Sta
     def interrupt(task: Task) -> None:
         state: Any = task.nornir.data
         for event in (state.stop, state.aborted)[:signals]:
-            os.kill(os.getpid(), signal.SIGINT)
+            signal.raise_signal(signal.SIGINT)  # the kernel may give a signal to any thread
             assert event.wait(20)
         ChangeGate(task).check("the next command")
 
