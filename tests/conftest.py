@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import random
 import signal
+from typing import TYPE_CHECKING
 
 import hypothesis
 import pytest
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
 
 SEED = pytest.StashKey[int]()
 
@@ -25,6 +30,17 @@ def pytest_configure(config: pytest.Config) -> None:
     hypothesis.settings.register_profile("campaign", deadline=None, max_examples=500)
     hypothesis.settings.load_profile("campaign" if config.getoption("campaign") else "sample")
     config.stash[SEED] = int(os.environ.get("NORNIR_STACK_SEED") or random.SystemRandom().randrange(10**6))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keep the garbage collector away from the modules and the collected tests. It would search them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_report_header(config: pytest.Config) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import json
 import re
+from functools import cache
 from typing import TYPE_CHECKING, Any, get_type_hints
 
 from docstring_parser import DocstringStyle, parse
@@ -32,6 +33,7 @@ _create_model: Any = create_model  # its types do not allow fields with names fr
 _FIELD = re.compile(r"^    (?:# (?P<above>.+)|(?P<name>\w+): .*?(?:  # (?P<right>.+))?)$")
 
 
+@cache
 def schema_text() -> str:
     """Return the content of `SCHEMA_FILE`."""
     return f"{json.dumps(inventory_schema(), indent=1)}\n"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import closing
+from tempfile import mkdtemp
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -29,7 +30,9 @@ def _secrets_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(autouse=True)
 def _own_records(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> None:
     """Keep the records and copies of files that tests write on this machine out of /var/lib."""
-    monkeypatch.setattr("nornir_stack.remote_files.files.HOST_FOLDER", f"{tmp_path_factory.mktemp('host')}")
+    records = tmp_path_factory.getbasetemp() / "host-records"  # mktemp would list the folders of all earlier tests
+    records.mkdir(exist_ok=True)
+    monkeypatch.setattr("nornir_stack.remote_files.files.HOST_FOLDER", mkdtemp(dir=records))
 
 
 @pytest.fixture

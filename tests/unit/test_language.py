@@ -38,8 +38,10 @@ def files() -> list[Path]:
 
 
 def texts(path: Path) -> list[tuple[int, str]]:
-    """Return the numbered lines of a page, or of the strings and comments of a module."""
+    """Return the numbered lines of a page, or of the strings and comments of a module, if the file has a word of the list."""
     text = path.read_text(encoding="utf-8")
+    if not AVOID.search(text):  # most files, and tokenize is slow
+        return []
     if path.suffix != ".py":
         return list(enumerate(text.splitlines(), start=1))
     tokens = tokenize.generate_tokens(io.StringIO(text).readline)

@@ -24,7 +24,8 @@ def text_of(node: ast.AST) -> str:
 
 def suggested_commands() -> Iterator[str]:
     for path in sorted((ROOT / "tasks").rglob("*.py")):
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+        text = path.read_text(encoding="utf-8")
+        for node in ast.walk(ast.parse(text if "run=" in text else "")):
             if isinstance(node, ast.keyword) and node.arg == "run":
                 for part in (node.value.body, node.value.orelse) if isinstance(node.value, ast.IfExp) else [node.value]:
                     if isinstance(part, (ast.Constant, ast.JoinedStr)) and text_of(part):

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from nornir_stack.results import Survey
     from nornir_stack.tasks.galera.planning.member import Member
 
-CASES: list[dict[str, Any]] = YAML(typ="safe", pure=True).load(CASES_DIR / "galera/edge_cases.yaml")
+CASES: list[dict[str, Any]] = YAML(typ="safe").load(CASES_DIR / "galera/edge_cases.yaml")
 
 
 def seen_in(case: dict[str, Any]) -> Survey[Member]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from itertools import product
 from typing import TYPE_CHECKING
 
@@ -121,10 +122,11 @@ def start(host: str, word: str) -> str:
 
 @pytest.mark.parametrize("decide", [plan_deploy, plan_recovery])
 @pytest.mark.parametrize("first", STARTS)
-def test_interrupted_after_every_step(decide: object, first: str) -> None:
+def test_interrupted_after_every_step(decide: object, first: str, seed: int, *, campaign: bool) -> None:
     """Single steps end in a complete cluster with at most one bootstrap, from each start that the first plan does not refuse."""
     assert callable(decide)
-    for second, third in product(STARTS, repeat=2):
+    others = list(product(STARTS, repeat=2))
+    for second, third in others if campaign else random.Random(f"{seed} {first}").sample(others, 20):
         world = World({host: start(host, word) for host, word in zip(TRUTH, (first, second, third), strict=True)})
         begin = dict(world.rows)
         decision = decide(world.look())

@@ -5,11 +5,14 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 from tests.unit.galera.mutate import PAGE, RULES, explained, mutants
 
 SAMPLE = 4
 
 
+@pytest.mark.slow
 def test_a_sample_of_mutants(seed: int, *, campaign: bool) -> None:
     """A test fails if one place in the rules changes. With --campaign all mutants are tried."""
     words = ["--all"] if campaign else ["--seed", str(seed), "--sample", str(SAMPLE)]

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.slow
 
 FILES = ("hosts", "groups", "defaults")
-CASES = {path.stem: YAML(typ="safe", pure=True).load(path) for path in sorted((CASES_DIR / "inventory").glob("*.yaml"))}
+CASES = {path.stem: YAML(typ="safe").load(path) for path in sorted((CASES_DIR / "inventory").glob("*.yaml"))}
 WRONG = "misspelled"
 
 

@@ -12,7 +12,7 @@ from nornir_stack.tasks.system.distributions import DEBIAN, REDHAT, detect_famil
 from nornir_stack.tasks.system.facts import Facts, Mount, parse_facts
 from tests import CASES_DIR
 
-CASES: dict[str, dict[str, str]] = YAML(typ="safe", pure=True).load((CASES_DIR / "system/os_release.yaml").read_text("utf-8"))
+CASES: dict[str, dict[str, str]] = YAML(typ="safe").load((CASES_DIR / "system/os_release.yaml").read_text("utf-8"))
 
 
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)

@@ -23,10 +23,8 @@ from nornir_stack.tasks.system.package_managers.transaction import (
 from nornir_stack.tasks.system.packages import MANAGERS, check_request, installed_versions, packages_to_hold
 from tests import CASES_DIR
 
-CASES: dict[str, dict[str, Any]] = YAML(typ="safe", pure=True).load((CASES_DIR / "system/packages.yaml").read_text("utf-8"))
-SIMULATIONS: dict[str, dict[str, Any]] = YAML(typ="safe", pure=True).load(
-    (CASES_DIR / "system/dnf_simulations.yaml").read_text("utf-8")
-)
+CASES: dict[str, dict[str, Any]] = YAML(typ="safe").load((CASES_DIR / "system/packages.yaml").read_text("utf-8"))
+SIMULATIONS: dict[str, dict[str, Any]] = YAML(typ="safe").load((CASES_DIR / "system/dnf_simulations.yaml").read_text("utf-8"))
 
 
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
