@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Secret, settings_of, sh
+from nornir_stack import RefusedError, Secret, settings_of, sh
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.vendors import DB
 
@@ -27,22 +27,29 @@ umask 077
 use_crypt "$1"
 rclone move --retries 1 --filter '- *.bin' --filter '+ /{data.tar.zst,binlogs/*,tables/*}' --filter '- **' -- "$1" crypt:
 """
+# A member that is lost during an upload leaves an incomplete last part of its binary logs. The time of the stream does not include it.
 DECRYPT = r"""
 umask 077
 use_crypt "$1"
 rclone move --quiet --retries 1 -- crypt: "$1"
+for last in "$1"/*/stream/parts/*; do :; done
+case $last in *.bin) rm -- "$last" ;; esac
+[ -z "$(find "$1" -type f -name '*.bin')" ]
 """
 
 
 def get_password(inventory: Inventory) -> str:
-    """Return the declared password of the backups, or ''."""
+    """Return the declared password of the backups, or ''. Raise RefusedError if it has several lines."""
     members = DB.resolve(inventory)
     password = settings_of(inventory.hosts[members[0]], Galera).backup_password if members else None
-    return password.reveal() if password else ""
+    text = password.reveal() if password else ""
+    if "\n" in text:
+        raise RefusedError("galera.backup_password has several lines. Use a password of one line.")
+    return text
 
 
 @cache
-def password_id(password: str, salt: str) -> str:
+def password_id(password: str, salt: str = "galera.backup") -> str:
     """Return a short hash that tells passwords apart, or '' for no password.
 
     The hash is as slow as that of rclone's own keys (scrypt with these parameters), so it does not help to guess the password.
@@ -52,4 +59,5 @@ def password_id(password: str, salt: str) -> str:
 
 def with_password(inventory: Inventory, script: str, *values: str, label: str) -> Command:
     """Build the command for a script that may call `use_crypt`."""
-    return sh(READ_PASSWORD + script, *values, stdin=Secret(literal=f"{get_password(inventory)}\n"), label=label)
+    password = get_password(inventory)
+    return sh(READ_PASSWORD + script, *values, stdin=Secret(literal=f"{password}\n") if password else "\n", label=label)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Node, sh
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
-from nornir_stack.tasks.galera.backups.catalog import cluster_folder, read_store
+from nornir_stack.tasks.galera.backups.catalog import read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.member.observe import get_member_settings
@@ -48,7 +48,7 @@ def observe_host(task: Task, *, folder: str, storage_host: str = "") -> Result[B
     store = None
     if node.name == storage_host or (is_member and not storage_host):
         store = replace(read_store(node, folder), bucket=list_bucket(node))
-    password = password_id(get_password(inventory), cluster_folder(node, "/"))
+    password = password_id(get_password(inventory))
     if target.maintenance is None or not target.maintenance.member.in_service:
         return node.result(BackupInputs(target, store, root_can_log_in=False, password_id=password))
     galera, _ = get_member_settings(node)

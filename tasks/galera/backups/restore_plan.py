@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from shlex import quote
 from typing import TYPE_CHECKING
 
@@ -159,9 +159,10 @@ def decide_restore(survey: Survey[RestoreInputs], request: RestoreRequest) -> Re
         _require_confirmation(members, request, survey[member].cluster)
     binlogs, binlog_host, sources = BinlogSources(), "", backups
     if not phase:  # an earlier run replayed the logs already, and the old data may be gone with them
-        binlogs, binlog_host = _choose_binlogs(survey, request, storage_host, backup)
+        require_password(survey, member, backups)
+        store = replace(store, backups=tuple(one for one in store.backups if _can_open(survey[member], one)))
+        binlogs, binlog_host = _choose_binlogs(survey, request, store, backup)
         sources = tuple(one for one in store.backups if one in backups or one.label in binlogs.labels)
-        require_password(survey, member, sources)
         require_space(survey, member, backups)
     return RestorePlan(
         backup=backup,
@@ -295,12 +296,11 @@ def _require_confirmation(members: Survey[Member], request: RestoreRequest, clus
 
 
 def _choose_binlogs(
-    survey: Survey[RestoreInputs], request: RestoreRequest, storage_host: str, backup: Backup
+    survey: Survey[RestoreInputs], request: RestoreRequest, store: BackupStore, backup: Backup
 ) -> tuple[BinlogSources, str]:
     """Return the binary logs for a point in time, and the member that sends its own logs."""
     if not request.until_text:
         return BinlogSources(), ""
-    store = backup_places(survey)[storage_host]
     found = find_binlogs(backup, store, _live_binlogs(survey, backup))
     if not found.stored and not found.live:
         raise RefusedError(f"Point-in-time recovery is impossible from {backup.label}: its binary logs were deleted.")
@@ -335,9 +335,13 @@ def _describe_end(request: RestoreRequest, store: BackupStore, found: BinlogSour
     return f", and all transactions before {format_time(_stored_until(store, found))} UTC"
 
 
+def _can_open(host: RestoreInputs, backup: Backup) -> bool:
+    return backup.password_id in {"", host.inputs.password_id}
+
+
 def require_password(survey: Survey[RestoreInputs], host: str, backups: Sequence[Backup]) -> None:
     """Raise RefusedError if the declared password does not open one of these backups."""
-    if locked := [one.label for one in backups if one.password_id not in {"", survey[host].inputs.password_id}]:
+    if locked := [one.label for one in backups if not _can_open(survey[host], one)]:
         raise RefusedError(f"{locked[0]} is encrypted. Set galera.backup_password to the password of that time.")
 
 

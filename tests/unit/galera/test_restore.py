@@ -24,7 +24,7 @@ from nornir_stack.tasks.galera.backups.binlogs import (
     parse_gtids,
     parse_time,
 )
-from nornir_stack.tasks.galera.backups.catalog import BackupStore
+from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore
 from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.backups.private_restore import choose_private_restore
 from nornir_stack.tasks.galera.backups.restore_observe import observe_restore
@@ -92,25 +92,21 @@ def steps_of(where: Survey[RestoreInputs], wish: RestoreRequest) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("full", "later", "wish", "locked"),
-    [
-        ("", "old", RestoreRequest(backup=FULL.label), ""),
-        ("new", "new", RestoreRequest(backup=FULL.label, latest=True), ""),
-        ("", "new", RestoreRequest(backup=FULL.label, latest=True), ""),
-        ("old", "new", RestoreRequest(backup=FULL.label), FULL.label),
-        ("new", "old", RestoreRequest(backup=FULL.label, latest=True), ONE.label),
-    ],
+    ("full", "later", "sources"),
+    [("", "old", [FULL]), ("new", "old", [FULL]), ("new", "new", [FULL, ONE]), ("", "new", [FULL, ONE]), ("old", "new", [])],
 )
-def test_a_restore_needs_the_password(full: str, later: str, wish: RestoreRequest, locked: str) -> None:
-    """The declared password must open each backup that a restore reads, also a later one that only has binary logs for it."""
+def test_a_restore_needs_the_password(full: str, later: str, sources: list[Backup]) -> None:
+    """The declared password, `new`, must open the backup. The binary logs of a later backup with another password are left out."""
     kept = shelf(replace(FULL, password_id=full), replace(ONE, password_id=later, logs=("mysql-bin.000014",)))
     found = seen(EMPTY, kept={"store": kept})
     survey = Survey({host: replace(one, inputs=replace(one.inputs, password_id="new")) for host, one in found.items()})
-    if locked:
-        with pytest.raises(RefusedError, match=f"{locked} is encrypted. Set galera.backup_password"):
-            steps_of(survey, wish)
-    else:
-        assert ("decrypt backup" in steps_of(survey, wish)) == wish.latest
+    wish = RestoreRequest(backup=FULL.label, latest=True)
+    if not sources:
+        with pytest.raises(RefusedError, match=f"{FULL.label} is encrypted. Set galera.backup_password"):
+            decide_restore(survey, wish)
+        return
+    assert [one.label for one in decide_restore(survey, wish).sources] == [one.label for one in sources]
+    assert ("decrypt backup" in steps_of(survey, wish)) == ("new" in {full, later})
 
 
 def test_to_empty_members() -> None:
