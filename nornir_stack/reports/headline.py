@@ -44,6 +44,20 @@ def headline(report: Report) -> str:
     return " ".join(map(_sentence, filter(None, (*first, *left, _changed(report)))))
 
 
+def short_summary(report: Report) -> str:
+    """Say in a few words how a run ended, without reasons and names. It is for a manager, and fits on a phone."""
+    if report.interrupted:
+        return "The run was interrupted."
+    total = sum(status is not Status.SKIPPED for status in report.hosts.values())
+    hosts = "1 host" if total == 1 else f"{total} hosts"
+    if not report.ok:
+        failed = {failure.host for failure in find_failures(report) if failure.host}
+        return f"Failed on {len(failed)} of {hosts}." if failed else "The run found a problem."
+    if missing := sum(status.is_failure for status in report.hosts.values()):
+        return f"No answer from {missing} of {hosts}."
+    return f"OK. {_changed(report)}." if total else "No host was selected."
+
+
 def advice(report: Report) -> tuple[str, str]:
     """Return the first lines of a run that failed or was interrupted: its headline, and the next command.
 

@@ -14,7 +14,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
 
 from nornir_stack.reports.formatting import format_duration, status_symbol, status_text
-from nornir_stack.reports.headline import advice, headline
+from nornir_stack.reports.headline import advice, headline, short_summary
 from nornir_stack.reports.terminal import count_changes, format_start_time, sections, summary_line
 from nornir_stack.reports.timeline import build_timeline
 from nornir_stack.reports.values import rows_by_field, value_fields, value_rows
@@ -43,7 +43,8 @@ def render_page(report: Report, links: Mapping[str, str] | None = None) -> str:
     """
     first, command = advice(report)
     contents = _contents(report, {}, has_details=True)
-    body = _render("report.html.j2", **contents, page=True, headline=first or headline(report), command=command)
+    top = {"summary": short_summary(report), "headline": first or headline(report), "command": command}
+    body = _render("report.html.j2", **contents, **top, page=True)
     return render_document(f"{report.chain}: {headline(report)}", body, links)
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from nornir_stack.reports.headline import advice, headline
+from nornir_stack.reports.headline import advice, headline, short_summary
 from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
 from tests.unit.reports.sample_runs import NO_SPACE, nightly_check, rolling_restart
 
@@ -110,3 +110,19 @@ def test_a_refused_command_is_not_the_solution() -> None:
         command,
     )
     assert advice(run(replace(same, remedy="galera.recover lost=db2"), command=command))[1] == f"{command} lost=db2"
+
+
+@pytest.mark.parametrize(
+    ("report", "line"),
+    [
+        (GOOD, "OK. 3 hosts changed."),
+        (nightly_check(0), "OK. No changes are pending."),
+        (rolling_restart(0, full_disk=True), "Failed on 1 of 4 hosts."),
+        (replace(GOOD, interrupted=True), "The run was interrupted."),
+        (run(stage(FAILED, "db2 is down.", kind="plan", db1=FINE)), "The run found a problem."),
+        (run(stage(OK, kind="plan", db1=FINE, db2=(LOST, "no answer"))), "No answer from 1 of 2 hosts."),
+    ],
+)
+def test_the_summary_for_a_manager_is_short(report: Report, line: str) -> None:
+    """It has the result and a number. Reasons and commands are in the headline."""
+    assert short_summary(report) == line
