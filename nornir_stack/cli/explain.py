@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import inspect
+import shlex
 from functools import partial
 from typing import TYPE_CHECKING, Any
+
+from docstring_parser import DocstringStyle, parse
 
 from nornir_stack.chain import Chain, Check, Plan, Stage
 from nornir_stack.cli.arguments import arguments, parameters
@@ -50,6 +54,8 @@ def command(args: Namespace) -> int:
 def explain(entry: Entry, words: list[str], chain: Chain, inventory: Inventory, limit: Selector | None) -> Iterator[str]:
     """List the lines of an explanation."""
     yield f"{entry.name}: {summary(entry.load())}"
+    if details := parse(inspect.getdoc(entry.load()) or "", style=DocstringStyle.GOOGLE).long_description:
+        yield f"\n{details}"
     known = parameters(entry.load())
     if known:
         yield "\nParameters"
@@ -61,6 +67,12 @@ def explain(entry: Entry, words: list[str], chain: Chain, inventory: Inventory, 
         )
     yield "\nSteps"
     yield from _parts(chain, inventory, limit, "  ")
+    if _has_plan(chain):
+        yield f"\nThe decisions depend on the hosts. To see their stages: {shlex.join(['nornir-stack', 'check', entry.name, *words])}"
+
+
+def _has_plan(chain: Chain) -> bool:
+    return any(_has_plan(part) if isinstance(part, Chain) else isinstance(part, Plan) for part in chain.parts)
 
 
 def _parts(chain: Chain, inventory: Inventory, limit: Selector | None, indent: str) -> Iterator[str]:

@@ -48,7 +48,7 @@ def rolling_restart(*, members: Sequence[str] = (), upgrade: bool = False, only_
 
 
 def plan_restarts(survey: Survey[RollingTarget], *, members: Sequence[str], upgrade: bool, only_changed: bool) -> Chain:
-    """Build a chain for each member that needs a restart."""
+    """Drain, restart and undrain each member that needs a restart, the writer last. Check all members before each stop."""
     steps = plan_restart_order(survey, members=members, only_changed=only_changed)
     known = {name: target.maintenance for name, target in survey.items() if target.maintenance}
     if upgrade and (problems := _release_problems(survey)):

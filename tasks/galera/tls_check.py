@@ -98,6 +98,7 @@ def tls_preflight(lost: Sequence[str] = ()) -> Plan[TlsState]:
 
 
 def _check_certificates(survey: Survey[TlsState], *, needs_all: bool = False) -> Chain:
+    """Refuse certificates that other members would reject. Renew those of this library that expire soon."""
     problems = tls_problems(survey) + (survey.missing_problems() if needs_all else [])
     if problems:
         raise RefusedError("\n".join(problems))

@@ -18,10 +18,12 @@ def test_explain_contacts_no_host(place: Path, monkeypatch: pytest.MonkeyPatch, 
     monkeypatch.setattr("nornir_stack.connections.get_connection", None)
     assert main(["explain", FORM, "bad=db2", "--limit", "db1,lb1"]) == 0
     assert capsys.readouterr().out == (
-        f"{FORM}: Form it.\n\nParameters\n  bad=db2\n  until: not set\n  missing: not set\n  changes=yes (default)\n\nSteps\n"
+        f"{FORM}: Form it.\n\nThe most advanced member goes first.\n\n"
+        "Parameters\n  bad=db2\n  until: not set\n  missing: not set\n  changes=yes (default)\n\nSteps\n"
         "  1. prepare: on db1\n     look: Look.\n     touch: Write /etc/a.conf.\n"
         "  2. elect: read db1, db2, then decide on the next steps\n"
         "  3. verify: on db1, lb1\n     look: Look.\n     check after: read db1, db2, lb1\n"
+        f"\nThe decisions depend on the hosts. To see their stages: nornir-stack check {FORM} bad=db2\n"
     )
     assert not (place / "state").exists()
 
