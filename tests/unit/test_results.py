@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import json
 import sys
-from types import ModuleType
 
 import pytest
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
@@ -167,13 +166,11 @@ def test_a_survey_is_a_mapping() -> None:
     assert dataclasses.replace(SURVEY, answers={"db1": Member("Donor")})["db1"] == Member("Donor")
 
 
-def test_a_survey_becomes_a_table_of_pandas(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.slow
+def test_a_survey_becomes_a_table_of_pandas() -> None:
     """Each field is a column. An answer without fields is in the column `value`."""
-    pandas = ModuleType("pandas")
-    vars(pandas).update(DataFrame=lambda rows, index: (index, rows), Index=lambda hosts, name: (name, hosts))
-    monkeypatch.setitem(sys.modules, "pandas", pandas)
-    assert SURVEY.to_pandas() == (("host", ["db1", "db2"]), [{"state": "Synced"}, {"state": "Joined"}])
-    assert Survey({"db1": 3}).to_pandas() == (("host", ["db1"]), [{"value": 3}])
+    assert SURVEY.to_pandas().to_csv() == "host,state\ndb1,Synced\ndb2,Joined\n"
+    assert Survey({"db1": 3}).to_pandas().to_csv() == "host,value\ndb1,3\n"
 
 
 def test_without_pandas_the_error_has_the_command(monkeypatch: pytest.MonkeyPatch) -> None:
