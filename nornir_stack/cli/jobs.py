@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from nornir_stack.inventory.common_keys import ScheduleData
 
 _MINUTE, _HOUR = 60, 3600
+_TEXTFILES = "/var/lib/prometheus/node-exporter"  # Debian's node_exporter reads this folder
 
 
 @dataclass(frozen=True)
@@ -27,6 +28,7 @@ class Step:
         key: One of these hosts must also have this setting, such as `neutron.provider_networks`.
         unless: No host may have this setting, or this value of it, such as `galera.product=percona`.
         solution: The chain that solves the usual problems, with its parameters.
+        optional: The job does not report the problems of this step, and waits only briefly for the lock of another run.
     """
 
     command: str
@@ -36,6 +38,7 @@ class Step:
     key: str = ""
     unless: str = ""
     solution: str = ""
+    optional: bool = False
 
 
 @dataclass(frozen=True)
@@ -71,7 +74,11 @@ JOBS = (
     Job(
         name="health",
         summary="health, disks and certificates of all hosts",
-        steps=(Step("check", "maintenance.check_health"),),
+        steps=(
+            Step("check", "maintenance.check_health"),  # takes no lock, so it also works during a backup
+            # The alert HealthCheckMissing reports a host that does not get its metrics.
+            Step("run", "maintenance.check_health", (f"textfile={_TEXTFILES}",), role="monitoring", optional=True),
+        ),
         calendar="*:20",
         cron="20 * * * *",
         delay=5 * _MINUTE,

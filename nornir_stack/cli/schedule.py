@@ -226,6 +226,8 @@ def _run_steps(site: Site, job: Job, history: str) -> dict[str, Problems]:
                 if not expired.is_set():
                     raise
                 problems, exit_code = Problems(), _INTERRUPTED
+            if step.optional:
+                problems = found.get(step.chain, Problems())  # an earlier step may have checked with the same chain
             if expired.is_set():
                 text = f"The job was stopped, because it did not end within {format_duration(job.timeout)}."
                 problems = replace(problems, lines=(text, *problems.lines))
@@ -238,7 +240,7 @@ def _run_steps(site: Site, job: Job, history: str) -> dict[str, Problems]:
 def _options(site: Site, step: Step) -> Namespace:
     from nornir_stack.cli.parser import build  # noqa: PLC0415  the parser imports no commands
 
-    wait = ["--wait", str(_WAIT_SECONDS)] if step.command == "run" else []
+    wait = ["--wait", str(_WAIT_SECONDS)] if step.command == "run" and not step.optional else []
     return build().parse_args([step.command, step.chain, *step.words, "--inventory", str(site.inventory), *wait])
 
 

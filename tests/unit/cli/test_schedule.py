@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack.alerts import Problems
 from nornir_stack.cli import schedule
 from nornir_stack.cli.jobs import JOBS, Job, Step, fitting_jobs
 from nornir_stack.cli.main import main
 from nornir_stack.cli.parser import build
+from nornir_stack.cli.quiet import Outcome
 from nornir_stack.cli.registry import find
 from nornir_stack.cli.schedule_files import Site, crontab_files, plan_files, systemd_files
 from nornir_stack.errors import UsageError
@@ -21,6 +23,7 @@ from nornir_stack.inventory.common_keys import ScheduleData
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
+    from argparse import Namespace
     from collections.abc import Callable, Mapping
 
 pytestmark = pytest.mark.slow
@@ -43,6 +46,20 @@ ODD = Site(Path("/srv/my 100% $cloud/inventory"), "ops", "/usr/bin/true")
 def test_jobs_fit_the_roles(roles: dict[str, list[str]], data: dict[str, dict[str, object]], jobs: str) -> None:
     """An inventory without a database has no job for databases."""
     assert [job.name for job in fitting_jobs(fleet(roles, data).inventory, ScheduleData())] == jobs.split()
+
+
+def steps_of(job: str, roles: dict[str, list[str]]) -> list[str]:
+    """Return the command lines of a job, for an inventory with these roles."""
+    found = next(one for one in fitting_jobs(fleet(roles).inventory, ScheduleData()) if one.name == job)
+    return [" ".join([step.command, step.chain, *step.words]) for step in found.steps]
+
+
+def test_the_health_job_writes_metrics_for_prometheus() -> None:
+    """Only an inventory with the role `monitoring` gets this step. The check without a lock stays."""
+    check = "check maintenance.check_health"
+    write = "run maintenance.check_health textfile=/var/lib/prometheus/node-exporter"
+    assert steps_of("health", {"web": ["w"]}) == [check]
+    assert steps_of("health", {"web": ["w"], "monitoring": ["m"]}) == [check, write]
 
 
 def test_no_restore_is_tested_during_a_backup() -> None:
@@ -195,6 +212,29 @@ def test_a_job_sends_one_message(made_up_job: Callable[..., None], capsys: pytes
     assert capsys.readouterr().out.count("problem since") == 2
     assert main(["schedule", "run", "status"]) == 0
     assert capsys.readouterr() == ("", "")
+
+
+def test_an_optional_step_is_not_reported(made_up_job: Callable[..., None], capsys: pytest.CaptureFixture[str]) -> None:
+    """Its failure is not a problem. Its success does not hide the problem that an earlier step found with the same chain."""
+    broken = Step("run", "tests.unit.made_up:broken", optional=True)
+    made_up_job(Step("check", FORM), Step("run", FORM, optional=True), broken)
+    assert main(["schedule", "run", "status"]) == 0
+    out = capsys.readouterr().out
+    assert (out.count("problem since"), f"{FORM}: problem since" in out) == (1, True)
+
+
+def test_an_optional_step_does_not_wait_for_a_backup(made_up_job: Callable[..., None], monkeypatch: pytest.MonkeyPatch) -> None:
+    """A backup can hold the lock for hours. The job `health` would reach its time limit."""
+    waits: list[float] = []
+
+    def run_once(args: Namespace, *_: object, **__: object) -> Outcome:
+        waits.append(args.wait)
+        return Outcome(Problems(), 0)
+
+    monkeypatch.setattr(schedule, "run_once", run_once)
+    made_up_job(Step("run", FORM), Step("run", FORM, optional=True))
+    assert main(["schedule", "run", "status"]) == 0
+    assert waits == [1800, 10]
 
 
 def test_a_job_ends_at_its_time_limit(
