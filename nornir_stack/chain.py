@@ -49,19 +49,39 @@ def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask:
     """Bind arguments to a task.
 
     Raises:
-        UsageError: The arguments do not fit the function.
+        UsageError: The arguments do not fit the function, or a size has a typing error.
     """
     if isinstance(function, partial):
         if function.args:
             raise UsageError(f"{function_name(function.func)}: bind its arguments by name.")
         return bind(function.func, **{**function.keywords, **arguments})
-    if taken := _RESERVED_PARAMETERS.intersection(inspect.signature(function).parameters):
+    signature = inspect.signature(function)
+    if taken := _RESERVED_PARAMETERS.intersection(signature.parameters):
         raise UsageError(f"{function_name(function)}: Nornir reserves the parameter name '{min(taken)}'. Choose another name.")
     try:
-        inspect.signature(function).bind(None, **arguments)
+        signature.bind(None, **arguments)
     except TypeError as error:
         raise UsageError(f"{function_name(function)}: {error}") from None
+    for name, value in arguments.items():
+        if isinstance(value, str) and value and name in signature.parameters and _is_size(signature.parameters[name]):
+            _require_size(f"{function_name(function)}: {name}", value)
     return BoundTask(function, arguments)
+
+
+def _is_size(parameter: inspect.Parameter) -> bool:
+    """Check whether a parameter takes only sizes. The annotation is not evaluated: its names may exist only for type checkers."""
+    annotation = parameter.annotation
+    text = annotation if isinstance(annotation, str) else inspect.formatannotation(annotation)
+    return {kind.strip().removeprefix("nornir_stack.settings.") for kind in text.split("|")} - {"str", "None"} == {"Size"}
+
+
+def _require_size(where: str, text: str) -> None:
+    from nornir_stack.settings import Size  # noqa: PLC0415  pydantic is slow to import
+
+    try:
+        Size.parse(text)
+    except ValueError as error:
+        raise UsageError(f"{where}: {error}") from None
 
 
 def interrupts_host(function: Function) -> Function:

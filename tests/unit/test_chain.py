@@ -15,6 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
+from nornir_stack.settings import Size
 from nornir_stack.chain import Chain, Check, Plan, Stage, batches, bind, interrupts_host
 from nornir_stack.changes import ChangeGate, RunState
 from nornir_stack.connections.local import LocalTransport
@@ -130,6 +131,15 @@ def test_a_missing_key_is_not_an_unreachable_host(nr: Nornir) -> None:
         raise AuthenticationError("db1: this machine has no SSH key", ConnectReason.NO_KEY)
 
     assert Chain("c", Stage("a", [log_in], hosts("db1"))).run(nr).hosts == {"db1": Status.FAILED}
+
+
+def test_a_survey_has_the_reason_of_a_failed_connection(nr: Nornir) -> None:
+    """A decision reads this field, not the message."""
+
+    def log_in(task: Task) -> Result[None]:
+        raise AuthenticationError("no key", ConnectReason.NO_KEY) if task.host.name == "db1" else RefusedError("no")
+
+    assert survey(nr, log_in, DB).connect_reasons == {"db1": ConnectReason.NO_KEY}
 
 
 def test_stages_in_order_hosts_at_their_own_pace(nr: Nornir) -> None:
@@ -710,6 +720,20 @@ def test_unknown_hosts_and_arguments_are_usage_errors_before_anything_runs(nr: N
     assert log.lines == []
     with pytest.raises(UsageError, match="colour"):
         bind(look, colour="red")
+
+
+@pytest.mark.parametrize("annotation", ["Size | str", "Size | None", Size | str, Size], ids=str)
+def test_a_size_with_a_typing_error_is_found_by_bind(annotation: object) -> None:
+    """No host is needed for the error. Empty text means no size. Other annotations may have unknown names, or allow words."""
+
+    def resize(task: Task, *, size: object, pool: object = "", **_: object) -> Result[object]:
+        return Node(task).result((size, pool))
+
+    resize.__annotations__ |= {"task": "Unknown", "size": annotation, "pool": "Literal['auto'] | Size"}
+    with pytest.raises(UsageError, match=r"resize: size: expected a size such as 512M .* found '2GG'"):
+        bind(resize, size="2GG")
+    for size in ("2G", "", Size(1)):
+        assert bind(resize, size=size, pool="auto", more="2GG").parameters["size"] == size
 
 
 @given(
