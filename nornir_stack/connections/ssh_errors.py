@@ -75,9 +75,15 @@ def to_connection_error(error: Exception, attempt: LoginAttempt) -> ConnectError
     if isinstance(error, asyncssh.KeyImportError):
         return AuthenticationError(f"{where}: cannot read a private key: {error}", ConnectReason.NO_KEY)
     if isinstance(error, (FileNotFoundError, PermissionError)) and error.filename:
-        text = f"cannot read the private key {error.filename} on this machine: {error.strerror}. Correct 'client_keys'."
+        text = f"cannot read the private key {error.filename} on this machine: {error.strerror}. {_key_remedy(error)}"
         return AuthenticationError(f"{where}: {text}", ConnectReason.NO_KEY)
     return ConnectError(f"{where}: {_explain_network(error, attempt.timeout)}", reason_of(error))
+
+
+def _key_remedy(error: OSError) -> str:
+    if isinstance(error, FileNotFoundError) and Path(error.filename).match("nornir-stack/lab/*/*"):
+        return "This key belongs to a lab. Start the lab: nornir-stack lab up"
+    return "Correct 'client_keys'."
 
 
 def _explain_network(error: Exception, timeout: float) -> str:

@@ -476,3 +476,13 @@ def test_connection_by_name(server: SshServer) -> None:
     host = host_of(server)
     assert get_connection(host, "ssh", Config()) is get_shell(host, Config())
     host.close_connections()
+
+
+@pytest.mark.parametrize(
+    ("key", "remedy"), [("nornir-stack/lab/demo/id_ed25519", "nornir-stack lab up"), (".ssh/cloud", "Correct 'client_keys'.")]
+)
+def test_the_remedy_for_a_missing_key(tmp_path: Path, key: str, remedy: str) -> None:
+    """`lab up` writes the key of a lab, so the inventory of the demo needs no correction."""
+    with pytest.raises(AuthenticationError) as raised:
+        SshPlugin().open("127.0.0.1", USER, None, 22, None, {"client_keys": [str(tmp_path / key)], "config": []})
+    assert str(raised.value).endswith(remedy)
