@@ -16,7 +16,7 @@ from nornir.core.task import Result as NornirResult
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
-from nornir_stack.errors import RefusedError, UsageError
+from nornir_stack.errors import ConnectReason, RefusedError, UsageError
 from nornir_stack.redaction import redact, redact_data, redact_fields
 
 if TYPE_CHECKING:
@@ -380,12 +380,14 @@ class Survey(Mapping[str, T]):
         missing: Host to the reason why it has no answer.
         hosts: All hosts that were selected. `host in survey` is true if the host answered.
         skipped: The missing hosts that the inventory skips (`skip: REASON`), so the library did not ask them.
+        connect_reasons: Host to the reason why its connection failed. Only missing hosts with such a failure have an entry.
     """
 
     answers: Mapping[str, T] = field(default_factory=dict)
     missing: Mapping[str, str] = field(default_factory=dict)
     hosts: tuple[str, ...] = ()
     skipped: frozenset[str] = frozenset()
+    connect_reasons: Mapping[str, ConnectReason] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         if not self.hosts:

@@ -46,6 +46,7 @@ class HostProgress:
     started: float = 0.0
     change_log: ChangeLog | None = None
     earlier_attempts: tuple[TaskReport, ...] = ()  # of the current task
+    connect_reason: ConnectReason | None = None  # if the last task ended with a ConnectError
 
     def report(self, failure: BaseException | None) -> HostReport:
         """Report the tasks of the host. `failure` is the reason if its thread did not end by itself."""
@@ -126,6 +127,7 @@ class HostTasks:
 
         started, clock = time.time(), time.perf_counter()
         result, error = _call(task, call, bound)
+        self.progress[task.host.name].connect_reason = error.reason if isinstance(error, ConnectError) else None
         changes = tuple(change_log_of(calls[0]).changes) if calls else ()
         report = task_report(bound.name, result, error, changes)
         function, duration = function_name(bound.function), time.perf_counter() - clock

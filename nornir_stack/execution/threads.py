@@ -90,7 +90,8 @@ class HostRunner:
         names = selector.resolve(self.nr.inventory)
         skipped = {name: why for name in names if (why := self.skip_reason(name))}
         asked = [name for name in names if name not in skipped]
-        reports = self._observe_hosts(bound, asked)
+        logs = {name: HostProgress(name) for name in asked}
+        reports = self._observe_hosts(bound, logs)
         reports |= {name: HostReport(name, Status.SKIPPED, f"skipped: {why}") for name, why in skipped.items()}
         last = {name: reports[name].tasks[-1] for name in asked if reports[name].tasks}
         good = {
@@ -100,13 +101,14 @@ class HostRunner:
             name: reports[name].error or reports[name].reason or (last[name].reason if name in last else "") for name in names
         }
         missing = {name: why or "no answer" for name, why in reasons.items() if name not in good}
-        return Survey(good, missing, names, frozenset(skipped)), tuple(reports[name] for name in names)
+        connect_reasons = {name: log.connect_reason for name, log in logs.items() if log.connect_reason}
+        return Survey(good, missing, names, frozenset(skipped), connect_reasons), tuple(reports[name] for name in names)
 
-    def _observe_hosts(self, bound: BoundTask, names: list[str]) -> dict[str, HostReport]:
+    def _observe_hosts(self, bound: BoundTask, logs: dict[str, HostProgress]) -> dict[str, HostReport]:
         # Also in a dry run, a survey reads the real state. So it has its own run state, without overlays.
         state = RunState(run=self.state.run, task_timeout=self.state.task_timeout)
         state.stop, state.aborted = self.state.stop, self.state.aborted
-        logs = {name: HostProgress(name) for name in names}
+        names = list(logs)
         work = HostTasks("survey", (bound,), 0, state, Emitter(()), logs, stoppable=False, placement=placement_of(self.nr))
         seconds = bound.timeout or OBSERVE_TIMEOUT
         if not names:
