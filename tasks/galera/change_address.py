@@ -102,7 +102,9 @@ def plan_address_change(survey: Survey[AddressState], *, name: str) -> Chain:
     """Build the chain for the present state. Raise RefusedError if the others are not healthy, or if the address is missing."""
     if name not in survey or survey[name].target.maintenance is None:
         raise RefusedError(f"{name} is not a member that answers ({survey.missing.get(name, 'it does not have the role db')}).")
-    targets = Survey({host: one.target for host, one in survey.items()}, survey.missing, survey.hosts)
+    targets = Survey(
+        {host: one.target for host, one in survey.items()}, survey.missing, survey.hosts, connect_reasons=survey.connect_reasons
+    )
     drained = left_drained(targets)
     if others := [host for host in drained if host != name]:
         raise RefusedError(

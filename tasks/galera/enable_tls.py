@@ -123,7 +123,9 @@ def plan_enforcement(survey: Survey[ConversionState]) -> Chain:
 
 
 def _targets(survey: Survey[ConversionState]) -> Survey[RollingTarget]:
-    return Survey({host: one.target for host, one in survey.items()}, survey.missing, survey.hosts)
+    return Survey(
+        {host: one.target for host, one in survey.items()}, survey.missing, survey.hosts, connect_reasons=survey.connect_reasons
+    )
 
 
 def _restart_chains(survey: Survey[ConversionState], names: Sequence[str]) -> list[Chain]:

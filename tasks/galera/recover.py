@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Plan
+from nornir_stack import Chain, ConnectReason, Plan
 from nornir_stack.tasks.galera.checks import replication_checks
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
@@ -79,4 +79,6 @@ def plan_recover(survey: Survey[Member], *, lost: tuple[str, ...], keep_data_of:
 def _only_absent(survey: Survey[Member], lost: tuple[str, ...]) -> tuple[str, ...]:
     """Return the members without an answer if nothing else prevents the recovery."""
     absent = tuple(host for host in survey.hosts if host not in survey and host not in lost)
+    if any(survey.connect_reasons.get(host) is ConnectReason.NO_KEY for host in absent):
+        return ()  # a mistake on this machine. The member may be healthy
     return absent if len(survey) and not unknown_state_problems(survey, (*lost, *absent)) else ()

@@ -110,7 +110,12 @@ def plan_restore(survey: Survey[RestoreInputs], *, request: RestoreRequest, fold
         return Chain("no change", *replication_checks(request.lost), reasons=plan.reasons)
     parts: list[Any] = [*lost_member_stages(request.lost)]
     if plan.backup_first:
-        inputs = Survey({host: one.inputs for host, one in survey.items()}, survey.missing, survey.hosts)
+        inputs = Survey(
+            {host: one.inputs for host, one in survey.items()},
+            survey.missing,
+            survey.hosts,
+            connect_reasons=survey.connect_reasons,
+        )
         parts.append(plan_backup_before_change(inputs, folder=folder, storage_host=request.storage_host, identity=identity))
     if not plan.phase:
         parts += _prepare_stages(plan, members, request, folder=folder, identity=identity)

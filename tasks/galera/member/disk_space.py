@@ -64,6 +64,7 @@ def join_blockers(seen: Survey[DiskSpace], name: str) -> list[str]:
         {host: one.member for host, one in seen.items() if host != name},
         {host: why for host, why in seen.missing.items() if host != name},
         tuple(host for host in seen.hosts if host != name),
+        connect_reasons=seen.connect_reasons,
     )
     problems = health_problems(others)
     donors = {host: one for host, one in seen.items() if one.member.in_service}

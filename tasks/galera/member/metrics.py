@@ -181,7 +181,7 @@ def metric_problems(seen: Survey[MemberMetrics], *, thresholds: Thresholds, lost
     """
     ignored = frozenset(lost) | seen.skipped
     judged = {name: as_synced(one.member) if is_busy_donor(one, thresholds) else one.member for name, one in seen.items()}
-    members = Survey(judged, seen.missing, seen.hosts, ignored)
+    members = Survey(judged, seen.missing, seen.hosts, ignored, seen.connect_reasons)
     problems = deployment_problems(members, lost=tuple(ignored))
     for name, one in seen.items():
         problems += _member_problems(name, one, thresholds)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from nornir_stack import ConnectReason
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
@@ -14,20 +15,46 @@ if TYPE_CHECKING:
 
 
 def unknown_state_problems(seen: Survey[Member], lost: Sequence[str] = ()) -> list[str]:
-    """List the members whose state is not known well enough to change the cluster, a sentence for each."""
+    """List the members whose state is not known well enough to change the cluster. Members without an answer share a message."""
     has_primary = any(member.primary for _, member in seen.items())
-    problems = []
-    for host in seen.hosts:
-        if host in seen:
-            problems.append(_unknown_state(host, seen[host], lost=host in lost, has_primary=has_primary))
-        elif host not in lost:
-            problems.append(_not_asked(host, seen.missing.get(host, "unknown reason"), skipped=host in seen.skipped))
+    absent = [host for host in seen.hosts if host not in seen and host not in lost]
+    skipped = [host for host in absent if host in seen.skipped]
+    no_key = [host for host in absent if seen.connect_reasons.get(host) is ConnectReason.NO_KEY]
+    silent = [host for host in absent if host not in (*skipped, *no_key)]
+    problems = [
+        _no_key(seen, no_key),
+        _no_answer(seen, silent, "Repair the connection" if len(silent) == 1 else "Repair the connections"),
+        _no_answer(seen, skipped, "Remove 'skip' from the inventory"),
+        *(_unknown_state(host, member, lost=host in lost, has_primary=has_primary) for host, member in seen.items()),
+    ]
     return [sentence for sentence in problems if sentence]
 
 
-def _not_asked(host: str, reason: str, *, skipped: bool) -> str:
-    remedy = "Remove 'skip' from the inventory" if skipped else "Repair the connection"
-    return f"No answer from {host} ({reason}). It could be part of a running cluster. {remedy}, or declare the member lost: lost={host}."
+def _no_key(seen: Survey[Member], hosts: Sequence[str]) -> str:
+    """Describe a mistake on this machine. The members may be healthy, so this never advises `lost=`."""
+    return f"This machine has no usable SSH key for {join_words(hosts)}. {_reasons(seen, hosts)}" if hosts else ""
+
+
+def _no_answer(seen: Survey[Member], hosts: Sequence[str], remedy: str) -> str:
+    if not hosts:
+        return ""
+    if len(hosts) == 1:
+        facts = f"No answer from {hosts[0]} ({seen.missing.get(hosts[0], 'unknown reason')}). It could be part of a running cluster."
+    else:
+        facts = f"No answer from {join_words(hosts)}. {_reasons(seen, hosts)} They could be part of a running cluster."
+    if not len(seen) and len(seen.hosts) > 1:  # no member would be left to continue with
+        return f"{facts} {remedy}."
+    return f"{facts} {remedy}, or declare the {'member' if len(hosts) == 1 else 'members'} lost: lost={','.join(hosts)}."
+
+
+def _reasons(seen: Survey[Member], hosts: Sequence[str]) -> str:
+    """Quote the error of the first host for each kind of failure."""
+    found: dict[str, str] = {}
+    for host in hosts:
+        text, kind = seen.missing.get(host, "unknown reason"), seen.connect_reasons.get(host)
+        sentence = f"{host}: {text.removeprefix(f'{host}: ').removesuffix('.')}."
+        found.setdefault(text if kind in {None, ConnectReason.OTHER} else str(kind), sentence)
+    return " ".join(found.values())
 
 
 def unresponsive_message(host: str, member: Member) -> str:

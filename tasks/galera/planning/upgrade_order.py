@@ -49,7 +49,9 @@ def member_preflights(seen: Survey[UpgradeState]) -> dict[str, UpgradePreflight]
 
 def restart_targets(seen: Survey[UpgradeState]) -> Survey[RollingTarget]:
     """Return what a rolling restart needs to know."""
-    return Survey({name: one.target for name, one in seen.items()}, seen.missing, seen.hosts)
+    return Survey(
+        {name: one.target for name, one in seen.items()}, seen.missing, seen.hosts, connect_reasons=seen.connect_reasons
+    )
 
 
 def before_repositories(seen: Survey[UpgradeState]) -> Survey[UpgradeState]:
@@ -61,7 +63,9 @@ def before_repositories(seen: Survey[UpgradeState]) -> Survey[UpgradeState]:
             return one
         return replace(one, preflight=replace(preflight, has_repository=False))
 
-    return Survey({name: mark(one) for name, one in seen.items()}, seen.missing, seen.hosts)
+    return Survey(
+        {name: mark(one) for name, one in seen.items()}, seen.missing, seen.hosts, connect_reasons=seen.connect_reasons
+    )
 
 
 def none_upgraded(seen: Survey[UpgradeState]) -> bool:

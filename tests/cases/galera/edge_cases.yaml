@@ -417,7 +417,7 @@
   seen: {db1: down A 120, db2: gone, db3: gone}
   form: refuse
   recover: refuse
-  says: [No answer from db2, No answer from db3]
+  says: [No answer from db2 and db3, "lost=db2,db3"]
 - case: no member answers
   source: everything unreachable, and all named as lost
   seen: {db1: gone, db2: gone}

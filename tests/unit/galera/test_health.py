@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from nornir_stack.errors import ConnectReason
 from nornir_stack.tasks.galera.planning.components import membership_problems, primary_components, unknown_state_problems
 from nornir_stack.tasks.galera.planning.health import (
     client_problems,
@@ -22,6 +23,7 @@ from nornir_stack.tasks.galera.planning.health import (
     transition_problems,
 )
 from nornir_stack.tasks.galera.planning.member import Member, Wsrep
+from nornir_stack.tasks.galera.recover import plan_recover
 from tests.unit.galera.shorthand import cluster
 
 ALL = {"db1": "synced A 9", "db2": "synced A 9", "db3": "synced A 9"}
@@ -273,6 +275,35 @@ def test_a_host_without_an_answer() -> None:
     assert "Remove 'skip' from the inventory, or declare the member lost: lost=db3." in " ".join(
         unknown_state_problems(skipped)
     )
+
+
+def test_silent_members_share_one_message() -> None:
+    """It has the advice once, and one error for each kind of failure."""
+    seen = replace(
+        cluster({"db1": "down A 9", "db2": "gone", "db3": "gone", "db4": "gone"}),
+        missing={"db2": "b:22: no answer.", "db3": "c:22: no answer.", "db4": "d:22: the port is closed."},
+        connect_reasons={"db2": ConnectReason.TIMEOUT, "db3": ConnectReason.TIMEOUT, "db4": ConnectReason.CLOSED},
+    )
+    (problem,) = unknown_state_problems(seen)
+    assert problem == (
+        "No answer from db2, db3 and db4. db2: b:22: no answer. db4: d:22: the port is closed. They could be part of a running"
+        " cluster. Repair the connections, or declare the members lost: lost=db2,db3,db4."
+    )
+
+
+def test_without_any_answer_lost_is_not_advised() -> None:
+    """No member would be left to continue with."""
+    assert "lost=" not in " ".join(unknown_state_problems(cluster({"db1": "gone", "db2": "gone", "db3": "skipped"})))
+
+
+@pytest.mark.parametrize("first", ["gone", "down A 9"])
+def test_a_missing_key_does_not_make_a_member_lost(first: str) -> None:
+    """The mistake is on this machine. Neither the message nor the next command has `lost=`."""
+    seen = cluster({"db1": first, "db2": "gone", "db3": "gone"})
+    seen = replace(seen, connect_reasons=dict.fromkeys(seen.missing, ConnectReason.NO_KEY))
+    (problem,) = unknown_state_problems(seen)
+    assert problem.startswith("This machine has no usable SSH key for ")
+    assert "lost=" not in repr(plan_recover(seen, lost=(), keep_data_of=None))
 
 
 def test_a_server_that_refuses_the_login() -> None:

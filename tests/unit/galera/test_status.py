@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack.chain import Stage
-from nornir_stack.errors import RefusedError
+from nornir_stack.errors import AuthenticationError, ConnectReason, RefusedError
 from nornir_stack.execution.threads import survey
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.member import observe
@@ -344,3 +344,15 @@ def test_members_are_read_in_parallel(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr(observe, "read_member", look)
     assert list(survey(fleet({"db": names}), observe.member_status, DB)) == names
+
+
+def test_a_missing_key_is_reported_once() -> None:
+    """The survey has the reason as a field. The mistake is on this machine, so the message does not advise `lost=`."""
+
+    def log_in(_: Any) -> Any:
+        raise AuthenticationError("cannot read the private key", ConnectReason.NO_KEY)
+
+    seen = survey(fleet({"db": ["db1", "db2"]}), log_in, DB)
+    assert seen.connect_reasons == {"db1": ConnectReason.NO_KEY, "db2": ConnectReason.NO_KEY}
+    problem, _ = metric_problems(seen, thresholds=Thresholds())
+    assert problem == "This machine has no usable SSH key for db1 and db2. db1: cannot read the private key."
