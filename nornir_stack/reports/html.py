@@ -31,6 +31,7 @@ _URGENT = frozenset({"Failed", "Unfinished", "Warnings"})
 _LONGEST_OUTPUT = 20_000  # characters. A notebook file keeps all that it shows
 _MOST_LINES = 8  # of an output. A longer one is folded
 _MOST_COLUMNS = 8  # fields of a survey. More columns are too narrow to read
+_PAPER_WIDTH = 100  # characters in the 718 pixels of A4 with margins, at the 8 points of a printed row
 _LONGEST_DIFF = 20  # lines. A longer diff is folded, but not in a dry run, which is read for its diffs
 
 
@@ -86,6 +87,7 @@ def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_det
     parts = [(title, [line.plain for line in lines]) for title, lines in sections(report) if lines]
     stages = [_stage(stage, hosts, running, dry_run=report.dry_run, has_details=has_details) for stage in report.stages]
     _add_anchors(stages)
+    widths = _column_widths(hosts, stages)
     return {
         "report": report,
         "started": format_start_time(report),
@@ -96,7 +98,8 @@ def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_det
         "hosts": hosts,
         "stages": stages,
         "by_host": _by_host(report, stages),
-        "columns": _columns(hosts, stages),
+        "columns": f"grid-template-columns: {' '.join(f'{width}ch' for width in widths)}",
+        "is_wide": sum(widths) > _PAPER_WIDTH,
         "timeline": build_timeline(report, running),
         "label": max(map(len, hosts), default=0) + 2,
         "most_lines": _MOST_LINES,
@@ -141,13 +144,13 @@ def _own(name: str) -> Markup:
     return Markup((_TEMPLATES / name).read_text(encoding="utf-8"))  # noqa: S704
 
 
-def _columns(hosts: list[str], stages: list[dict[str, Any]]) -> str:
-    """Return the widths of the columns. Each row is a separate grid, so its contents cannot set them."""
+def _column_widths(hosts: list[str], stages: list[dict[str, Any]]) -> list[int]:
+    """Return the widths of the columns, in characters. Each row is a separate grid, so its contents cannot set them."""
     name = max([len(stage["name"]) for stage in stages], default=0) + 5  # a symbol, spaces and wide letters
     widths = [
         max(len(host), *(len(stage["cells"][number]["text"]) + 2 for stage in stages)) for number, host in enumerate(hosts)
     ]
-    return f"grid-template-columns: {name}ch {' '.join(f'{width + 2}ch' for width in widths)} 9ch 11ch"
+    return [name, *(width + 2 for width in widths), 9, 11]
 
 
 def _stage(

@@ -121,6 +121,14 @@ def test_paper_shows_changes_and_failures(visit: Callable[..., Any]) -> None:
     assert page.locator("[data-kind][open]").count() == 0
 
 
+def test_paper_has_the_matrix_of_a_few_hosts(visit: Callable[..., Any]) -> None:
+    """Four hosts fit on A4 with margins, which is 718 pixels wide."""
+    page = visit(REPORT, {"viewport": {"width": 718, "height": 1000}})
+    page.emulate_media(media="print")
+    assert page.locator(".row.head").is_visible()
+    assert page.evaluate("document.documentElement.scrollWidth") == 718
+
+
 def test_dark_pages_have_light_text(visit: Callable[..., Any]) -> None:
     """The colors follow the browser."""
     read = "getComputedStyle(document.querySelector('h1')).color"

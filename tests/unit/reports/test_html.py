@@ -137,3 +137,9 @@ def test_a_survey_has_a_short_line_for_each_host() -> None:
     assert first.startswith("db1: state=Synced, log=xxx")
     assert len(first) < 210
     assert second == "No answer from db2: unreachable"
+
+
+@pytest.mark.parametrize(("count", "is_wide"), [(4, False), (12, True)])
+def test_a_matrix_of_many_hosts_is_marked_for_paper(count: int, is_wide: bool) -> None:
+    """Paper cannot scroll, so such a matrix is printed in the layout of a phone."""
+    assert ('class="matrix wide"' in render_page(report_of(*[(CHANGED,)] * count))) is is_wide
