@@ -17,6 +17,7 @@ from nornir_stack.tasks.galera.member.metrics import (
     metrics,
 )
 from nornir_stack.tasks.galera.member.observe import get_member_settings
+from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import join_words
@@ -71,6 +72,8 @@ def status(
 
 
 def _check_members(survey: Survey[MemberMetrics], *, thresholds: Thresholds, lost: Sequence[str]) -> Chain:
+    if not survey.hosts:
+        raise RefusedError(NO_MEMBERS)
     problems = metric_problems(survey, thresholds=thresholds, lost=lost)
     if problems:
         advice = _start_advice(survey, lost)

@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
-from nornir_stack.tasks.galera.planning.components import primary_components, unknown_state_problems
+from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_components, unknown_state_problems
 from nornir_stack.tasks.galera.planning.divergence import (
     data_loss_on_join,
     diverged_message,
@@ -75,6 +75,8 @@ def active_members(seen: Survey[Member], lost: Sequence[str]) -> list[str]:
 
 def find_blocker(seen: Survey[Member], lost: Sequence[str]) -> Blocked | Wait | None:
     """Return what prevents every plan for now: a member in an unknown state, or in transition."""
+    if not seen.hosts:
+        return Blocked(NO_MEMBERS)
     unknown = unknown_state_problems(seen, lost)
     if unknown:
         return Blocked(" ".join(unknown))

@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from nornir_stack import Survey
     from nornir_stack.tasks.galera.planning.member import Member, Wsrep
 
+NO_MEMBERS = "The inventory has no host with the role 'db'. Add 'groups: [db]' to each member in hosts.yaml."
+
 
 def unknown_state_problems(seen: Survey[Member], lost: Sequence[str] = ()) -> list[str]:
     """List the members whose state is not known well enough to change the cluster. Members without an answer share a message."""

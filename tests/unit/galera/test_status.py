@@ -16,7 +16,9 @@ import pytest
 from nornir_stack.chain import Stage
 from nornir_stack.errors import AuthenticationError, ConnectReason, RefusedError
 from nornir_stack.execution.threads import survey
+from nornir_stack.reports.headline import headline
 from nornir_stack.results import Survey
+from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member import observe
 from nornir_stack.tasks.galera.member.ist_window import parse_gcache_size
 from nornir_stack.tasks.galera.member.metrics import (
@@ -30,6 +32,7 @@ from nornir_stack.tasks.galera.member.metrics import (
     seconds_in_transition,
 )
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.schema_check import Schema, schema_problems
 from nornir_stack.tasks.galera.status import _check_members, format_prometheus, status
 from nornir_stack.tasks.galera.vendors import DB
@@ -354,5 +357,12 @@ def test_a_missing_key_is_reported_once() -> None:
 
     seen = survey(fleet({"db": ["db1", "db2"]}), log_in, DB)
     assert seen.connect_reasons == {"db1": ConnectReason.NO_KEY, "db2": ConnectReason.NO_KEY}
-    problem, _ = metric_problems(seen, thresholds=Thresholds())
+    problem, _ = metric_problems(seen, thresholds=LIMITS)
     assert problem == "This machine has no usable SSH key for db1 and db2. db1: cannot read the private key."
+
+
+@pytest.mark.parametrize("chain", [status, deploy, recover])
+def test_an_inventory_without_members(chain: Any) -> None:
+    """The message names the missing role. No connection needs a repair."""
+    report = chain().run(fleet({"web": ["web1"]}), dry_run=True)
+    assert "failed: The inventory has no host with the role 'db'." in headline(report)
