@@ -16,7 +16,7 @@ from nornir_stack.cli.jobs import JOBS, Job, Step, fitting_jobs
 from nornir_stack.cli.main import main
 from nornir_stack.cli.parser import build
 from nornir_stack.cli.quiet import Outcome
-from nornir_stack.cli.registry import find
+from nornir_stack.cli.registry import entries, find
 from nornir_stack.cli.schedule_files import Site, crontab_files, plan_files, systemd_files
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.common_keys import ScheduleData
@@ -60,6 +60,32 @@ def test_the_health_job_writes_metrics_for_prometheus() -> None:
     write = "run maintenance.check_health textfile=/var/lib/prometheus/node-exporter"
     assert steps_of("health", {"web": ["w"]}) == [check]
     assert steps_of("health", {"web": ["w"], "monitoring": ["m"]}) == [check, write]
+
+
+NOT_IN_DRIFT = {
+    "nova.deploy_console": "openstack.deploy sets up the same consoles. Other inventories do not declare SPICE.",
+    "packstack.deploy": "It compares the answers of packstack's last run, not the hosts.",
+    "site.deploy_cloud": "The job has the chains that it consists of.",
+    "site.deploy_database": "The job has the chains that it consists of.",
+    "swift.deploy_s3": "The inventory does not declare S3. The user and the project are parameters.",
+}
+
+
+def test_the_drift_job_has_each_chain_that_deploys() -> None:
+    """A new chain is a step of the job, or an exception with a reason."""
+    chains = {entry.name for entry in entries() if entry.kind == "chain" and ".deploy" in entry.name}
+    checked = {step.chain for job in JOBS if job.name == "drift" for step in job.steps}
+    assert chains - checked == set(NOT_IN_DRIFT)
+
+
+def test_drift_checks_only_declared_roles() -> None:
+    """A cluster without an arbitrator or monitoring gets no alarm about them."""
+    assert steps_of("drift", {"db": ["a"]}) == ["check galera.deploy"]
+    assert steps_of("drift", {"db": ["a"], "arbitrator": ["b"], "monitoring": ["m"]}) == [
+        "check galera.deploy",
+        "check galera.deploy_arbitrator",
+        "check monitoring.deploy",
+    ]
 
 
 def test_no_restore_is_tested_during_a_backup() -> None:
