@@ -3,7 +3,7 @@
 
     back_up_cluster.py [INVENTORY]
 
-It shows how to put chains of the library together.
+It shows how to put chains of the library together. With Percona, remove `test_restore`: it supports only MariaDB.
 """
 
 from __future__ import annotations
@@ -13,15 +13,19 @@ import sys
 import nornir_stack
 from nornir_stack import Chain, report_problems
 from nornir_stack.tasks.galera.backup import backup
-from nornir_stack.tasks.galera.list_backups import list_backups
+from nornir_stack.tasks.galera.restore_drill import test_restore
 from nornir_stack.tasks.galera.status import status
 
 
+def back_up_cluster() -> Chain:
+    """Join three chains. If one fails, the next ones do not start."""
+    return Chain("back_up_cluster", status(), backup(keep_full=7), test_restore())
+
+
 def main(folder: str = "inventory") -> int:
-    """Run the three chains as one. If one fails, the next ones do not start."""
-    chain = Chain("back_up_cluster", status(), backup(keep_full=7), list_backups(max_age="1h"))
+    """Run the chain, and report its problems."""
     with nornir_stack.open(folder) as nr:
-        report = chain.run(nr, job="back_up_cluster")
+        report = back_up_cluster().run(nr, job="back_up_cluster")
         return report_problems(nr, "back_up_cluster", report, commands=[f"nornir-stack report {report.run}"])
 
 
