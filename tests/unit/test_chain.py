@@ -15,7 +15,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
-from nornir_stack.settings import Size
 from nornir_stack.chain import Chain, Check, Plan, Stage, batches, bind, interrupts_host
 from nornir_stack.changes import ChangeGate, RunState
 from nornir_stack.connections.local import LocalTransport
@@ -41,6 +40,7 @@ from nornir_stack.node import Node
 from nornir_stack.results import Report, Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts, hosts, role
+from nornir_stack.settings import Size
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
