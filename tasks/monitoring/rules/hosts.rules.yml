@@ -154,11 +154,17 @@ groups:
         labels: {severity: warning}
         annotations: *problem
 
+      # The results are old, or a host that Prometheus has known for 2 days does not have any.
       - alert: HealthCheckMissing
-        expr: time() - nornir_stack_health_check_timestamp_seconds{job="nornir-stack"} > 2 * 86400
+        expr: >-
+          time() - nornir_stack_health_check_timestamp_seconds{job="nornir-stack"} > 2 * 86400
+          or (
+          up{job="nornir-stack", exporter="node"} == 1 and up{job="nornir-stack", exporter="node"} offset 2d
+          unless on (host) nornir_stack_health_check_timestamp_seconds{job="nornir-stack"}
+          )
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.host }}: the last health check was {{ $value | humanizeDuration }} ago. It also checks certificates, backups and updates."
-          description: Read why the scheduled job fails.
+          summary: "{{ $labels.host }}: no health check has written its results for 2 days. Alerts for certificates, backups and updates need them."
+          description: The scheduled job 'health' writes them. Check that it is installed. The command shows why a host does not get them.
           command: nornir-stack run maintenance.check_health textfile=/var/lib/prometheus/node-exporter
