@@ -3,7 +3,7 @@
 # These tests run the command with their own names, addresses and paths.
 run_by:
   tests/integration/test_demo.py::test_the_demo: [./scripts/demo]
-  tests/integration/test_schedule.py::test_timers_run_the_jobs: [sudo /opt/nornir-stack/bin/nornir-stack schedule install]
+  tests/integration/test_schedule.py::test_timers_run_the_jobs: [sudo nornir-stack schedule install]
   tests/integration/test_tutorial.py::test_commands_of_the_other_pages:
     - nornir-stack exec 'ip route replace default via
     - nornir-stack lab up -i
