@@ -18,13 +18,13 @@ from nornir_stack.reports.headline import advice, headline, short_summary
 from nornir_stack.reports.terminal import count_changes, format_start_time, sections, summary_line
 from nornir_stack.reports.timeline import build_timeline
 from nornir_stack.reports.values import rows_by_field, value_fields, value_rows
-from nornir_stack.results import to_plain_data
+from nornir_stack.results import Status, to_plain_data
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from nornir_stack.reports.site import Cell
-    from nornir_stack.results import HostReport, Report, StageReport, Status, Survey, TaskReport
+    from nornir_stack.results import HostReport, Report, StageReport, Survey, TaskReport
 
 _TEMPLATES = Path(__file__).parent / "templates"
 _URGENT = frozenset({"Failed", "Unfinished", "Warnings"})
@@ -58,12 +58,21 @@ def render_document(title: str, body: str, links: Mapping[str, str] | None = Non
 
 
 def render_table(
-    title: str, summary: tuple[str, str], columns: Sequence[str], rows: Sequence[Sequence[Cell]], links: Mapping[str, str]
+    title: str,
+    summary: tuple[str, str],
+    columns: Sequence[str],
+    rows: Sequence[Sequence[Cell]],
+    links: Mapping[str, str],
+    *,
+    only: str = "changes and failures",
 ) -> str:
-    """Return a page with one table. `summary` is a status, for the color, and a line above the table."""
+    """Return a page with one table. `summary` is a status, for the color, and a line above the table.
+
+    `only` names the rows that the checkbox keeps.
+    """
     kind, text = summary
     return render_document(
-        title, _render("table.html.j2", title=title, kind=kind, headline=text, columns=columns, rows=rows), links
+        title, _render("table.html.j2", title=title, kind=kind, headline=text, columns=columns, rows=rows, only=only), links
     )
 
 
@@ -129,9 +138,16 @@ def render_survey(survey: Survey[Any]) -> str:
 
 @cache
 def _environment() -> Environment:
-    return Environment(
+    environment = Environment(
         autoescape=True, undefined=StrictUndefined, loader=FileSystemLoader(_TEMPLATES), trim_blocks=True, lstrip_blocks=True
     )
+    environment.filters["keep_units"] = _keep_units
+    return environment
+
+
+def _keep_units(text: str) -> str:
+    """Keep a number of seconds on the same line as its unit."""
+    return re.sub(r"(?<=\d) (?=s\b)", "\N{NO-BREAK SPACE}", text)
 
 
 def _render(template: str, **values: Any) -> str:
@@ -178,7 +194,8 @@ def _cell(status: Status, now: str, title: str = "", *, dry_run: bool) -> dict[s
     if now:
         return {"kind": now, "symbol": "…", "text": now, "title": title}
     text = status_text(status, dry_run=dry_run)
-    return {"kind": _kind(status), "symbol": status_symbol(status, "utf-8"), "text": text, "title": title}
+    symbol = "○" if status is Status.NOT_REACHED else status_symbol(status, "utf-8")  # a cross marks only the cause
+    return {"kind": _kind(status), "symbol": symbol, "text": text, "title": title}
 
 
 def _details(stage: StageReport, *, dry_run: bool) -> list[dict[str, Any]]:

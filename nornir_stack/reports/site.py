@@ -186,10 +186,9 @@ def _failures_page(failures: list[FailureHistory]) -> str:
         for past in failures
     ]
     still_open = sum(not past.solved for past in failures)
-    again = sum(len(past.runs) > 1 for past in failures)
-    text = f"{still_open} open, {again} in more than one run, {len(failures)} in all."
+    text = f"Open failures: {still_open}. Solved: {len(failures) - still_open}."
     columns = ["state", "where", "reason", "runs", "first", "last"]
-    return render_table("Failures", ("failed" if still_open else "ok", text), columns, rows, _links(""))
+    return render_table("Failures", ("failed" if still_open else "ok", text), columns, rows, _links(""), only="open failures")
 
 
 def _where(past: FailureHistory) -> str:

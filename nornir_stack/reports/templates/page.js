@@ -5,7 +5,7 @@ const tools = document.querySelector(".tools");
 function show() {
   const { view, filter, urgent } = tools.elements;
   const wanted = filter.value.trim().toLowerCase();
-  const has = (part) => part.textContent.toLowerCase().includes(wanted);
+  const has = (part) => part.textContent.replaceAll("\u00a0", " ").toLowerCase().includes(wanted);
   for (const part of document.querySelectorAll("[data-view]")) part.hidden = part.dataset.view !== view.value;
   let shown = 0, all = 0;
   for (const row of document.querySelectorAll("[data-view]:not([hidden]) [data-kind], table [data-kind]")) {

@@ -58,7 +58,7 @@ def visit(browser: Any, folder: Path) -> Iterator[Callable[..., Any]]:
 
 def rows(page: Any) -> list[str]:
     """Return the first words of all visible rows."""
-    return [row.inner_text().split("\n")[0].strip("✔✘ ") for row in page.locator("[data-kind] > summary:visible").all()]
+    return [row.inner_text().split("\n")[0].strip("✔✘○ ") for row in page.locator("[data-kind] > summary:visible").all()]
 
 
 def test_a_filter_shows_the_rows_of_a_host(visit: Callable[..., Any]) -> None:

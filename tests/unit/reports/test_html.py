@@ -13,6 +13,7 @@ from nornir_stack.reports.timeline import batch_starts, build_timeline
 from nornir_stack.results import HostReport, Report, StageReport, Status, Survey, TaskReport
 from nornir_stack.secret import Secret
 from tests.unit.made_up import DIFF
+from tests.unit.reports.sample_runs import rolling_restart
 
 
 def task(name: str = "configure", started: float = 100, duration: float = 1, **more: object) -> TaskReport:
@@ -143,3 +144,9 @@ def test_a_survey_has_a_short_line_for_each_host() -> None:
 def test_a_matrix_of_many_hosts_is_marked_for_paper(count: int, is_wide: bool) -> None:
     """Paper cannot scroll, so such a matrix is printed in the layout of a phone."""
     assert ('class="matrix wide"' in render_page(report_of(*[(CHANGED,)] * count))) is is_wide
+
+
+def test_a_host_that_was_not_reached_has_no_cross() -> None:
+    """Only the host that caused the failure has one."""
+    text = text_of(render_page(rolling_restart(1, full_disk=True)))
+    assert "○ not reached ✘ failed" in text

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 def test_failures_that_come_back_are_one_entry() -> None:
     """An entry is solved by a later run without a failure on the host. Open entries come first."""
     text = text_of(dict(build_pages(history()))["failures.html"])
-    assert "1 open, 2 in more than one run, 2 in all." in text
+    assert "Open failures: 1. Solved: 1." in text
+    assert "Only open failures" in text
     lost, full = text.index("open app3 in site.check, packages"), text.index("solved 2026-01-04")
     assert lost < full < text.index("db2 in galera.rolling_restart, restart members")
 
@@ -72,3 +73,8 @@ def test_a_run_without_a_report_is_in_the_list(tmp_path: Path, monkeypatch: pyte
     new_run("galera.deploy")
     assert main(["report", "--site", str(tmp_path)]) == 0
     assert "galera.deploy" in (tmp_path / "index.html").read_text()
+
+
+def test_a_number_stays_with_its_unit() -> None:
+    """A phone does not break the line in `10 s`."""
+    assert "in 10\N{NO-BREAK SPACE}s." in dict(build_pages(history()))["index.html"]
