@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, field, replace
 from shlex import quote
 from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError, Survey
+from nornir_stack import ConnectReason, RefusedError, Survey
 from nornir_stack.tasks.galera.backups.binlogs import BinlogSources, find_binlogs, format_time
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, Backup, BackupStore, add_bucket, format_size, restore_chain
 from nornir_stack.tasks.galera.backups.plan import SPARE, BackupInputs
@@ -206,7 +206,8 @@ def _require_members(survey: Survey[RestoreInputs], members: Survey[Member], req
     declared = next((one.members for _, one in survey.items()), ())
     unknown = [host for host in declared if host not in members and host not in request.lost]
     problems = [
-        f"No answer from {host}: {survey.missing.get(host, 'no data')}. Repair it, or exclude it with lost={host}."
+        f"No answer from {host}: {survey.missing.get(host, 'no data').removesuffix('.')}."
+        + ("" if survey.connect_reasons.get(host) is ConnectReason.NO_KEY else f" Repair it, or exclude it with lost={host}.")
         for host in unknown
     ]
     problems += [

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.chain import Chain, Plan, Stage
-from nornir_stack.errors import RefusedError, UsageError
+from nornir_stack.errors import ConnectReason, RefusedError, UsageError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.backups.binlogs import (
     Binlog,
@@ -107,6 +107,15 @@ def test_a_restore_needs_the_password(full: str, later: str, sources: list[Backu
         return
     assert [one.label for one in decide_restore(survey, wish).sources] == [one.label for one in sources]
     assert ("decrypt backup" in steps_of(survey, wish)) == ("new" in {full, later})
+
+
+def test_a_missing_key_is_not_a_lost_member() -> None:
+    """The mistake is on this machine, so the refusal does not advise `lost=`."""
+    survey = seen(EMPTY)
+    answers = {host: one for host, one in survey.items() if host != "db2"}
+    survey = replace(survey, answers=answers, missing={"db2": "no key"}, connect_reasons={"db2": ConnectReason.NO_KEY})
+    with pytest.raises(RefusedError, match=r"No answer from db2: no key\.$"):
+        decide_restore(survey, RestoreRequest(backup=ONE.label))
 
 
 def test_to_empty_members() -> None:
