@@ -77,6 +77,11 @@ def test_restart_of_members_with_an_arbitrator(cluster: Three) -> None:
     assert cluster.sizes() == ["3", "3"]
 
 
+def test_the_nightly_check_finds_no_drift(cluster: Three) -> None:
+    """After the deployment, a dry run has nothing to change."""
+    assert cluster.run(deploy_arbitrator(), dry_run=True).exit_code == 0
+
+
 def test_a_member_is_lost(cluster: Three) -> None:
     """One member and the arbitrator are a majority, so the member keeps accepting writes.
 

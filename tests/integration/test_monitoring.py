@@ -8,10 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack.cli.jobs import JOBS
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.galera.recover import recover
+from nornir_stack.tasks.maintenance.check_health import check_health
 from nornir_stack.tasks.monitoring.deploy import deploy
 from nornir_stack.tasks.monitoring.prometheus import DASHBOARDS
 from nornir_stack.tasks.monitoring.prometheus_config import FOLDER
@@ -106,6 +108,15 @@ def test_a_dead_member_is_an_alert_until_it_returns(lab: Lab, nr: Nornir) -> Non
     report = recover().run(nr)
     assert report.exit_code == 0, report.to_json()
     wait_for_alerts(lab, [])
+    write_health_metrics(lab, nr)
+
+
+def write_health_metrics(lab: Lab, nr: Nornir) -> None:
+    """Run the last step of the job `health`, and wait until Prometheus has its results of all hosts."""
+    (word,) = next(job for job in JOBS if job.name == "health").steps[-1].words
+    check_health(textfile=word.removeprefix("textfile=")).run(nr)
+    query = "promtool query instant http://localhost:9090 nornir_stack_health_check_timestamp_seconds"
+    wait_for(lambda: inside(lab, "mon1", query).count("=>") == len(nr.inventory.hosts), _ALERT_SECONDS, "the results")
 
 
 def deploy_twice(lab: Lab, nr: Nornir) -> None:
@@ -118,6 +129,8 @@ def deploy_twice(lab: Lab, nr: Nornir) -> None:
     assert [line for line in OTHERS.splitlines() if line not in kept] == []
     again = deploy().run(nr)
     assert (again.exit_code, again.changed) == (0, ()), again.to_json()
+    drift = deploy().run(nr, dry_run=True)
+    assert drift.exit_code == 0, drift.to_json()
 
 
 def replay_cases(lab: Lab) -> None:
