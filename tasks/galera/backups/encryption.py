@@ -25,7 +25,7 @@ READ_PASSWORD = f"IFS= read -r password\n{USE_CRYPT}"
 ENCRYPT = r"""
 umask 077
 use_crypt "$1"
-rclone move --retries 1 --filter '- *.bin' --filter '+ /{data.tar.zst,binlogs/*,tables/*}' --filter '- **' -- "$1" crypt:
+rclone move --retries 1 --filter '- *.bin' --filter '+ /{data.tar.zst,prepare.log,binlogs/*,tables/*}' --filter '- **' -- "$1" crypt:
 """
 # A member that is lost during an upload leaves an incomplete last part of its binary logs. The time of the stream does not include it.
 DECRYPT = r"""
