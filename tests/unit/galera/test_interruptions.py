@@ -126,7 +126,8 @@ def test_interrupted_after_every_step(decide: object, first: str, seed: int, *, 
     """Single steps end in a complete cluster with at most one bootstrap, from each start that the first plan does not refuse."""
     assert callable(decide)
     others = list(product(STARTS, repeat=2))
-    for second, third in others if campaign else random.Random(f"{seed} {first}").sample(others, 20):
+    draw = random.Random(f"{seed} {first}")  # noqa: S311  a sample
+    for second, third in others if campaign else draw.sample(others, 20):
         world = World({host: start(host, word) for host, word in zip(TRUTH, (first, second, third), strict=True)})
         begin = dict(world.rows)
         decision = decide(world.look())
