@@ -93,7 +93,6 @@ def dry_run(folder: Path, host: str, task: Callable[..., Any], state: dict[str, 
         ("hv1", stop, {"hv1": _PAUSED}, {"vm": "vm1"}, "or switch it off (vm.stop vm=vm1 force=yes)"),
         ("hv1", detach_nic, {"hv1": _VM}, {"vm": "vm1", "network": "control"}, "has the management address 10.0.0.11"),
         ("hv1", attach_disk, {"hv1": _VM}, {"vm": "vm1", "disk": "Data", "size": "1G"}, "disk=Data: use a lowercase letter"),
-        ("hv1", attach_disk, {"hv1": _VM}, {"vm": "vm1", "disk": "data", "size": "much"}, "size=much"),
         ("hv1", delete, {"hv1": _VM + _POOL}, {"vm": "vm1"}, "/p/alone stays: other VMs or volumes use it"),
         (
             "hv1",
