@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from nornir_stack.lab.host_system import wait_for
+from nornir_stack.lab.host_system import LabError, wait_for
 from tests.integration.bank import TABLES
 from tests.integration.cluster_lab import inside
 from tests.integration.life import Life
@@ -63,8 +63,13 @@ class Twins(Life):
 
     def holders(self) -> tuple[str, ...]:
         """Return the load balancers that have the virtual IP, as their kernels report it. A stopped host has no address."""
-        show = f"ip -o -4 address show to {self.virtual}"
-        return tuple(name for name in LB if self.lab.container(name).init and self.lab.enter(name, "sh", "-c", show).stdout)
+        return tuple(name for name in LB if self.holds(name))
+
+    def holds(self, name: str) -> bool:
+        try:
+            return bool(self.lab.enter(name, "ip", "-o", "-4", "address", "show", "to", self.virtual).stdout)
+        except LabError:  # the host does not run. Do not check before: it may be killed between two calls
+            return False
 
     def until_held(self, *names: str, seconds: float = 20) -> None:
         wait_for(lambda: self.holders() == names, seconds, f"the virtual address on {' and '.join(names)} alone")
@@ -143,7 +148,7 @@ class Holding:
                 self._lost(name, time.time())
 
     def _heard(self, name: str, monitor: subprocess.Popen[str]) -> None:
-        if name in self._twins.holders():
+        if self._twins.holds(name):
             self._has(name, time.time())
         self._monitors[name] = monitor
         for line in monitor.stdout or ():
