@@ -6,5 +6,5 @@ while
     *) false ;;
     esac
 do
-    sleep 0.2
+    sleep 0.05
 done
