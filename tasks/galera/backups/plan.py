@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups.catalog import FULL, INCREMENTAL, Backup, BackupStore, format_size, restore_chain
-from nornir_stack.tasks.galera.planning.components import primary_components
+from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_components
 from nornir_stack.tasks.galera.planning.health import agreement_problems, describe_state
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
 from nornir_stack.tasks.galera.restart_preflight import RollingTarget
@@ -108,6 +108,8 @@ def choose_source(
         RefusedError: No member can take the backup, or the disk space is not sufficient.
     """
     targets = rolling_targets(survey)
+    if not survey.missing and not len(member_survey(targets)):
+        raise RefusedError(NO_MEMBERS)
     synced = [host for host, one in member_survey(targets).items() if one.synced]
     usable = [host for host in synced if survey[host].root_can_log_in]
     if not usable:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Survey
+from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import agreement_problems
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import haproxy_problems
 from nornir_stack.text import join_words
@@ -42,6 +43,8 @@ def plan_restart_order(
         RefusedError: A member is unknown, the cluster is not healthy, or no other member would remain in service.
     """
     maintained = {name: target.maintenance for name, target in seen.items() if target.maintenance}
+    if not maintained and not seen.missing:
+        raise RefusedError(NO_MEMBERS)
     unknown = [name for name in members if name not in maintained and name not in seen.missing]
     if unknown:
         raise RefusedError(f"Not in the cluster: {join_words(unknown)}. Its members are {join_words(maintained)}.")

@@ -18,6 +18,7 @@ from nornir_stack.errors import AuthenticationError, ConnectReason, RefusedError
 from nornir_stack.execution.threads import survey
 from nornir_stack.reports.headline import headline
 from nornir_stack.results import Survey
+from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member import observe
 from nornir_stack.tasks.galera.member.ist_window import parse_gcache_size
@@ -33,6 +34,7 @@ from nornir_stack.tasks.galera.member.metrics import (
 )
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.recover import recover
+from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.galera.schema_check import Schema, schema_problems
 from nornir_stack.tasks.galera.status import _check_members, format_prometheus, status
 from nornir_stack.tasks.galera.vendors import DB
@@ -361,7 +363,7 @@ def test_a_missing_key_is_reported_once() -> None:
     assert problem == "This machine has no usable SSH key for db1 and db2. db1: cannot read the private key."
 
 
-@pytest.mark.parametrize("chain", [status, deploy, recover])
+@pytest.mark.parametrize("chain", [status, deploy, recover, rolling_restart, backup])
 def test_an_inventory_without_members(chain: Any) -> None:
     """The message names the missing role. No connection needs a repair."""
     report = chain().run(fleet({"web": ["web1"]}), dry_run=True)
