@@ -185,7 +185,11 @@ def parse_unit_state(text: str) -> UnitState:
 def _read_unit(node: Node, name: str, *, seconds: int = 0, twice: bool = False) -> UnitState:
     """Read a unit. Wait up to `seconds` while its state changes."""
     show = sh(_STATE, name, str(seconds * 5), "1" if twice else "0", label=f"read the state of {name}")
-    return parse_unit_state(node.read(show, timeout=seconds + 60.0).stdout)
+    shown = node.read(show, timeout=seconds + 60.0)
+    if not shown.text:
+        why = shown.stderr.strip().partition("\n")[0]
+        raise RefusedError(f"{node.name}: cannot read the state of {name} ({why}). Check that the host runs systemd.")
+    return parse_unit_state(shown.stdout)
 
 
 def _check_exists(node: Node, unit: UnitState) -> None:

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Stage, bind
+from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.system.services import UnitState, parse_unit_state, restart_service, systemctl_verbs
+
+if TYPE_CHECKING:
+    from nornir.core import Nornir
 
 DOWN = UnitState("x.service", "loaded", "inactive", "dead", "disabled")
 UP = replace(DOWN, active_state="active", sub_state="running", file_state="enabled")
@@ -80,3 +83,10 @@ def test_parse_unit_state() -> None:
 def test_hosts_that_replace_each_other_restart_one_after_the_other() -> None:
     """`system.restart_service unit=mariadb` would otherwise stop a whole cluster, and no member could start again."""
     assert Stage("restart", [bind(restart_service, unit="mariadb")], all_hosts).interrupts_hosts
+
+
+def test_a_host_without_systemd(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The error has the reason from systemctl. Containers often have the program, but another init."""
+    monkeypatch.setattr("nornir_stack.tasks.system.services._STATE", "echo 'Failed to connect to bus' >&2")
+    report = Chain("trial", Stage("restart", [bind(restart_service, unit="x")], all_hosts)).run(nr, dry_run=True)
+    assert "(Failed to connect to bus). Check that the host runs" in report.stage("restart").host("one").error
