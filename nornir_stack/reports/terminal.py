@@ -179,12 +179,21 @@ def _failures(report: Report) -> list[Text]:
 
 def _failure(stage: StageReport, host: HostReport) -> Text:
     task = next((task for task in host.tasks if task.status.is_failure), None)
-    where = f"{stage.name}, {task.task}" if task else stage.name
+    where = _place(stage.name, task.task) if task else stage.name
     line = Text.assemble((host.host, "bold"), " ", (str(host.status), status_style(host.status)), f" in {where}: ")
     line.append((host.error or host.reason or "no error message").removeprefix(f"{host.host}: "))
     if task and len(task.attempts) > 1:
         line.append(f" (after {len(task.attempts)} attempts)", "dim")
     return line
+
+
+def _place(stage: str, task: str) -> str:
+    """Name a stage and its task, or only the stage if that has the task's name.
+
+    >>> _place("prepare", "hosts_file"), _place("system.firewall", "firewall"), _place("vms/create", "create")
+    ('prepare, hosts_file', 'system.firewall', 'vms/create')
+    """
+    return stage if stage == task or stage.endswith((f"/{task}", f".{task}")) else f"{stage}, {task}"
 
 
 def _is_shown(problem: str, shown: str) -> bool:
@@ -231,7 +240,7 @@ def _changes(report: Report, *, diffs: bool) -> Iterator[RenderableType]:
 
 def _change(stage: StageReport, host: HostReport, task: TaskReport) -> Iterator[RenderableType]:
     for description in task.changes or ("(no description)",):
-        line = Text.assemble((host.host, "bold"), f" {stage.name}, {task.task}: ", (description, "yellow"))
+        line = Text.assemble((host.host, "bold"), f" {_place(stage.name, task.task)}: ", (description, "yellow"))
         yield Padding(line, (0, 0, 0, 2))
 
 
