@@ -13,10 +13,11 @@ _STYLES = {
     Status.CHANGED: "yellow",
     Status.SKIPPED: "dim",
     Status.UNKNOWN: "magenta",
-    Status.NOT_REACHED: "red",
+    Status.NOT_REACHED: "dim",
 }
-_MARKS = {Status.OK: "✔", Status.CHANGED: "✔", Status.SKIPPED: "-", Status.UNKNOWN: "?"}
-_PLAIN_MARKS = {Status.OK: "+", Status.CHANGED: "+", Status.SKIPPED: "-", Status.UNKNOWN: "?"}
+# A cross marks only the cause of a failure, not what was left undone after it.
+_MARKS = {Status.OK: "✔", Status.CHANGED: "✔", Status.SKIPPED: "-", Status.UNKNOWN: "?", Status.NOT_REACHED: "○"}
+_PLAIN_MARKS = {Status.OK: "+", Status.CHANGED: "+", Status.SKIPPED: "-", Status.UNKNOWN: "?", Status.NOT_REACHED: "o"}
 
 
 def status_style(status: Status) -> str:

@@ -194,8 +194,7 @@ def _cell(status: Status, now: str, title: str = "", *, dry_run: bool) -> dict[s
     if now:
         return {"kind": now, "symbol": "…", "text": now, "title": title}
     text = status_text(status, dry_run=dry_run)
-    symbol = "○" if status is Status.NOT_REACHED else status_symbol(status, "utf-8")  # a cross marks only the cause
-    return {"kind": _kind(status), "symbol": symbol, "text": text, "title": title}
+    return {"kind": _kind(status), "symbol": status_symbol(status, "utf-8"), "text": text, "title": title}
 
 
 def _details(stage: StageReport, *, dry_run: bool) -> list[dict[str, Any]]:

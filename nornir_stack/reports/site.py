@@ -196,7 +196,7 @@ def _where(past: FailureHistory) -> str:
 
 
 def _status(status: Status, *, dry_run: bool) -> Cell:
-    kind = "failed" if status.is_failure else str(status).replace(" ", "-")
+    kind = str(status).replace(" ", "-")
     return Cell(f"{status_symbol(status, 'utf-8')} {status_text(status, dry_run=dry_run)}", kind=kind)
 
 
