@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import shlex
 import sys
 from functools import partial
@@ -13,7 +14,7 @@ from nornir_stack.alerts import Problems, alert, deliver, job_lock, report_lines
 from nornir_stack.cli.arguments import arguments
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import exit_code
-from nornir_stack.cli.registry import find
+from nornir_stack.cli.registry import entries, find
 from nornir_stack.cli.run import build_chain, check_limit
 from nornir_stack.errors import Interrupted, InventoryError
 from nornir_stack.execution.host_tasks import format_error
@@ -22,6 +23,7 @@ from nornir_stack.reports.headline import find_failures
 
 if TYPE_CHECKING:
     from argparse import Namespace
+    from collections.abc import Sequence
 
     from nornir_stack.inventory.common_keys import ScheduleData
     from nornir_stack.results import Report
@@ -81,8 +83,14 @@ def _problems(report: Report, args: Namespace, solution: str) -> Problems:
     if report.dry_run and report.ok and report.changed:
         solution = " ".join([args.name, *map(shlex.quote, args.words)])
     solution = solution or next((failure.remedy for failure in find_failures(report)), "")
-    commands = [command_line("run", f"{solution} --ask", args)] if solution else []
+    commands = [command_line("run", f"{chain} --ask", args) for chain in ([solution] if solution else _advised_chains(lines))]
     return Problems(lines, (*commands, f"{shlex.quote(program_path())} report {report.run}"))
+
+
+def _advised_chains(lines: Sequence[str]) -> list[str]:
+    """Find the chains that messages end with, as in `A reboot is required. Run maintenance.patch.`"""
+    advised = {found[1] for line in lines if (found := re.search(r"\bRun (\S+)\.$", line))}
+    return [entry.name for entry in entries() if entry.name in advised]
 
 
 def command_line(command: str, rest: str, args: Namespace) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError, Result
+from nornir_stack import Chain, Plan, RefusedError, Result, all_hosts
 from nornir_stack.cli.main import main
 from nornir_stack.cli.report import resolve_run
 from nornir_stack.execution.history import job_of, list_runs
@@ -65,3 +65,16 @@ def test_a_failure_has_the_command_that_solves_it(capsys: pytest.CaptureFixture[
     """The command works in any folder, and asks before it changes a host."""
     assert main(["check", f"{__name__}:refuse", "--limit", "db1", "--quiet"]) == 1
     assert f"run galera.recover --ask --inventory {place}/inventory\n" in capsys.readouterr().out
+
+
+def warn() -> Chain:
+    """Warn as maintenance.check_health does."""
+    warnings = ["A reboot is required. Run maintenance.patch.", "Updates are pending. Run maintenance.patch.", "Run rm.sh."]
+    return Chain("warn", Plan("hosts", refuse, lambda _: Chain("warnings", warnings=warnings), all_hosts))
+
+
+def test_a_warning_has_the_command_that_it_names(capsys: pytest.CaptureFixture[str]) -> None:
+    """Each chain is listed once. Other text does not become a command, because it may come from a host."""
+    assert main(["check", f"{__name__}:warn", "--quiet"]) == 3
+    out = capsys.readouterr().out
+    assert (out.count(" run maintenance.patch --ask "), out.count("--ask")) == (1, 1)
