@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import threading
 import time
 from contextlib import contextmanager
@@ -253,6 +254,16 @@ def test_restore_drill(cluster: Kept) -> None:
     inside(cluster.lab, STORE, f"cd {HOME}/{cluster.labels()[0]} && printf x | dd of=data.tar.zst bs=1 seek=4000 conv=notrunc")
     assert cluster.run(restore_drill.test_restore(storage_host=STORE)).exit_code == 1
     assert inside(cluster.lab, "db3", f"ls -d {DATADIR}.* 2>/dev/null; pidof mariadbd | wc -w").split() == ["1"]
+
+
+@pytest.mark.campaign("minutes")
+def test_the_backup_program(cluster: Kept) -> None:
+    """scripts/maintenance/back_up_cluster.py prints nothing if all is well. Each run leaves a backup that it has restored."""
+    program = [sys.executable, str(ROOT / "scripts" / "maintenance" / "back_up_cluster.py"), str(cluster.folder)]
+    for _ in range(2):
+        done = subprocess.run(program, capture_output=True, text=True, check=False)
+        assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+    assert len(inside(cluster.lab, "db3", f"find {FOLDER} -name data.tar.zst").splitlines()) == 2
 
 
 def test_database_beside_the_present_one(cluster: Kept) -> None:
