@@ -37,9 +37,8 @@ _SLOW_SECONDS = 60  # files that take longer are listed at the end
 _MADE: list[Nornir] = []  # of one module
 _NOT_RUN = "no hosts can be booted on this machine"
 _LATE = "no time left (scripts/test --minutes)"
-# Files that take several minutes. Workers get them first, so that none of them runs alone at the end. The first file has one
-# test. Its worker therefore also gets the sixth file, and fewer emulated VMs run at the same time: each of them uses a whole
-# processor.
+# Files that take several minutes. Workers get them first, so that none of them runs alone at the end. Not all files with
+# emulated VMs are among the first ones, because each VM uses a whole processor.
 _LONG = (
     "test_infrastructure",
     "test_cloud_plane",
@@ -59,19 +58,21 @@ _LONG = (
     "test_roll_killed",
     "test_care_mongodb",
     "test_monitoring",
+    "test_enable_tls",
     "test_recover_killed",
     "test_tutorial",
     "test_links",
 )
 # Slow files take turns: a run of all tests has one file of each group, drawn by the seed. With --campaign it has all.
 _TURNS = (
-    ("test_infrastructure", "test_kernel", "test_release", "test_upgrade", "test_faults_members"),
-    ("test_balancers", "test_care_mongodb", "test_logical"),
-    ("test_links", "test_monitoring", "test_tutorial"),
+    ("test_infrastructure", "test_kernel", "test_release", "test_upgrade", "test_faults_members", "test_logical"),
+    ("test_balancers", "test_care_mongodb", "test_links", "test_monitoring", "test_tutorial", "test_enable_tls"),
     ("test_form_killed", "test_recover_killed", "test_roll_killed"),
+    ("test_dnf", "test_cloud_swift"),
+    ("test_arbitrator", "test_care_power", "test_care_horizon"),
 )
-# A run of all tests has half of the tests of these files, drawn by the seed. None of them needs another one.
-_HALVED = ("test_form", "test_recover", "test_roll")
+# A run of all tests has a third of the tests of these files, drawn by the seed. None of them needs another one.
+_SAMPLED = ("test_form", "test_recover", "test_roll", "test_backup")
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -96,8 +97,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     files = {item.path.stem for item in ours}
     draw = random.Random(config.stash[SEED])  # noqa: S311  a sample
     waiting = {file for group in _TURNS if files.issuperset(group) for file in draw.sample(group, len(group) - 1)}
-    halved = [[item for item in ours if item.path.stem == file] for file in _HALVED if files.issuperset(_HALVED)]
-    waiting_tests = {item for tests in halved for item in draw.sample(tests, len(tests) // 2)}
+    sampled = [[item for item in ours if item.path.stem == file] for file in _SAMPLED if files.issuperset(_SAMPLED)]
+    waiting_tests = {item for tests in sampled for item in draw.sample(tests, len(tests) * 2 // 3)}
     for item in ours:
         item.add_marker(pytest.mark.hosts)
         if item.path.stem in waiting or item in waiting_tests:

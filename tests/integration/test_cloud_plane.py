@@ -168,8 +168,8 @@ def test_no_password_is_in_a_databases_cells(up: Report, lab: Lab) -> None:
     assert "{password}" in said
 
 
-def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, lab: Lab) -> None:
-    """Routers of three projects reach the gateways of their provider networks, also after a reboot of the network node.
+def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, lab: Lab, *, campaign: bool) -> None:
+    """Routers of three projects reach the gateways of their provider networks, with --campaign also after a reboot of their host.
 
     A second run only corrects what somebody changed: DHCP in a provider network. `delete_network` needs the token. It deletes a
     network with its router, and keeps the VLAN on the same bridge.
@@ -189,7 +189,7 @@ def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, 
     limits = asked(nr, lambda c: c.get_compute_quotas("test"))
     assert limits["instances"] == 7
     enter(lab, "n2", TAGGED_END)
-    for boot in range(2):
+    for boot in range(2 if campaign else 1):
         if boot:
             lab.stop("n1")
             lab.start("n1")
