@@ -156,3 +156,13 @@ def format_diff(title: str, removed: Iterable[str] = (), added: Iterable[str] = 
     """
     lines = [*(f"-{line}" for line in removed), *(f"+{line}" for line in added)]
     return "".join(f"{line}\n" for line in (f"--- {title}", f"+++ {title}", *lines)) if lines else ""
+
+
+def advised_chain(message: str) -> str:
+    """Return the chain that the last sentence of a message advises, or ''.
+
+    >>> advised_chain("A reboot is required. Run maintenance.patch."), advised_chain("Run ip netns delete NAME.")
+    ('maintenance.patch', '')
+    """
+    found = re.search(r"\bRun ([a-z]+\.[a-z_]+)\.$", message)
+    return found[1] if found else ""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import re
 import shlex
 import sys
 from functools import partial
@@ -20,6 +19,7 @@ from nornir_stack.errors import Interrupted, InventoryError
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.reports.headline import find_failures
+from nornir_stack.text import advised_chain
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -88,8 +88,8 @@ def _problems(report: Report, args: Namespace, solution: str) -> Problems:
 
 
 def _advised_chains(lines: Sequence[str]) -> list[str]:
-    """Find the chains that messages end with, as in `A reboot is required. Run maintenance.patch.`"""
-    advised = {found[1] for line in lines if (found := re.search(r"\bRun (\S+)\.$", line))}
+    """Find the installed chains that messages advise."""
+    advised = set(map(advised_chain, lines))
     return [entry.name for entry in entries() if entry.name in advised]
 
 

@@ -13,6 +13,7 @@ from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sa
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import append_sample
 from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.text import advised_chain, shorten_list
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -73,14 +74,14 @@ def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> Chain:
     rows = [("severe", host, "host", f"No answer: {why}") for host, why in survey.unreachable.items() if host not in lost]
     rows += [(one.severity, host, one.subject, one.text) for host, health in survey.items() for one in health.problems]
     lines = format_table(sorted(rows, key=lambda row: row[0] != "severe"))
-    severe = sum(row[0] == "severe" for row in rows)
-    if severe:
-        is_cluster = all(
-            row[1] in survey and survey[row[1]].in_cluster and row[2] in _DATABASE_UNITS for row in rows if row[0] == "severe"
-        )
+    if severe := [row for row in rows if row[0] == "severe"]:
+        is_cluster = all(host in survey and survey[host].in_cluster and unit in _DATABASE_UNITS for _, host, unit, _ in severe)
         advice = ["Galera members are down. Run galera.recover."] if is_cluster else []
-        text = "\n".join([f"{severe} severe, {len(rows) - severe} warnings", *lines, *advice])
-        raise RefusedError(text, run="galera.recover" if is_cluster else "")
+        broken = list(dict.fromkeys(host for _, host, _, _ in severe))
+        fine = [host for host in survey if host not in broken]
+        first = f"Severe problems on {shorten_list(broken)}.{f' No severe problem on {shorten_list(fine)}.' if fine else ''}"
+        remedy = next(filter(None, map(advised_chain, [*advice, *(text for *_, text in severe)])), "")
+        raise RefusedError("\n".join([first, *lines, *advice]), run=remedy)
     return Chain("healthy", warnings=lines, reasons=[] if lines else [f"{len(survey)} hosts, no problems."])
 
 

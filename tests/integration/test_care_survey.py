@@ -116,7 +116,7 @@ def test_problems_are_sorted_by_severity(lab: Lab) -> None:
     assert report.exit_code == 1
     (text,) = report.stage("hosts").problems
     lines = text.splitlines()
-    assert lines[0] == "6 severe, 3 warnings", text
+    assert lines[0] == "Severe problems on look1. No severe problem on look2.", text
     assert [line.split()[0] for line in lines[1:]] == ["severe"] * 6 + ["warning"] * 3
     told = {one.subject: one.text for one in seen(report).problems}
     assert told["broken.service"].startswith("The unit failed (exit-code) on ")

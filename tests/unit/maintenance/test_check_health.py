@@ -171,13 +171,21 @@ def test_severe_problems_fail_the_check() -> None:
     with pytest.raises(RefusedError) as caught:
         summarize(seen, lost=["n3"])
     assert str(caught.value).splitlines() == [
-        "1 severe, 2 warnings",
+        "Severe problems on node2. No severe problem on n1.",
         "severe   node2  disk /  Full.",
         "warning  n1     kernel  Old.",
         "warning  node2  kernel  Old.",
     ]
     with pytest.raises(RefusedError, match="n3     host    No answer: unreachable"):
         summarize(seen)
+
+
+def test_the_remedy_of_a_severe_problem() -> None:
+    """The report ends with the command that the problem advises, not with the same check again."""
+    updates = HealthProblem("severe", "packages", "2 security updates are not installed. Run maintenance.patch.")
+    with pytest.raises(RefusedError) as caught:
+        summarize(Survey({"n1": HostHealth(reading(), (SEVERE, updates))}))
+    assert caught.value.run == "maintenance.patch"
 
 
 @pytest.mark.parametrize(("in_cluster", "run"), [(True, "galera.recover"), (False, "")])
