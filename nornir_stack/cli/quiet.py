@@ -80,8 +80,8 @@ def _problems(report: Report, args: Namespace, solution: str) -> Problems:
     lines = report_lines(report)
     if not lines:
         return Problems()
-    if report.dry_run and report.ok and report.changed:
-        solution = " ".join([args.name, *map(shlex.quote, args.words)])
+    if report.ok:  # only warnings or pending changes. The usual solution is for a failure
+        solution = " ".join([args.name, *map(shlex.quote, args.words)]) if report.dry_run and report.changed else ""
     solution = solution or next((failure.remedy for failure in find_failures(report)), "")
     commands = [command_line("run", f"{chain} --ask", args) for chain in ([solution] if solution else _advised_chains(lines))]
     return Problems(lines, (*commands, f"{shlex.quote(program_path())} report {report.run}"))

@@ -64,23 +64,32 @@ def parse_age(text: str) -> int:
 
 
 def local_backups(task: Task) -> Result[BackupStore]:
-    """List the backups on this member, unless the inventory declares another place. Then only read how far binary logs are there."""
+    """Read how far this member has copied its binary logs. List its backups too, unless the inventory declares another place."""
     node = Node(task)
     inventory = task.nornir.inventory
     schedule = inventory.defaults.data.get("schedule") or {}
-    has_place = get_bucket(inventory) or schedule.get("backup_host")
-    return node.result(read_stream(node) if has_place else read_store(node, schedule.get("backup_folder") or FOLDER))
+    stream = read_stream(node)
+    if get_bucket(inventory) or schedule.get("backup_host"):
+        return node.result(stream)
+    store = read_store(node, schedule.get("backup_folder") or FOLDER)
+    return node.result(replace(store, streamed={**store.streamed, **stream.streamed}))
 
 
 def check_place(survey: Survey[BackupStore]) -> Chain:
     """Warn if the newest backup is on the member that it protects, or if the binary logs after it are no longer copied."""
-    if problems := stream_problems(survey):
-        return Chain("backups", reasons=problems)
+    return Chain("backups", warnings=place_problems(survey))
+
+
+def place_problems(survey: Survey[BackupStore]) -> list[str]:
+    """Return the warnings of `check_place`. Binary logs follow only a backup that has left its member."""
     found = newest_backup(survey)
-    if found is None or found[0] != found[1].member:
-        return Chain("backups")
-    text = f"The newest backup is only on {found[0]}, the member that it protects. Set schedule.backup_host or galera.backup_bucket."
-    return Chain("backups", reasons=[text])
+    if found is None or any(label >= found[1].label for store in survey.values() for label in store.streamed):
+        return stream_problems(survey)
+    host, backup = found
+    text = (
+        f"The newest backup is only on {host}, the member that it protects. Set schedule.backup_host or galera.backup_bucket."
+    )
+    return [text] if host == backup.member else []
 
 
 def _show_backups(survey: Survey[BackupStore], *, max_seconds: int | None) -> Chain:
@@ -134,7 +143,7 @@ def stream_problems(survey: Survey[BackupStore], newest: str = "") -> list[str]:
     if age <= _STREAM_SECONDS:
         return []
     return [
-        f"The binary logs after {label} are stored only up to {format_time(time)} UTC, {format_age(age)} ago. Run galera.backup."
+        f"The binary logs after {label} are stored only up to {format_time(time)} UTC, {format_age(age)} ago. Make a new backup in the same place."
     ]
 
 

@@ -46,7 +46,8 @@ def status(
 ) -> Chain:
     """Check the health of all members. Fail with exit code 1 and a sentence for each problem.
 
-    `nornir-stack check galera.status` needs no lock, so it works during other runs.
+    `nornir-stack check galera.status` needs no lock, so it works during other runs. Exit code 3 means warnings: the newest backup is
+    only on its member, binary logs are no longer copied, or the time for an IST is short.
 
     Args:
         lost: Members that are lost.

@@ -258,11 +258,11 @@ def test_restore_drill(cluster: Kept) -> None:
 
 @pytest.mark.campaign("minutes")
 def test_the_backup_program(cluster: Kept) -> None:
-    """scripts/maintenance/back_up_cluster.py prints nothing if all is well. Each run leaves a backup that it has restored."""
+    """scripts/maintenance/back_up_cluster.py prints nothing if all is well. The second run warns about the first one's place."""
     program = [sys.executable, str(ROOT / "scripts" / "maintenance" / "back_up_cluster.py"), str(cluster.folder)]
-    for _ in range(2):
-        done = subprocess.run(program, capture_output=True, text=True, check=False)
-        assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+    first, second = (subprocess.run(program, capture_output=True, text=True, check=False) for _ in range(2))
+    assert (first.returncode, first.stdout, first.stderr) == (0, "", "")
+    assert (second.returncode, "The newest backup is only on db3" in second.stdout) == (3, True)
     assert len(inside(cluster.lab, "db3", f"find {FOLDER} -name data.tar.zst").splitlines()) == 2
 
 

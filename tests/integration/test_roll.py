@@ -280,6 +280,7 @@ def test_the_watch(cluster: Balanced) -> None:
 
     galera.check_schema reports tables that Galera does not replicate.
     """
+    cluster.everywhere("rm -rf /var/backups/galera")  # galera.replace_member leaves one on its member, which is a warning
     healthy = cluster.cli("check", "galera.status")
     assert (healthy.code, "and catch up by IST." in healthy.out) == (0, True), healthy.said
     cluster.everywhere("mkdir -p /srv/metrics")

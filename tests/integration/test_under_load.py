@@ -124,7 +124,9 @@ def test_a_backup_on_its_member(cluster: Site) -> None:
         assert "The backup stays on db3" in cluster.cli("run", "galera.backup", "--dry-run").said
         well(cluster.run(backup()))
         well(cluster.run(backup(incremental=True)))
-    shown = cluster.cli("run", "galera.status", "flow_control=1", "disk_free=0").said
+    status = cluster.cli("run", "galera.status", "flow_control=1", "disk_free=0")
+    shown = status.said
+    assert status.code == 3, shown
     for sentence in ("The newest backup is only on db3.*", "A member can be away for about .* and catch up by IST"):
         found = re.search(sentence, shown)
         assert found, shown
@@ -137,6 +139,7 @@ def test_backup_drill_and_one_table(cluster: Site) -> None:
         well(cluster.run(backup(storage_host=STORE)))
         well(cluster.run(backup(storage_host=STORE, incremental=True)))
     full = cluster.manifest(cluster.labels()[0])
+    assert "is only on" not in cluster.cli("run", "galera.status").said
     measured(f"zstd: {full['unpacked_size']} bytes of data need {full['size']} bytes")
     with cluster.under_load("restore drill"):
         for _ in range(2):

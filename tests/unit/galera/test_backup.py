@@ -383,10 +383,12 @@ def test_each_password_has_its_own_folder() -> None:
 
 
 def test_a_backup_on_its_own_member() -> None:
-    """galera.status warns if the newest backup is on the member that it protects."""
-    assert "only on db3" in check_place(Survey({"db3": shelf(FULL)})).reasons[0]
-    for fine in ({"db2": shelf(FULL)}, {"db3": shelf()}):
-        assert check_place(Survey(fine)).reasons == ()
+    """galera.status warns if the newest backup is on the member that it protects. A newer one may have left any member."""
+    older, newer = (replace(shelf(), streamed={label: NOW}) for label in ("19990101T000000Z-full", "29990101T000000Z-full"))
+    for local in ({"db3": shelf(FULL)}, {"db3": shelf(FULL), "db2": older}):
+        assert "only on db3" in check_place(Survey(local)).warnings[0]
+    for fine in ({"db2": shelf(FULL)}, {"db3": shelf()}, {"db3": shelf(FULL), "db2": newer}):
+        assert check_place(Survey(fine)).warnings == ()
 
 
 def test_restore_chains() -> None:

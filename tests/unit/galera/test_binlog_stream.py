@@ -138,7 +138,7 @@ def test_a_stream_that_stands_still() -> None:
     """The check for cron and galera.status report binary logs that end more than an hour ago."""
     for seconds, count in ((3600, 0), (3601, 1)):
         late = Survey({"store": replace(store(FULL, full=0), now=NOW + seconds)})
-        assert len(age_problems(late, DAY)) == len(check_place(late).reasons) == count
+        assert len(age_problems(late, DAY)) == len(check_place(late).warnings) == count
 
 
 def test_how_far_binary_logs_are_in_a_store() -> None:
