@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, bind, hosts
-from nornir_stack.tasks.galera.list_backups import check_place, local_backups
+from nornir_stack import Chain, Node, Plan, RefusedError, Stage, Survey, bind, hosts
+from nornir_stack.tasks.galera.list_backups import check_place, local_backups, place_problems
 from nornir_stack.tasks.galera.member.ist_window import describe_ist_window
 from nornir_stack.tasks.galera.member.metrics import (
     MemberMetrics,
@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Survey
+    from nornir_stack import Result
+    from nornir_stack.tasks.galera.backups.catalog import BackupStore
 
 METRICS_FILE = "galera.prom"
 
@@ -62,14 +63,39 @@ def status(
     """
     thresholds = Thresholds(flow_control, receive_queue, certification_failures, disk_free, clock, join)
     decide = partial(_check_members, thresholds=thresholds, lost=tuple(lost))
-    parts: list[Stage | Plan[Any]] = [
+    export = partial(_plan_metrics, folder=textfile, window=window, thresholds=thresholds, lost=tuple(lost))
+    return Chain(
+        "galera.status",
+        # First, because a problem ends the chain.
+        *([Plan("metrics", bind(read_status, window=window), export, DB)] if textfile else []),
         Plan("backups", local_backups, check_place, DB),
         Plan("members", bind(metrics, window=window), decide, DB),
-    ]
-    if textfile:
-        write = bind(write_metrics, folder=textfile, window=window)
-        parts.append(Stage("metrics", [write], DB - hosts(*lost), always=True))
-    return Chain("galera.status", *parts)
+    )
+
+
+def read_status(task: Task, *, window: float) -> Result[tuple[MemberMetrics, BackupStore]]:
+    """Read all that galera.status checks on this member."""
+    return Node(task).result((metrics(task, window=window).value, local_backups(task).value))
+
+
+def _plan_metrics(
+    survey: Survey[tuple[MemberMetrics, BackupStore]],
+    *,
+    folder: str,
+    window: float,
+    thresholds: Thresholds,
+    lost: Sequence[str],
+) -> Chain:
+    """Count the problems and warnings of the cluster. Each member that answers writes this number with its own metrics.
+
+    If a member cannot write, for example on a full disk, the checks must still follow.
+    """
+    members = Survey({name: one for name, (one, _) in survey.items()}, survey.missing, survey.hosts, survey.skipped)
+    stores = Survey({name: store for name, (_, store) in survey.items()})
+    _, too_short = describe_ist_window(one.counters for one in members.values() if one.counters)
+    count = len(metric_problems(members, thresholds=thresholds, lost=lost)) + len(place_problems(stores)) + too_short
+    write = bind(write_metrics, folder=folder, problems=count, window=window)
+    return Chain("metrics", Stage("write", [write], hosts(*survey) - hosts(*lost), max_failures=len(survey)))
 
 
 def _check_members(survey: Survey[MemberMetrics], *, thresholds: Thresholds, lost: Sequence[str]) -> Chain:
@@ -113,7 +139,7 @@ def show_summary(task: Task, *, lines: Mapping[str, str]) -> Result[str]:
     return node.result(lines[node.name])
 
 
-def write_metrics(task: Task, *, folder: str, window: float = 2.0) -> Result[str]:
+def write_metrics(task: Task, *, folder: str, problems: int, window: float = 2.0) -> Result[str]:
     """Write this member's metrics for Prometheus into a folder on its host. Return their text.
 
     Raises:
@@ -121,7 +147,7 @@ def write_metrics(task: Task, *, folder: str, window: float = 2.0) -> Result[str
     """
     node = Node(task)
     galera, _ = get_member_settings(node)
-    text = format_prometheus(metrics(task, window=window).value, cluster=galera.cluster_name, name=node.name)
+    text = format_prometheus(metrics(task, window=window).value, cluster=galera.cluster_name, name=node.name, problems=problems)
     if node.file_state(folder) is None:
         raise RefusedError(
             f"{node.name}: the folder {folder} does not exist. Use the folder of node_exporter's textfile collector."
@@ -130,11 +156,12 @@ def write_metrics(task: Task, *, folder: str, window: float = 2.0) -> Result[str
     return node.result(text)
 
 
-def format_prometheus(one: MemberMetrics, *, cluster: str, name: str) -> str:
+def format_prometheus(one: MemberMetrics, *, cluster: str, name: str, problems: int) -> str:
     """Format metrics in Prometheus' text format. If the server does not answer, galera_up is 0 and its own metrics are missing."""
     wsrep, counters = one.member.wsrep, one.counters
     found: list[tuple[str, str, float]] = [
         ("galera_up", "The server answers SQL", float(wsrep is not None)),
+        ("galera_status_problems", "Problems and warnings that galera.status found in the cluster", problems),
         ("galera_disk_free_bytes", "Free bytes on the data disk", one.disk_free),
         ("galera_disk_size_bytes", "Size of the data disk", one.disk_size),
         ("galera_clock_offset_seconds", "Difference to the clock of the monitoring machine", one.clock_offset),

@@ -13,6 +13,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.galera.recover import recover
+from nornir_stack.tasks.galera.status import status
 from nornir_stack.tasks.maintenance.check_health import check_health
 from nornir_stack.tasks.monitoring.deploy import deploy
 from nornir_stack.tasks.monitoring.prometheus import DASHBOARDS
@@ -112,9 +113,12 @@ def test_a_dead_member_is_an_alert_until_it_returns(lab: Lab, nr: Nornir) -> Non
 
 
 def write_health_metrics(lab: Lab, nr: Nornir) -> None:
-    """Run the last step of the job `health`, and wait until Prometheus has its results of all hosts."""
+    """Run the last steps of the job `health`, and wait until Prometheus has their results of all hosts."""
     (word,) = next(job for job in JOBS if job.name == "health").steps[-1].words
     check_health(textfile=word.removeprefix("textfile=")).run(nr)
+    status(textfile=word.removeprefix("textfile="), disk_free=1).run(nr)  # no disk is that empty
+    alert = "promtool query instant http://localhost:9090 'ALERTS{alertname=\"GaleraStatusProblem\"}'"
+    wait_for(lambda: "pending" in inside(lab, "mon1", alert), _ALERT_SECONDS, "the problem of galera.status")
     query = "promtool query instant http://localhost:9090 nornir_stack_health_check_timestamp_seconds"
     wait_for(lambda: inside(lab, "mon1", query).count("=>") == len(nr.inventory.hosts), _ALERT_SECONDS, "the results")
 

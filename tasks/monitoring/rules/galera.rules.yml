@@ -131,3 +131,19 @@ groups:
           summary: "{{ $labels.host }}: {{ $value | humanizePercentage }} of the connections are in use. MariaDB soon refuses new clients."
           description: Find the clients with SHOW PROCESSLIST, or raise galera.max_connections in the inventory.
           command: nornir-stack run galera.status
+
+      # All other problems that galera.status reports. The job `health` writes their number every hour. A number counts for 75
+      # minutes, so two runs must find a problem.
+      - alert: GaleraStatusProblem
+        expr: >-
+          max by (cluster) (
+            galera_status_problems{job="nornir-stack"}
+            and on (host) time() - node_textfile_mtime_seconds{job="nornir-stack", file=~".*galera.prom"} < 75 * 60
+          ) > 0
+          unless on (cluster) ALERTS{alertname=~"Galera.+", alertname!="GaleraStatusProblem", alertstate="firing"}
+        for: 90m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }}: galera.status has reported a problem for 90 minutes."
+          description: The command explains the problem.
+          command: nornir-stack run galera.status

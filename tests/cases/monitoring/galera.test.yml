@@ -132,3 +132,19 @@ tests:
             exp_annotations:
               summary: "db2: flow control paused replication for 20% of the time. Writes are slow."
               command: nornir-stack run galera.status
+
+  - name: "Cluster t has a lasting problem. The problem of u is solved at the next run, but one of its members has an old file."
+    interval: 1m
+    input_series:
+      - {series: 'galera_status_problems{job="nornir-stack", host="db1", cluster="t"}', values: "1x100"}
+      - {series: 'galera_status_problems{job="nornir-stack", host="db2", cluster="u"}', values: "1x60 0x40"}
+      - {series: 'galera_status_problems{job="nornir-stack", host="db3", cluster="u"}', values: "1x100"}
+      - {series: 'node_textfile_mtime_seconds{job="nornir-stack", host="db1", file="/a/galera.prom"}', values: "0x60 3600x40"}
+      - {series: 'node_textfile_mtime_seconds{job="nornir-stack", host="db2", file="/a/galera.prom"}', values: "0x60 3600x40"}
+      - {series: 'node_textfile_mtime_seconds{job="nornir-stack", host="db3", file="/a/galera.prom"}', values: "0x100"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 80m, exp_samples: []}
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 95m
+        exp_samples:
+          - {labels: '{alertname="GaleraStatusProblem", cluster="t"}', value: 1}

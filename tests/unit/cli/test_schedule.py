@@ -60,6 +60,8 @@ def test_the_health_job_writes_metrics_for_prometheus() -> None:
     write = "run maintenance.check_health textfile=/var/lib/prometheus/node-exporter"
     assert steps_of("health", {"web": ["w"]}) == [check]
     assert steps_of("health", {"web": ["w"], "monitoring": ["m"]}) == [check, write]
+    assert steps_of("health", {"db": ["d"]}) == [check]
+    assert steps_of("health", {"db": ["d"], "monitoring": ["m"]})[2].startswith("run galera.status textfile=")
 
 
 NOT_IN_DRIFT = {

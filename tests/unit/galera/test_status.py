@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Stage
+from nornir_stack.chain import Plan, Stage
 from nornir_stack.errors import AuthenticationError, ConnectReason, RefusedError
 from nornir_stack.execution.threads import survey
 from nornir_stack.reports.headline import headline
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.backup import backup
+from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member import observe
 from nornir_stack.tasks.galera.member.ist_window import parse_gcache_size
@@ -288,23 +289,27 @@ def test_counters() -> None:
 
 def test_prometheus_metrics() -> None:
     """Whole numbers have no fraction. A stopped member has galera_up 0 and the size of its disk."""
-    text = format_prometheus(strained(flow_control=0.25), cluster="t", name="db2")
+    text = format_prometheus(strained(flow_control=0.25), cluster="t", name="db2", problems=1)
     assert 'galera_flow_control_paused_ratio{cluster="t",member="db2"} 0.25\n' in text
     assert 'galera_synced{cluster="t",member="db2"} 1\n' in text
-    down = format_prometheus(MemberMetrics(cluster({"db1": "down A 9"})["db1"], 10**12, 1, 0.0), cluster="t", name="db1")
+    down = format_prometheus(
+        MemberMetrics(cluster({"db1": "down A 9"})["db1"], 10**12, 1, 0.0), cluster="t", name="db1", problems=1
+    )
     assert 'galera_up{cluster="t",member="db1"} 0\n' in down
     assert 'galera_disk_size_bytes{cluster="t",member="db1"} 1000000000000\n' in down
     assert "galera_primary" not in down
 
 
-def test_metrics_are_always_written() -> None:
-    """A stage that always runs writes the file."""
+def test_metrics_are_written_before_a_problem_ends_the_run() -> None:
+    """Each member that answers writes the number of problems in the cluster: here db3, which does not answer."""
     assert [part.name for part in status().parts] == ["backups", "members"]
-    stage = status(textfile="/srv/metrics", lost=["db3"]).parts[2]
+    plan = status(textfile="/srv/metrics").parts[0]
+    assert isinstance(plan, Plan)
+    answers = {name: (strained(), BackupStore()) for name in ("db1", "db2")}
+    (stage,) = plan.decide(Survey(answers, {"db3": "unreachable"})).parts
     assert isinstance(stage, Stage)
-    assert stage.always
-    # a lost member would fail each time, so it is not asked
     assert stage.hosts.resolve(fleet({"db": ["db1", "db2", "db3"]}).inventory) == ("db1", "db2")
+    assert stage.bound[0].parameters["problems"] > 0
 
 
 GOOD = {"binlog_format": "ROW", "innodb_autoinc_lock_mode": "2", "event_scheduler": "OFF", "wsrep_osu_method": "TOI"}
