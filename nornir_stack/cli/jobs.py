@@ -165,7 +165,11 @@ JOBS = (
     Job(
         name="updates",
         summary="pending updates of all hosts",
-        steps=(Step("check", "maintenance.patch"),),
+        steps=(
+            # Old lists would hide updates. If this step fails, the next one reports them as a pending change.
+            Step("run", "maintenance.refresh_lists", optional=True),
+            Step("check", "maintenance.patch"),
+        ),
         calendar="Mon 07:30",
         cron="30 7 * * 1",
         delay=15 * _MINUTE,

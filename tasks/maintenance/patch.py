@@ -62,11 +62,15 @@ def patch(*, nodes: Sequence[str] = (), reboot: bool = True) -> Chain:
         reboot: Reboot hosts where a newer kernel or a package requires it.
     """
     decide = partial(plan_patch, nodes=tuple(nodes), reboot=reboot)
-    return Chain(
-        "maintenance.patch",
-        Stage("package lists", [refresh_package_lists], shell_hosts),
-        Plan("updates", pending_updates, decide, shell_hosts),
-    )
+    return Chain("maintenance.patch", *refresh_lists().parts, Plan("updates", pending_updates, decide, shell_hosts))
+
+
+def refresh_lists() -> Chain:
+    """Refresh the package lists of all hosts, if they are older than six hours.
+
+    Nothing is installed. A dry run of maintenance.patch then shows the newest updates.
+    """
+    return Chain("maintenance.refresh_lists", Stage("package lists", [refresh_package_lists], shell_hosts))
 
 
 def plan_patch(survey: Survey[PendingUpdates], *, nodes: Sequence[str], reboot: bool) -> Chain:

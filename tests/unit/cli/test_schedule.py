@@ -64,6 +64,11 @@ def test_the_health_job_writes_metrics_for_prometheus() -> None:
     assert steps_of("health", {"db": ["d"], "monitoring": ["m"]})[2].startswith("run galera.status textfile=")
 
 
+def test_the_updates_job_refreshes_the_package_lists() -> None:
+    """A dry run alone would report old lists every week, and not see new updates."""
+    assert steps_of("updates", {"web": ["w"]}) == ["run maintenance.refresh_lists", "check maintenance.patch"]
+
+
 NOT_IN_DRIFT = {
     "nova.deploy_console": "openstack.deploy sets up the same consoles. Other inventories do not declare SPICE.",
     "packstack.deploy": "It compares the answers of packstack's last run, not the hosts.",
