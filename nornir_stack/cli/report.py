@@ -19,6 +19,8 @@ def command(args: Namespace) -> int:
     """Show a report. The exit code is 0 even if the run failed, and 1 if it has no report."""
     known = list_known_runs(args.inventory, args.run)
     if args.list:
+        if args.json or args.output != "table":
+            raise UsageError("--list prints only a table. For other formats, name a run: nornir-stack report RUN --output json")
         for run in known:
             print_line(_line(run))
         return 0

@@ -358,6 +358,7 @@ def test_report_finds_runs_by_a_part_of_their_name(place: Path, capsys: pytest.C
     assert (place / "r.html").read_text().startswith("<!doctype html>")
     assert main(["report", "--list"]) == 0
     assert len(capsys.readouterr().out.splitlines()) == 2
+    assert main(["report", "--list", "--output", "json"]) == 2
     assert main(["report", "made"]) == 2
     assert "2 runs match 'made'" in capsys.readouterr().err
 
