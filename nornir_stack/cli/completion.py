@@ -93,3 +93,9 @@ def complete_runs(**_: object) -> list[str]:
     from nornir_stack.execution.history import list_runs  # noqa: PLC0415
 
     return list_runs()
+
+
+def complete_jobs(**_: object) -> list[str]:
+    from nornir_stack.cli.jobs import JOBS  # noqa: PLC0415
+
+    return [job.name for job in JOBS]

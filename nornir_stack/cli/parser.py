@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.cli.completion import (
     complete_folders,
     complete_hosts,
+    complete_jobs,
     complete_limit,
     complete_names,
     complete_parameters,
@@ -433,7 +434,7 @@ examples:
     for name, text in SCHEDULE_VERBS.items():
         verb = _command(verbs, name, text)
         if name == "run":
-            verb.add_argument("job", metavar="JOB", help="a name from `schedule show`")
+            _complete(verb.add_argument("job", metavar="JOB", help="a name from `schedule show`"), complete_jobs)
         if name in {"install", "remove"}:
             verb.add_argument("--dry-run", action="store_true", help="show the files, and change nothing")
         _add_inventory(verb)

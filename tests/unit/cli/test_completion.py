@@ -29,6 +29,7 @@ pytestmark = pytest.mark.slow
         ("run horizon.tune php=", ["keep", "fpm"]),
         ("run galera.recover backup_first=", ["yes", "no"]),
         ("lock break l", ["lb1"]),
+        ("schedule run d", ["drift"]),
         ("lab ssh l", ["lb1"]),
         ("inventory show l", ["lb1"]),
         ("report --output j", ["json", "junit"]),
