@@ -75,6 +75,7 @@ class Selector:
         return self._combined("-", other, lambda h: self.matches(h) and not other.matches(h))
 
     def _combined(self, sign: str, other: Selector, matches: Callable[[Host], bool]) -> Selector:
+        require_selector(f"{self} {sign} {other}", other)
         return Selector(f"{self} {sign} {other}", matches, self.names | other.names, self.roles | other.roles)
 
     def __str__(self) -> str:

@@ -119,6 +119,7 @@ def test_a_role_as_a_text_is_refused(nr: Nornir) -> None:
         lambda: Check(look, lambda _: [], text),
         lambda: Plan("a", look, lambda _: Chain("b"), text),
         lambda: survey(nr, look, text),
+        lambda: all_hosts - text,
     ):
         with pytest.raises(UsageError, match=r"'db' is not a selector of hosts\. Write role\('db'\) or hosts\('db'\)"):
             use()
