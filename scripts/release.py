@@ -35,14 +35,14 @@ def main() -> int:
         target.mkdir(parents=True)
         (target / NOTES).write_text(notes)
         build(source, target, read_extras((source / "setup.cfg").read_text()))
-        for python in PYTHONS:
-            found = find_python(python)
+        pythons = {python: find_python(python) for python in PYTHONS}
+        for python, found in pythons.items():
             if found:
                 install(found, target, Path(name, python))
             print(f"Python {python}: {'installed and started' if found else 'NOT TESTED. Install it, and run this again.'}")
     print(f"dist/{version} has {', '.join(sorted(file.name for file in target.iterdir()))}.")
     print("Nothing is published, and no tag is set.")
-    return 0
+    return 0 if all(pythons.values()) else 1
 
 
 def read_version(setup_cfg: str) -> str:
