@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.inventory.writer import InventoryData, to_host_names
-from nornir_stack.tasks.openstack.nova.describe import CloudHost, list_cloud_hosts
+from nornir_stack.tasks.openstack.nova.describe import CloudHost, list_cloud_hosts, list_flavors
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
 def read_cloud(cloud: str) -> InventoryData:
-    """Read the hosts of a cloud of clouds.yaml. The connection refuses all requests that could change something.
+    """Read the hosts and flavors of a cloud of clouds.yaml. The connection refuses all requests that could change something.
 
     Raises:
         UsageError: clouds.yaml does not have this cloud, or the package openstacksdk is missing.
@@ -21,17 +21,17 @@ def read_cloud(cloud: str) -> InventoryData:
     """
     connection = OpenStackConnection(cloud)
     try:
-        return convert(connection.read(list_cloud_hosts), cloud)
+        return convert(connection.read(list_cloud_hosts), connection.read(list_flavors), cloud)
     finally:
         connection.close()
 
 
-def convert(found: Mapping[str, CloudHost], cloud: str) -> InventoryData:
+def convert(found: Mapping[str, CloudHost], flavors: Mapping[str, object], cloud: str) -> InventoryData:
     """Make an inventory of the cloud's API and of its hosts."""
     names = to_host_names([f"{cloud}-api", *found])
     api = {
         "groups": ["cloud"],
-        "data": {"connection": "openstack"},
+        "data": {"connection": "openstack", **({"nova": {"flavors": flavors}} if flavors else {})},
         "connection_options": {"openstack": {"extras": {"cloud": cloud}}},
     }
     hosts: dict[str, Any] = {names[f"{cloud}-api"]: api}
@@ -41,5 +41,8 @@ def convert(found: Mapping[str, CloudHost], cloud: str) -> InventoryData:
         hosts=hosts,
         groups={role: {} for role in sorted({"cloud"}.union(*(each.roles for each in found.values())))},
         first_check="keystone.check_endpoints",
-        notes=("Hosts of Swift, Cinder and the databases are not included, because the APIs do not list them all.",),
+        notes=(
+            "Hosts of Swift, Cinder and the databases are not included, because the APIs do not list them all.",
+            "Networks, projects and instances are not declared, so no chain changes them.",
+        ),
     )

@@ -137,11 +137,11 @@ def test_users_reach_the_cloud_by_https(up: Report, nr: Nornir, lab: Lab) -> Non
 
 
 def test_an_inventory_of_the_running_cloud(up: Report, lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`nornir-stack init --from-openstack` lists the hosts with their roles. The first check finds nothing to change.
+    """`nornir-stack init --from-openstack` lists the hosts with their roles, and the flavors. The first check finds nothing to change.
 
     The notebook about clouds works with this inventory.
     """
-    site(lab, tmp_path, EXTERNAL)
+    asked(site(lab, tmp_path, EXTERNAL), lambda c: c.compute.create_flavor(name="m1.tiny", vcpus=1, ram=512, disk=1))
     clouds = tmp_path / "clouds.yaml"
     clouds.write_text(f"{clouds.read_text()}      password: {ADMIN}\n")
     monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", str(clouds))
@@ -158,6 +158,7 @@ def test_an_inventory_of_the_running_cloud(up: Report, lab: Lab, tmp_path: Path,
         "n2": (address(lab, "n2"), {"compute"}),
     }
     assert main(["check", "keystone.check_endpoints", "-i", str(folder)]) == 0
+    assert main(["check", "nova.flavor", "flavor=m1.tiny", "--limit", "cloud", "-i", str(folder)]) == 0
     notebooks.execute("explore-cloud.ipynb", folder.parent)
 
 

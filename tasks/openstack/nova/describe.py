@@ -1,4 +1,4 @@
-"""List the hosts of a running cloud with their roles, as its APIs know them."""
+"""List the hosts and flavors of a running cloud, as its APIs report them."""
 
 from __future__ import annotations
 
@@ -39,3 +39,8 @@ def list_cloud_hosts(cloud: Any) -> dict[str, CloudHost]:
         host: CloudHost(addresses.get(host) or tunnels.get(host) or "", tuple(sorted(found)))
         for host, found in sorted(roles.items())
     }
+
+
+def list_flavors(cloud: Any) -> dict[str, dict[str, int]]:
+    """Read the public flavors, as the setting `nova.flavors` has them."""
+    return {one.name: {"vcpus": one.vcpus, "ram": one.ram, "disk": one.disk} for one in cloud.compute.flavors(is_public=True)}

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 def test_hosts_have_the_roles_of_their_services(tmp_path: Path) -> None:
     """The cloud's API is a host of its own. A host without a known address is reached by its name."""
     found = {"c1": CloudHost("", ("controller",)), "n1": CloudHost("10.0.0.11", ("compute", "network"))}
-    for name, text in convert(found, "home").files().items():
+    for name, text in convert(found, {"m1.small": {"vcpus": 1, "ram": 2048, "disk": 20}}, "home").files().items():
         (tmp_path / name).write_text(text)
     loaded = load(tmp_path)
     assert (loaded.problems, loaded.warnings) == ((), ())
