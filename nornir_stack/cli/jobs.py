@@ -138,7 +138,7 @@ JOBS = (
             Step("check", "galera.deploy_arbitrator", role="arbitrator"),
             Step("check", "loadbalancer.deploy", role="loadbalancer"),
             Step("check", "web.deploy", role="web"),
-            Step("check", "openstack.deploy", role="controller", unless="packstack"),
+            Step("check", "openstack.deploy", role="controller", key="openstack", unless="packstack"),
             Step("check", "config.apply", key="config"),
             Step("check", "keystone.deploy_ldap", role="cloud", key="keystone.ldap_domains"),
             Step("check", "neutron.deploy_networks", role="cloud", key="neutron.provider_networks"),

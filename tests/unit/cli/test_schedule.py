@@ -69,6 +69,11 @@ def test_the_updates_job_refreshes_the_package_lists() -> None:
     assert steps_of("updates", {"web": ["w"]}) == ["run maintenance.refresh_lists", "check maintenance.patch"]
 
 
+def test_a_cloud_of_others_has_no_drift() -> None:
+    """`init --from-openstack` declares controllers without settings. openstack.deploy would report them every night."""
+    assert steps_of("drift", {"controller": ["c"], "web": ["w"]}) == ["check web.deploy"]
+
+
 NOT_IN_DRIFT = {
     "nova.deploy_console": "openstack.deploy sets up the same consoles. Other inventories do not declare SPICE.",
     "packstack.deploy": "It compares the answers of packstack's last run, not the hosts.",
