@@ -1,4 +1,4 @@
-"""A run in a notebook: the kernel is made up, the run is real."""
+"""A run in a notebook: the run is real, and the kernel is made up, except in the last test."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from types import ModuleType, SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from jupyter_client.manager import start_new_kernel
 
 from nornir_stack.errors import Interrupted, LockedError
 from nornir_stack.execution.events import Event
@@ -15,8 +16,10 @@ from nornir_stack.reports.notebook import run_in_notebook
 from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.progress import show_progress
 from nornir_stack.results import Report, Status
+from tests import ROOT
 from tests.unit import made_up
 from tests.unit.fleets import fleet
+from tests.unit.shells import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -125,3 +128,42 @@ def test_a_partial_report_knows_what_hosts_do_now() -> None:
     partial.add(Event("part-end", "prepare", data={"status": "failed", "problems": ["db2 failed"], "hosts": statuses}))
     assert partial.running == {}
     assert partial.report().hosts == {host: Status(status) for host, status in statuses.items()}
+
+
+CELL = """
+from nornir_stack import Chain, Node, Stage, all_hosts
+from nornir_stack.connections.plugins import register_connections
+from tests.unit.fleets import fleet
+
+def work(task):
+    node = Node(task)
+    node.change("sh", "-c", "touch {0}/started; until [ -e {0}/pressed ]; do sleep 0.05; done; touch {0}/finished")
+    return node.result()
+
+def pressed(event):
+    if event.kind == "interrupt":
+        open("{0}/pressed", "w").close()
+
+register_connections()
+nr = fleet(dict(db=["one"]), dict(one=dict(connection="local")))
+Chain("trial", Stage("first", [work], all_hosts), Stage("second", [work], all_hosts)).run(nr, listeners=[pressed])
+"""
+
+
+@pytest.mark.slow
+def test_the_stop_button_of_a_real_kernel(tmp_path: Path) -> None:
+    """One press lets the running step finish, and starts no other. The cell shows the report, and one line instead of a traceback."""
+    manager, client = start_new_kernel(cwd=str(ROOT))
+    try:
+        client.execute(CELL.format(tmp_path))
+        until((tmp_path / "started").exists, 60)
+        manager.interrupt_kernel()
+        messages = [client.get_iopub_msg(timeout=60)]
+        while messages[-1]["msg_type"] != "error":
+            messages.append(client.get_iopub_msg(timeout=60))
+    finally:
+        client.stop_channels()
+        manager.shutdown_kernel(now=True)
+    assert (tmp_path / "finished").exists()
+    assert messages[-1]["content"]["traceback"] == ["The run was interrupted. Its report is `sys.last_value.report`."]
+    assert "not reached" in [one["content"]["data"] for one in messages if "data" in one["content"]][-1]["text/html"]
