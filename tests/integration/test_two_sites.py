@@ -54,6 +54,7 @@ def test_one_site_is_cut_off(boot: Callable[..., Lab], tmp_path_factory: pytest.
     well(cluster.form())
     well(cluster.run(deploy()))
     well(cluster.run(deploy_arbitrator()))
+    assert well(cluster.run(deploy_arbitrator())).changed == ()
     wait_for(lambda: cluster.says("db1", "wsrep_cluster_size") == "5", 60, "five votes")
     options = inside(lab, "db3", "mariadb -N -e 'SELECT @@wsrep_provider_options'").split("; ")
     assert {"gmcast.segment = 2", "gcs.fc_limit = 64", "evs.suspect_timeout = PT6S", f"gcache.size = {16 << 20}"} <= set(

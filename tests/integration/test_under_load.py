@@ -134,7 +134,7 @@ def test_a_backup_on_its_member(cluster: Site) -> None:
 
 
 def test_backup_drill_and_one_table(cluster: Site) -> None:
-    """A backup on the storage host passes the drill. One table of it returns in a new database, with a consistent sum."""
+    """A backup on the storage host passes the drill. One table and one database return under new names, with a consistent sum."""
     with cluster.under_load("backup to a host"):
         well(cluster.run(backup(storage_host=STORE)))
         well(cluster.run(backup(storage_host=STORE, incremental=True)))
@@ -153,7 +153,12 @@ def test_backup_drill_and_one_table(cluster: Site) -> None:
         chain = restore_database(database="my_test_db", table="account", target="rescue", storage_host=STORE)
         well(cluster.run(chain))
         assert well(cluster.run(chain)).changed == ()
-    assert set(cluster.rows("SELECT SUM(balance) FROM rescue.account").values()) == {f"{ACCOUNTS * START}\n"}
+    with cluster.under_load("restore of one database"):
+        chain = restore_database(database="my_test_db", target="whole", storage_host=STORE)
+        well(cluster.run(chain))
+        assert well(cluster.run(chain)).changed == ()
+    for target in ("rescue", "whole"):
+        assert set(cluster.rows(f"SELECT SUM(balance) FROM {target}.account").values()) == {f"{ACCOUNTS * START}\n"}  # noqa: S608
 
 
 def test_the_drill_in_the_schedule(cluster: Site) -> None:
