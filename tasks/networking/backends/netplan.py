@@ -1,6 +1,6 @@
 """netplan: Ubuntu's network configuration (its YAML reference, netplan.readthedocs.io).
 
-base.py says how to add an option.
+For a new option, add a field in networking/settings.py, and write it in `render`.
 
 netplan has no setting for the tags of ports, for a patch port without its peer, or for the datapath of Open vSwitch. They are
 in Open vSwitch's own database, which survives a reboot. If two files configure a link, the later file wins for scalars, and
