@@ -142,9 +142,8 @@ def stream_problems(survey: Survey[BackupStore], newest: str = "") -> list[str]:
     label, time, age = max(found, default=("", 0, 0))
     if age <= _STREAM_SECONDS:
         return []
-    return [
-        f"The binary logs after {label} are stored only up to {format_time(time)} UTC, {format_age(age)} ago. Make a new backup in the same place."
-    ]
+    problem = f"The binary logs after {label} are stored only up to {format_time(time)} UTC, {format_age(age)} ago."
+    return [f"{problem} Make a new backup in the same place."]
 
 
 def format_age(seconds: int) -> str:
