@@ -140,11 +140,12 @@ def _run_row(run: _Run, address: str) -> list[Cell]:
 
 
 def _hosts_page(runs: list[_Run]) -> str:
-    rows = []
+    rows, bad = [], []
     for host in sorted({host for run in runs for host in run.hosts}):
         mine = [run for run in runs if host in run.hosts]
         failed = sum(any(failure.host == host for failure in run.failures) for run in mine)
         last = mine[-1]
+        bad += [host] if last.hosts[host].is_failure else []
         rows.append(
             [
                 Cell(host, quote(_host_page(host))),
@@ -154,7 +155,6 @@ def _hosts_page(runs: list[_Run]) -> str:
                 Cell(str(failed or "")),
             ]
         )
-    bad = [row[0].text for row in rows if row[1].kind == "failed"]
     text = f"The last run failed on {', '.join(bad)}." if bad else "The last run of each host had no failure."
     return render_table(
         "Hosts", ("failed" if bad else "ok", text), ["host", "status", "last run", "runs", "failed"], rows, _links("")

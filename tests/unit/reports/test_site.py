@@ -28,6 +28,11 @@ def test_failures_that_come_back_are_one_entry() -> None:
     assert lost < full < text.index("db2 in galera.rolling_restart, restart members")
 
 
+def test_an_unreachable_host_is_a_failure() -> None:
+    """The page of the hosts names it in its first line."""
+    assert "The last run failed on app3." in text_of(dict(build_pages(history()))["hosts.html"])
+
+
 def test_a_dry_run_does_not_solve_a_real_failure() -> None:
     """It did not try what failed."""
     runs = [rolling_restart(1, full_disk=True), rolling_restart(2, full_disk=False)]
