@@ -206,7 +206,8 @@ def deploy_database(*, lost: Sequence[str] = ()) -> Chain:
         deploy_loadbalancer(),
         Stage("listeners", [], LOADBALANCER, after=members_answer),
         deploy_web(),
-        Stage("summary", [show_summary], DB | LOADBALANCER | WEB),
+        # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
+        Stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1),
     )
 
 
