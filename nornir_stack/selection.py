@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cache, reduce
-from importlib.metadata import entry_points
 from operator import sub
 from typing import TYPE_CHECKING
 
 from nornir.core.inventory import Groups
 
+from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
 from nornir_stack.text import did_you_mean
 

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib
 import os
 import shlex
@@ -32,6 +33,7 @@ _FOREIGN_OPTIONS = {
     "--diff": "A dry run shows diffs. In a real run, use -v.",
     "--parallel": "Use --forks.",
 }
+_NEW_OBJECTS = 50_000  # between two garbage collections. With the default, they search all imported code again and again
 _FRAMES = -3  # the last frames of a traceback show the place of the error
 
 
@@ -41,6 +43,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     Raises:
         SystemExit: The command line is wrong.
     """
+    if argv is None:  # the process is ours
+        gc.set_threshold(_NEW_OBJECTS)
     parser = build()
     if "_ARGCOMPLETE" in os.environ:
         import argcomplete  # noqa: PLC0415  only while completing

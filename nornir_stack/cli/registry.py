@@ -7,9 +7,9 @@ import inspect
 import sys
 from dataclasses import dataclass
 from difflib import get_close_matches
-from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any
 
+from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
 from nornir_stack.text import did_you_mean
 

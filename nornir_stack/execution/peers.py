@@ -9,8 +9,9 @@ in setup.cfg: `db = mypackage.checks:guard`. A guard takes the names of the host
 from __future__ import annotations
 
 from dataclasses import replace
-from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any
+
+from nornir_stack.entry_points import entry_points
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

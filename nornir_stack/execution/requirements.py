@@ -10,7 +10,6 @@ import shutil
 import sys
 from functools import partial
 from importlib.util import find_spec
-from inspect import getclosurevars
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -24,6 +23,7 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Inventory
 
 _TASKS = "nornir_stack.tasks."
+_SKIPPED = sys.stdlib_module_names | {"nornir_stack"}
 
 
 def require_installed(chain: Chain, inventory: Inventory) -> None:
@@ -73,7 +73,7 @@ def _references(value: object) -> Iterator[object]:
         yield from (value.func, *value.args, *value.keywords.values())
     elif isinstance(value, FunctionType) and _is_followed(value.__module__):
         yield from _names_in_code(value)
-        yield from getclosurevars(value).nonlocals.values()
+        yield from (cell.cell_contents for cell in value.__closure__ or ())
     elif isinstance(value, type) and _is_followed(value.__module__):
         yield from vars(value).values()
     elif isinstance(value, (classmethod, staticmethod)):
@@ -84,9 +84,7 @@ def _references(value: object) -> Iterator[object]:
 
 def _is_followed(module: str | None) -> bool:
     """Skip Python's own modules and the engine. Neither creates clients for a task."""
-    return module is not None and (
-        module.partition(".")[0] not in {*sys.stdlib_module_names, "nornir_stack"} or module.startswith(_TASKS)
-    )
+    return module is not None and (module.partition(".")[0] not in _SKIPPED or module.startswith(_TASKS))
 
 
 def _names_in_code(function: FunctionType) -> Iterator[object]:

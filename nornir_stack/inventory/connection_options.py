@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from importlib.metadata import entry_points
 from typing import Annotated, Any
 
 from nornir.core.plugins.connections import CONNECTIONS_PLUGIN_PATH, ConnectionPluginRegister
 from pydantic import Field
 
 from nornir_stack import validation as schema
+from nornir_stack.entry_points import entry_points
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Port, Text
 from nornir_stack.text import did_you_mean

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import cache
-from importlib.metadata import entry_points
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import TYPE_CHECKING, Union
 
 from nornir.core.inventory import ConnectionOptions
 
+from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import InventoryError
 from nornir_stack.selection import ROLE_ENTRY_POINTS
 from nornir_stack.settings import AddressClaim, Settings, raw_settings, settings_of
@@ -96,7 +96,7 @@ def addresses_of(host: Host) -> set[IPv4Address | IPv6Address]:
 
 @cache
 def _installed_roles() -> Roles:
-    """Read the entry points only once. This opens a file of each installed package."""
+    """List the settings classes only once, since each host needs them."""
     return known_roles()[0]
 
 

@@ -40,6 +40,7 @@ ENGINE = (
         "validation",
         "selection",
         "commands",
+        "entry_points",
         "paths",
         "text",
         "secret",

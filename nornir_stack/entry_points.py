@@ -1,0 +1,23 @@
+"""The entry points of all installed packages."""
+
+from __future__ import annotations
+
+import os
+import sys
+from functools import lru_cache
+from importlib import metadata
+from pathlib import Path
+from typing import Any
+
+
+def entry_points(*, group: str) -> list[metadata.EntryPoint]:
+    """List the entry points of a group. The packages are read again only if a folder of `sys.path` has changed."""
+    folders = tuple((name, Path(name).stat().st_mtime_ns) for name in sys.path if os.access(name, os.R_OK))
+    return list(_read_packages(folders).select(group=group))
+
+
+@lru_cache(maxsize=1)
+def _read_packages(folders: tuple[tuple[str, int], ...]) -> Any:
+    """Open a file of each installed package. The type of the result depends on the release of Python."""
+    del folders  # the key of the cache
+    return metadata.entry_points()
