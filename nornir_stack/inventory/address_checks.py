@@ -37,7 +37,8 @@ class _Taken:
 
 def check_addresses(problems: ProblemList, settings: SettingsByHost, networks: Mapping[str, Network]) -> None:
     """Report addresses outside their network, used twice, or equal to a gateway. Host names are not resolved."""
-    claims = [*_hostnames(problems), *_claims(problems, settings)]
+    literals = {host: _literal(host.hostname) for host in problems.inventory.hosts.values()}
+    claims = [*_hostnames(literals), *_claims(problems, settings)]
     for taken in claims:
         if taken.path == _HOSTNAME:
             _check_hostname(problems, taken, networks)
@@ -45,12 +46,11 @@ def check_addresses(problems: ProblemList, settings: SettingsByHost, networks: M
             _check_network(problems, taken, networks)
     _check_twice(problems, claims)
     _check_static(problems, claims, networks)
-    _check_names(problems)
+    _check_names(problems, [host for host, address in literals.items() if address is None])
 
 
-def _hostnames(problems: ProblemList) -> Iterator[_Taken]:
-    for host in problems.inventory.hosts.values():
-        address = _literal(host.hostname)
+def _hostnames(literals: Mapping[Host, IPv4Address | IPv6Address | None]) -> Iterator[_Taken]:
+    for host, address in literals.items():
         if address is not None and not address.is_loopback:
             yield _Taken(host, AddressClaim("hostname", address), _HOSTNAME)
 
@@ -129,12 +129,12 @@ def _check_static(problems: ProblemList, claims: list[_Taken], networks: Mapping
                 problems.add_at(problems.sources.defaults, ("data", "networks", name, "static", who), text)
 
 
-def _check_names(problems: ProblemList) -> None:
+def _check_names(problems: ProblemList, hosts: list[Host]) -> None:
     """Compare hostnames that are names. They are not resolved."""
     first: dict[tuple[str, int | None], str] = {}
-    for host in problems.inventory.hosts.values():
+    for host in hosts:
         name = (host.hostname or "").casefold()
-        if name and name != "localhost" and _literal(name) is None:
+        if name and name != "localhost":
             other = first.setdefault((name, host.port), host.name)
             if other != host.name:
                 text = f"{host.hostname} is taken already: hostname of {other}"

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import validation as schema
 from nornir_stack.inventory.roles import EVERYONE, classes_of
-from nornir_stack.settings import raw_settings
+from nornir_stack.settings import data_layers, raw_settings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -59,8 +59,9 @@ def check_settings(problems: ProblemList, roles: Roles) -> SettingsByHost:
     bad: set[type[Settings]] = set()
     defaults = cache(lambda cls: schema.validate(cls, {}))  # most hosts of a large inventory have no settings of their own
     for host in problems.inventory.hosts.values():
+        keys = {key for layer in data_layers(host) for key in layer}
         for _, cls in classes_of(host, roles):
-            raw = raw_settings(host, cls)
+            raw = raw_settings(host, cls) if cls.key in keys or hasattr(cls, "from_host") else {}
             value, found = defaults(cls) if raw == {} else schema.validate(cls, raw)
             for problem in found:
                 problems.add_for(host, (cls.key, *problem.path), problem.text)

@@ -57,7 +57,7 @@ def classes_of(host: Host, roles: Roles) -> list[tuple[str, type[Settings]]]:
 
 def add_hostnames(inventory: Inventory, roles: Roles) -> None:
     """Set the hostname of hosts without one whose settings have an address. Errors in the settings are reported elsewhere."""
-    for host in inventory.hosts.values():
+    for host in (host for host in inventory.hosts.values() if not host.hostname):
         for cls in (cls for _, cls in classes_of(host, roles) if not host.hostname and hasattr(cls, "login_addresses")):
             settings, _ = validate(cls, raw_settings(host, cls))
             if settings is not None:

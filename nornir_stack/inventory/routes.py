@@ -41,7 +41,7 @@ def add_routes(problems: ProblemList, settings: SettingsByHost) -> None:
 
 def _jumps(inventory: Inventory, routes: Sequence[Route]) -> Iterator[tuple[str, str]]:
     """Yield each host that needs a jump host, and that jump host."""
-    for name, host in inventory.hosts.items():
+    for name, host in inventory.hosts.items() if routes else ():
         try:
             address = ip_address(login_parameters(host, "ssh")["hostname"] or "")
         except ValueError:
