@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 R = TypeVar("R")
 H = TypeVar("H")
 _MIN_SECONDS = 0.01
+_NEVER = Event()
 
 
 @dataclass(frozen=True)
@@ -81,8 +82,8 @@ class Deadline:
         self.deadline = deadline
         self.read_only = read_only
         self.on_change = on_change
-        self._aborted = aborted or Event()
-        self._closed = Event()
+        self._aborted = aborted or _NEVER
+        self._is_closed = False
         self._earlier: list[Deadline] = []
 
     def postpone(self, seconds: float) -> None:
@@ -94,25 +95,28 @@ class Deadline:
 
     def close(self) -> None:
         """Refuse everything from now on."""
-        self._closed.set()
+        self._is_closed = True
+        for earlier in self._earlier:
+            earlier.close()
 
     @property
     def is_cancelled(self) -> bool:
         """True after an interruption, and after `close()` before the deadline."""
-        return self._aborted.is_set() or (self._closed.is_set() and time.monotonic() < (self.deadline or math.inf))
+        return self._aborted.is_set() or (self._is_closed and time.monotonic() < (self.deadline or math.inf))
 
     def with_timeout(self, seconds: float | None, on_change: Callable[[Change], None] | None) -> Deadline:
         """Return an earlier deadline with another listener. It closes together with this one."""
         earlier = Deadline(deadline=self.deadline, aborted=self._aborted, read_only=self.read_only, on_change=on_change)
-        earlier._closed = self._closed
         self._earlier.append(earlier)
+        if self._is_closed:  # only now: another thread may close this deadline meanwhile
+            earlier.close()
         if seconds is not None:
             earlier.deadline = min(time.monotonic() + seconds, self.deadline or math.inf)
         return earlier
 
     def check(self, what: str) -> None:
         """Raise CancelledError or TimedOutError if `what` may not start."""
-        if self._closed.is_set() or (self.deadline is not None and time.monotonic() > self.deadline):
+        if self._is_closed or (self.deadline is not None and time.monotonic() > self.deadline):
             raise TimedOutError(f"The deadline passed before: {what}")
         if self._aborted.is_set():
             raise CancelledError(f"The run was interrupted before: {what}")

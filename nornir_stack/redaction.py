@@ -93,7 +93,8 @@ def redact_data(data: Any) -> Any:
 def redact_fields(record: object, *names: str) -> None:
     """Hide secrets in fields of a frozen dataclass, from its `__post_init__`."""
     for name in names:
-        object.__setattr__(record, name, redact_data(getattr(record, name)))
+        if value := getattr(record, name):
+            object.__setattr__(record, name, redact_data(value))
 
 
 def redact_line(line: str) -> str:

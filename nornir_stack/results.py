@@ -306,8 +306,8 @@ class Report:
 
         printer.text(report_text(self))
 
-    def to_json(self) -> str:
-        """Write the report as JSON, without secrets and with values as plain data."""
+    def to_json(self, *, indent: int | None = 1) -> str:
+        """Write the report as JSON, without secrets and with values as plain data. `indent=None` is one line, and much faster."""
         stages = [
             replace(
                 stage,
@@ -319,7 +319,7 @@ class Report:
             for stage in self.stages
         ]
         # Without `to_plain_data`: a secret such as "host" would hide the keys of the report itself. All texts are redacted.
-        return json.dumps(to_jsonable_python(replace(self, stages=tuple(stages)), inf_nan_mode="constants"), indent=1)
+        return json.dumps(to_jsonable_python(replace(self, stages=tuple(stages)), inf_nan_mode="constants"), indent=indent)
 
     @classmethod
     def from_json(cls, text: str) -> Report:

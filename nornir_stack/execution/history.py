@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import secrets
 import shutil
 import threading
 import time
+import weakref
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -44,24 +46,23 @@ class RunRecord:
     _lock: threading.RLock = field(default_factory=threading.RLock, repr=False, compare=False)
 
     @cached_property
-    def _events(self) -> Path:
-        return self.folder / "events.jsonl"
+    def _events(self) -> int:
+        """The open file of the events. It outlives `close`, since a signal can still cause an event."""
+        descriptor = os.open(self.folder / "events.jsonl", os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o666)
+        weakref.finalize(self, os.close, descriptor)
+        return descriptor
 
     def listener(self, event: Event) -> None:
         """Write an event. Any thread may call this, since a line is one write."""
         line = json.dumps(to_jsonable_python(event, fallback=repr))  # the event has redacted its texts
-        with (
-            self.tolerate_disk_errors("the events"),
-            self._lock,
-            self._events.open("ab", buffering=0) as file,
-        ):
-            file.write(f"{line}\n".encode())
+        with self.tolerate_disk_errors("the events"), self._lock:
+            os.write(self._events, f"{line}\n".encode())
 
     def close(self, report: Report) -> None:
         """Write the report atomically."""
         part = self.folder / "report.json.part"
         with self.tolerate_disk_errors("the report"):
-            part.write_text(report.to_json(), encoding="utf-8")
+            part.write_text(report.to_json(indent=None), encoding="utf-8")
             part.replace(self.folder / "report.json")
 
     @contextmanager

@@ -244,7 +244,7 @@ class _WorkerPool:
 
     def _give_turns(self) -> None:
         """Give the next turns if hosts wait for them, and no other host is running."""
-        waiting = self.turns.waiting - self._results.keys() if self.turns else ()
+        waiting = [host for host in tuple(self.turns.waiting) if host not in self._results] if self.turns else []
         idle = len(waiting) + len(self._results) + self._todo.qsize() + len(self._places.waiting)
         if self.turns and waiting and idle == len(self._hosts):
             self.turns.give(self.turns)
