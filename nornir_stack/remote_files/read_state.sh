@@ -1,11 +1,11 @@
-# shellcheck shell=sh disable=SC2154  # store.sh sets $store
+# shellcheck shell=sh disable=SC2154  # store.sh sets $store and $path
 # Print the state and the content of the file $1: KIND|MODE|OWNER|GROUP|SIZE|LINK|STORE|SUM|NOW|PATH, a newline, and the bytes.
 # SUM is the checksum that write.sh recorded. $2: the folder of the records.
 # Without the bytes if there are more than $3 of them. If $4 is `yes`, NOW is then their checksum.
 # A link is followed. If it leads to nothing, the state is that of the link. No output: nothing is at the path.
 link='' sum='' skip='' now=''
 [ ! -L "$1" ] || link="link"
-path=$(readlink -f -- "$1") && [ -e "$path" ] || {
+resolve "$1" && [ -e "$path" ] || {
     [ -z "$link" ] || stat -c '%F|%a|%U|%G|%s|link||||%n' -- "$1"
     exit
 }

@@ -1,10 +1,10 @@
-# shellcheck shell=sh disable=SC2154  # store.sh sets $store
+# shellcheck shell=sh disable=SC2154  # store.sh sets $store and $path
 # Replace the file $1 by stdin. $2: mode, $3: owner, $4: where a copy of the old file goes, or nothing, $5: number of bytes,
 # $6: the checksum of the new content, $7: the folder of the records. A later run sees by the record whether others changed the file.
 # The temporary file is in the same folder, so the rename is atomic. If anything fails, such as on a full disk, the old file
 # survives and the temporary file is deleted. Only root can read the temporary file until it has its final owner and mode.
 set -e
-path=$(readlink -f -- "$1") || { echo "the folder of $1 does not exist" >&2; exit 1; }
+resolve "$1" || { echo "the folder of $1 does not exist" >&2; exit 1; }
 folder=${path%/*}/
 new=$(mktemp -- "$folder.nornir-stack.XXXXXX")
 trap 'rm -f -- "$new"' EXIT
