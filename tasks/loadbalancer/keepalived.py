@@ -41,7 +41,10 @@ _PROBE_SECONDS = 150.0
 _GUARD_SECONDS = 30.0  # until keepalived runs again after a network change
 _STATUS = r"""
 ip -o -4 address show to "$1" | grep -q . && echo present
-for unit in keepalived haproxy; do systemctl -q is-active "$unit" && echo "$unit"; done
+systemctl is-active keepalived haproxy | for unit in keepalived haproxy; do
+    read -r state
+    case $state in active | reloading | refreshing) echo "$unit" ;; esac
+done
 :
 """
 

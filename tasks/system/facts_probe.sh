@@ -2,10 +2,12 @@
 # Print the facts of a host. Each section begins with a line of the record separator and its name.
 export LC_ALL=C
 section() { printf '\036%s\n' "$1"; }
+first_line() { line=; read -r line 2>/dev/null <"$1"; echo "$line"; }
 section os; cat /etc/os-release 2>/dev/null || cat /usr/lib/os-release 2>/dev/null
-section kernel; uname -r
-section architecture; uname -m
-section hostname; uname -n
+names=$(uname -n -r -m) # in this order
+section architecture; echo "${names##* }"; names=${names% *}
+section kernel; echo "${names##* }"
+section hostname; echo "${names% *}"
 section init; if [ -d /run/systemd/system ]; then echo systemd; else cat /proc/1/comm; fi
 section cpus; nproc
 section memory; cat /proc/meminfo
@@ -18,6 +20,6 @@ section selinux
 if [ -e /sys/fs/selinux/enforce ]; then cat /sys/fs/selinux/enforce
 elif [ -e /etc/selinux/config ]; then echo off; fi
 section virtualization; systemd-detect-virt 2>/dev/null || echo none
-section machine-id; cat /etc/machine-id 2>/dev/null
-section boot-id; cat /proc/sys/kernel/random/boot_id
+section machine-id; first_line /etc/machine-id
+section boot-id; first_line /proc/sys/kernel/random/boot_id
 :

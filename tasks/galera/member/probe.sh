@@ -11,13 +11,25 @@ has_tables() {
         ! -path './performance_schema/*' ! -name mysql.ibd -print -quit | grep -q .)
 }
 
-systemctl show -p Id,LoadState,ActiveState,SubState,MainPID,ExecMainStartTimestampMonotonic \
-    "$unit" ${bootstrap_unit:+"$bootstrap_unit"} 2>/dev/null
-echo
+# Each systemctl costs more than the other programs together. So server_options uses these two answers, too.
+units=$(systemctl show -p Id,LoadState,ActiveState,SubState,MainPID,ExecMainStartTimestampMonotonic \
+    -p Environment,EnvironmentFiles,ExecStart "$unit" ${bootstrap_unit:+"$bootstrap_unit"} 2>/dev/null)
 environment=$(systemctl show-environment 2>/dev/null)
-printf '%s\n' "$environment" | while IFS= read -r line; do
+# shellcheck disable=SC2034  # for server_options
+unit_properties=${units%%"
+
+"*}
+while IFS= read -r line; do
+    case $line in Environment=*|EnvironmentFiles=*|ExecStart=*) ;; *) printf '%s\n' "$line" ;; esac
+done <<END
+$units
+
+END
+while IFS= read -r line; do
     case $line in _WSREP_NEW_CLUSTER=*) echo "environment $line" ;; esac
-done
+done <<END
+$environment
+END
 
 processes=$(galera_processes)
 [ -z "$processes" ] || echo "$processes" | while read -r pid name; do

@@ -24,7 +24,7 @@ server_options() {
 # Print the arguments in ExecStart of UNIT, with the values of its variables. The unit's files win over its own variables, and these
 # over those of systemd. Leave out what galera_new_cluster sets.
 print_unit_arguments() {
-    start='' own='' from_files=''
+    start='' own='' from_files='' environment=${environment-$(systemctl show-environment 2>/dev/null)}
     while IFS= read -r line; do
         value=${line#*=}
         case $line in
@@ -35,7 +35,7 @@ print_unit_arguments() {
 $(cat -- "${value% (ignore_errors=*}" 2>/dev/null)" ;;
         esac
     done <<END
-$(systemctl show -p Environment,EnvironmentFiles,ExecStart -- "$1" 2>/dev/null)
+${unit_properties-$(systemctl show -p Environment,EnvironmentFiles,ExecStart -- "$1" 2>/dev/null)}
 END
     for word in $start; do
         word=${word#\"} word=${word%\"}
@@ -48,7 +48,7 @@ END
             while IFS= read -r line; do
                 case $line in "$name="*) value=${line#*=} ;; esac
             done <<END
-${environment-$(systemctl show-environment 2>/dev/null)}
+$environment
 $own
 $from_files
 END
