@@ -51,7 +51,8 @@ def haproxy(task: Task) -> Result[str]:
     """
     node = Node(task)
     mine = settings_of(task.host, LoadBalancer)
-    foreign = read_foreign_part(node.read_file(CONFIG) or "")
+    before = node.read_file(CONFIG) or ""
+    foreign = read_foreign_part(before)
     if conflicts := find_port_conflicts(mine, foreign):
         raise RefusedError(f"{node.name}: {CONFIG}: {'; '.join(conflicts)}. Remove the section, or use another port.")
     text = render_config(task.host, task.nornir.inventory, foreign)
@@ -60,7 +61,8 @@ def haproxy(task: Task) -> Result[str]:
     packages(task, present=get_family(node).packages_of("haproxy"), no_start=True)
     if get_family(node).name == "redhat":
         create_socket_folder(node, mine)
-    check_config(node, text)
+    if foreign or text != before or not was_running:  # otherwise an earlier run has checked this file
+        check_config(node, text)
     if mine.keepalived:
         allow_nonlocal_bind(task)
     else:
