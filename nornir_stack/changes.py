@@ -12,7 +12,7 @@ import time
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from threading import Condition, Event
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 from weakref import WeakKeyDictionary
 
 from nornir.core.state import GlobalState
@@ -21,7 +21,7 @@ from nornir_stack.errors import CancelledError, DryRunUnknownError, RefusedError
 from nornir_stack.redaction import redact_fields
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Hashable, Sequence
 
     from nornir.core.task import Task
 
@@ -176,9 +176,10 @@ class RunState(GlobalState):
         overlays: For a dry run: host to the files that it would have.
         task_timeout: The time limit in seconds for each task on a host, or None.
         turns: The order in which the hosts of the current batch stop services. None if any order is safe.
+        answers: For `ChangeGate.recent`: host to key to an answer and its time. None outside of a chain.
     """
 
-    __slots__ = ("aborted", "overlays", "run", "stop", "task_timeout", "turns")
+    __slots__ = ("aborted", "answers", "overlays", "run", "stop", "task_timeout", "turns")
 
     def __init__(self, *, dry_run: bool = False, run: str = "", task_timeout: float | None = None) -> None:
         super().__init__(dry_run=dry_run)
@@ -188,6 +189,13 @@ class RunState(GlobalState):
         self.aborted = SignalEvent()
         self.overlays: dict[str, dict[str, FileState | None]] = {}
         self.turns: Turns | None = None
+        self.answers: dict[str, dict[Hashable, tuple[Any, float]]] | None = None
+
+    def branch(self) -> RunState:
+        """Return the state for a survey or a background stage of this run. It is not a dry run."""
+        other = RunState(run=self.run, task_timeout=self.task_timeout)
+        other.stop, other.aborted, other.answers = self.stop, self.aborted, self.answers
+        return other
 
 
 # Nornir creates a Task for each host and call. A Task has no room for our data, so they are kept here.
@@ -236,6 +244,8 @@ class ChangeGate:
         self._log = change_log_of(task)
         self._first = len(self._log.changes)
         self.dry_run: bool = task.is_dry_run()
+        answers = task.nornir.data.answers if isinstance(task.nornir.data, RunState) else None
+        self._answers = None if answers is None else answers.setdefault(task.host.name, {})
 
     @property
     def changes(self) -> tuple[Change, ...]:
@@ -286,6 +296,29 @@ class ChangeGate:
         self._deadline.check_finished(what)
         return found
 
+    def recent(self, key: Hashable, read: Callable[[], R], *, max_age: float = 1.0) -> R:
+        """Call `read`, unless this run has an answer that is so recent, and has not changed the host since.
+
+        Use it for what neighbouring steps of a chain read. A check that allows a dangerous step must read again.
+
+        Args:
+            key: Names what `read` reads, with all its arguments.
+            read: Reads, and returns the answer.
+            max_age: Seconds. With 0, `read` is always called, and later steps can use its answer.
+        """
+        if self._answers is None:
+            return read()
+        key = (key, self.dry_run)  # the stages of a dry run see its pending changes, and surveys do not
+        answer, read_at = self._answers.pop(key, (None, -math.inf))
+        if time.monotonic() - read_at >= max_age or self.pending:
+            answer, read_at = read(), time.monotonic()
+        self._answers[key] = answer, read_at
+        return cast("R", answer)
+
+    def _forget_answers(self) -> None:
+        if self._answers:
+            self._answers.clear()
+
     def change(
         self,
         what: str,
@@ -319,8 +352,11 @@ class ChangeGate:
         self._log.changes.append(change)
         if self._deadline.on_change:
             self._deadline.on_change(change)
-        if self.dry_run:
-            return None
-        done = send()
+        try:
+            if self.dry_run:
+                return None
+            done = send()
+        finally:
+            self._forget_answers()
         self._deadline.check_finished(what)
         return done

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, settings_of
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
-from nornir_stack.tasks.galera.listener_probe import listener_problems, probe_listeners
-from nornir_stack.tasks.galera.member.observe import read_member
+from nornir_stack.tasks.galera.listener_probe import listener_problems, probe_listeners, read_listeners
+from nornir_stack.tasks.galera.member.observe import read_last_member
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
@@ -37,7 +37,7 @@ from nornir_stack.tasks.vm.uplinks import deploy_uplinks
 from nornir_stack.tasks.web.apache import install_on_new_host as install_apache
 from nornir_stack.tasks.web.deploy import WEB
 from nornir_stack.tasks.web.deploy import deploy as deploy_web
-from nornir_stack.tasks.web.page import page
+from nornir_stack.tasks.web.page import load_page
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -228,13 +228,13 @@ def show_summary(task: Task) -> Result[str]:
     node = Node(task)
     host = task.host
     if host.has_parent_group("db"):
-        member = read_member(node)
+        member = read_last_member(node)
         synced = member.wsrep if member.synced else None
         text = f"Synced, cluster size {synced.size}" if synced else describe_state(host.name, member)
     elif host.has_parent_group("loadbalancer"):
-        text = "; ".join(f"{probe.listener}: {_answers(probe.answered)}" for probe in probe_listeners(task).value)
+        text = "; ".join(f"{probe.listener}: {_answers(probe.answered)}" for probe in read_listeners(task))
     else:
-        text = f"page: {_answers([fetch.member for fetch in page(task).value])}"
+        text = f"page: {_answers([fetch.member for fetch in load_page(node)])}"
     return node.result(text)
 
 

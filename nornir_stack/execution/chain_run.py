@@ -194,9 +194,7 @@ class ChainRun:
 
     def _start_background(self, stage: Stage, path: str) -> bool:
         """Start a stage in another thread. Return False if no thread can start."""
-        state = RunState(run=self.state.run, task_timeout=self.state.task_timeout)
-        state.stop, state.aborted = self.state.stop, self.state.aborted
-        other = replace(self, runner=HostRunner(self.nr, state), stages=[], background=[])
+        other = replace(self, runner=HostRunner(self.nr, self.state.branch()), stages=[], background=[])
         index, unfinished = len(self.stages), self._not_reached_report(stage, path, "The stage did not end.")
 
         def run() -> None:

@@ -49,7 +49,7 @@ def execute(
     state = RunState(dry_run=dry_run, task_timeout=timeout)
     inventory = str(nr.config.inventory.options.get("path", ""))
     record = new_run(chain.name, dry_run=dry_run, job=job, inventory=inventory)
-    state.run = record.run
+    state.run, state.answers = record.run, {}
     emit = Emitter((record.listener, *listeners))
     run = ChainRun(HostRunner(nr, state), emit, only, locks.lock_owner(record.run, chain.name), lock_timeout=wait)
     started, clock = time.time(), time.monotonic()

@@ -105,9 +105,7 @@ class HostRunner:
         return Survey(good, missing, names, frozenset(skipped), connect_reasons), tuple(reports[name] for name in names)
 
     def _observe_hosts(self, bound: BoundTask, logs: dict[str, HostProgress]) -> dict[str, HostReport]:
-        # Also in a dry run, a survey reads the real state. So it has its own run state, without overlays.
-        state = RunState(run=self.state.run, task_timeout=self.state.task_timeout)
-        state.stop, state.aborted = self.state.stop, self.state.aborted
+        state = self.state.branch()  # also in a dry run, a survey reads the real state
         names = list(logs)
         work = HostTasks("survey", (bound,), 0, state, Emitter(()), logs, stoppable=False, placement=placement_of(self.nr))
         seconds = bound.timeout or OBSERVE_TIMEOUT

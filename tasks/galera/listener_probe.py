@@ -81,8 +81,15 @@ def probe_listener(task: Task, *, listener: str, tries: int = 0, user: str = "")
 
 def probe_listeners(task: Task) -> Result[tuple[ListenerProbe, ...]]:
     """Connect through all listeners of this load balancer."""
+    return Node(task).result(read_listeners(task, max_age=0))
+
+
+def read_listeners(task: Task, *, max_age: float = 1.0) -> tuple[ListenerProbe, ...]:
+    """Connect through all listeners, unless this run did so within `max_age` seconds."""
     listeners = settings_of(task.host, LoadBalancer).listeners
-    return Node(task).result(tuple(probe_listener(task, listener=name).value for name in listeners))
+    return Node(task).gate.recent(
+        "listeners", lambda: tuple(probe_listener(task, listener=name).value for name in listeners), max_age=max_age
+    )
 
 
 def listener_problems(survey: Survey[tuple[ListenerProbe, ...]]) -> list[str]:

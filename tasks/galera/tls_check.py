@@ -9,12 +9,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, DatabaseError, MySqlClient, Node, Plan, RefusedError, hosts, sh
-from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
+from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.certificates import (
     ACCEPT_PLAIN,
     authority_for_renewal,
     certificate_stage,
+    has_file,
     is_managed,
     with_library_tls,
 )
@@ -111,7 +112,7 @@ def observe_tls(task: Task) -> Result[TlsState]:
     """Read a member's certificate, and whether its server encrypts replication traffic."""
     node = Node(task)
     galera = with_library_tls(node, get_member_settings(node)[0])
-    options = _provider_options(node) if read_member(node).wsrep is not None else ""
+    options = _provider_options(node) if read_last_member(node).wsrep is not None else ""
     server_options = {name.lower().replace("-", "_"): str(value).lower() for name, value in galera.server_options.items()}
     found = TlsState(
         address=str(galera.address),
@@ -119,7 +120,7 @@ def observe_tls(task: Task) -> Result[TlsState]:
         product=galera.product,
         tls=bool(galera.tls),
         managed=is_managed(galera) or galera.tls == LIBRARY_TLS,
-        accepts_plain=node.file_state(ACCEPT_PLAIN, ignore_pending=True) is not None,
+        accepts_plain=has_file(node, ACCEPT_PLAIN),
         encryption_disabled=server_options.get("pxc_encrypt_cluster_traffic", "on") in {"off", "0", "false"},
         encrypted=is_encrypted(options) if options else None,
         dynamic=bool(re.search(r"socket\.dynamic = (yes|true|1|on)\b", options, re.IGNORECASE)),

@@ -138,9 +138,14 @@ def certificate_names(certificate: x509.Certificate) -> set[str]:
     return names | {str(one.value) for one in others}
 
 
+def read_recent_file(node: Node, path: str) -> str | None:
+    """Read a key or a certificate, unless the step before has just read it."""
+    return node.gate.recent(("file", path), lambda: node.read_file(path, ignore_pending=True))
+
+
 def read_secret_file(node: Node, path: str) -> Secret | None:
     """Read a file whose content must not reach a log or a report."""
-    text = node.read_file(path, ignore_pending=True)
+    text = read_recent_file(node, path)
     if not text:
         return None
     secret = Secret(literal=text)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from nornir_stack import Chain, Check, Stage, bind, role
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.web.apache import apache
-from nornir_stack.tasks.web.page import page, page_problems
+from nornir_stack.tasks.web.page import TRIES, page, page_problems
 from nornir_stack.tasks.web.table import table
 
 WEB = role("web")
 _PAGE_SECONDS = 10.0
 
 
-def deploy(*, tries: int = 6) -> Chain:
+def deploy(*, tries: int = TRIES) -> Chain:
     """Deploy a test page that shows which member of the database cluster answers.
 
     Args:
@@ -23,5 +23,5 @@ def deploy(*, tries: int = 6) -> Chain:
         "web.deploy",
         Stage("table", [table], role("db")),
         Stage("page", [hosts_file, apache], WEB),
-        Stage("verify", [load], WEB, after=Check(load, page_problems, WEB, timeout=_PAGE_SECONDS)),
+        Stage("verify", [], WEB, after=Check(load, page_problems, WEB, timeout=_PAGE_SECONDS)),
     )

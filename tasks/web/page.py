@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result, Survey
 
+TRIES = 6
 _MARK = "---- nornir-stack: status "
 _LOAD = r"""
 tries=$1 mark=$2
@@ -46,7 +47,7 @@ class PageFetch:
     problem: str = ""
 
 
-def page(task: Task, *, tries: int = 6) -> Result[tuple[PageFetch, ...]]:
+def page(task: Task, *, tries: int = TRIES) -> Result[tuple[PageFetch, ...]]:
     """Load the page on the web server itself, and show which members answer.
 
     Args:
@@ -55,8 +56,13 @@ def page(task: Task, *, tries: int = 6) -> Result[tuple[PageFetch, ...]]:
     if tries < 1:
         raise UsageError(f"tries must be at least 1, not {tries}")
     node = Node(task)
+    return node.result(load_page(node, tries, max_age=0))
+
+
+def load_page(node: Node, tries: int = TRIES, *, max_age: float = 1.0) -> tuple[PageFetch, ...]:
+    """Load the page several times, unless this run did so within `max_age` seconds."""
     load = sh(_LOAD, str(tries), _MARK, label="load the page")
-    return node.result(parse_fetches(node.read(load, timeout=30.0 * tries).stdout))
+    return node.gate.recent(load, lambda: parse_fetches(node.read(load, timeout=30.0 * tries).stdout), max_age=max_age)
 
 
 def page_problems(survey: Survey[tuple[PageFetch, ...]]) -> list[str]:

@@ -32,6 +32,7 @@ _FORWARDING = sh(
     "/usr/sbin/sshd -T 2>/dev/null | grep -xE 'disableforwarding yes|allow(tcp|streamlocal)forwarding (no|remote)'",
     label="read which forwarding sshd refuses",
 )
+_STATE = "galera.member"
 _RECOVERED = "galera.recovered"
 _SQL_PORT = 3306
 _MEMBER_PORTS = (_SQL_PORT, 4567)
@@ -47,12 +48,27 @@ def member_status(task: Task, *, ask: Sequence[str] = ()) -> Result[Member]:
     return node.result(read_member(node, ask=ask))
 
 
+def last_member_status(task: Task) -> Result[Member]:
+    """Show the state of this member. It can be that which the step before has just read."""
+    node = Node(task)
+    return node.result(read_last_member(node))
+
+
+def read_last_member(node: Node) -> Member:
+    """Like `read_member`, for steps that neither start nor stop a server: the state can be a second old."""
+    return node.gate.recent(_STATE, lambda: _read_member(node, ()))
+
+
 def read_member(node: Node, *, ask: Sequence[str] = ()) -> Member:
     """Read the member's state, for tasks that depend on it. For `ask`, see `member_status`.
 
     Raises:
         RefusedError: The server has its data in another folder than the inventory says, or belongs to another cluster.
     """
+    return node.gate.recent(_STATE, lambda: _read_member(node, ask), max_age=0)
+
+
+def _read_member(node: Node, ask: Sequence[str]) -> Member:
     galera, product = get_member_settings(node)
     datadir = galera.datadir
     peers = _peer_ports(node, galera, ask)

@@ -14,7 +14,13 @@ from nornir_stack import Chain, MySqlClient, Node, Plan, Secret, Stage, bind, ho
 from nornir_stack.tasks.galera.checks import members_except
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
-from nornir_stack.tasks.system.authority import is_valid, new_authority, read_secret_file, write_host_certificate
+from nornir_stack.tasks.system.authority import (
+    is_valid,
+    new_authority,
+    read_recent_file,
+    read_secret_file,
+    write_host_certificate,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -50,9 +56,14 @@ def is_managed(galera: Galera) -> bool:
     return galera.tls is None and galera.product == "mariadb"
 
 
+def has_file(node: Node, path: str) -> bool:
+    """Return whether a file of this module exists."""
+    return read_recent_file(node, path) is not None
+
+
 def with_library_tls(node: Node, galera: Galera) -> Galera:
     """Return the settings with the library's files as `tls`, if this host has them and the inventory does not declare `tls`."""
-    if is_managed(galera) and node.file_state(LIBRARY_TLS.cert, ignore_pending=True):
+    if is_managed(galera) and has_file(node, LIBRARY_TLS.cert):
         return replace(galera, tls=LIBRARY_TLS)
     return galera
 
@@ -74,7 +85,7 @@ def observe_certificates(task: Task) -> Result[CertificateState]:
             managed=True,
             in_use=member is not None and (member.running or member.has_data),
             authority=authority,
-            accepts_plain=node.file_state(ACCEPT_PLAIN, ignore_pending=True) is not None,
+            accepts_plain=has_file(node, ACCEPT_PLAIN),
         )
     )
 
@@ -127,7 +138,8 @@ def write_certificates(task: Task, *, authority: Secret) -> Result[None]:
         authority: The key and the certificate of the CA.
     """
     node = Node(task)
-    node.make_directory(FOLDER, mode="0755", owner="root:root")
+    if not has_file(node, AUTHORITY):
+        node.make_directory(FOLDER, mode="0755", owner="root:root")
     node.write_file(AUTHORITY, authority, mode="0600", owner="root:root")
     address = str(settings_of(node.host, Galera).address)
     if write_member_certificate(node, authority, address, owner="root:mysql") and read_member(node).in_service:

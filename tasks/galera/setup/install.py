@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.refused_options import option_warnings
 from nornir_stack.tasks.galera.settings import OLDEST_RELEASE, TESTED_RELEASES, Galera
 from nornir_stack.tasks.galera.setup import my_cnf
-from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, with_library_tls
+from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, has_file, with_library_tls
 from nornir_stack.tasks.galera.setup.cluster_address import sst_donors
 from nornir_stack.tasks.galera.setup.repository import configure_repository, install_without_server_upgrade
 from nornir_stack.tasks.galera.vendors import member_addresses
@@ -103,7 +103,7 @@ def declared_config(task: Task) -> str:
         memory=known.memory,
         cpus=known.cpus,
         donors=sst_donors(task.nornir.inventory, node.name),
-        accepts_plain=node.file_state(ACCEPT_PLAIN, ignore_pending=True) is not None,
+        accepts_plain=has_file(node, ACCEPT_PLAIN),
     )
 
 
@@ -114,8 +114,8 @@ def read_config_options(node: Node, text: str) -> tuple[dict[str, str], dict[str
         The options of the text, and those of the next start.
     """
     unit = get_member_settings(node)[1].unit
-    read = sh(_READ_CONFIG, unit, label="read the configuration as MariaDB does")
-    found = parse_lists(node.read(read, stdin=text, ignore_pending=True).stdout)
+    read = sh(_READ_CONFIG, unit, stdin=text, label="read the configuration as MariaDB does")
+    found = parse_lists(node.gate.recent(read, lambda: node.read(read, ignore_pending=True)).stdout)
     return parse_options(found["file"]), parse_options(found["next"])
 
 

@@ -1,13 +1,12 @@
 # shellcheck shell=sh
-# Print the services and the rules that filter incoming packets. $1: the name of a rule set.
+# Print the services and the rules that filter incoming packets.
 PATH=$PATH:/usr/sbin:/sbin
 section() { printf '\n@@%s\n' "$1"; }
 section units
 systemctl show -p Id -p ActiveState -p UnitFileState -p ExecStart \
     firewalld.service nftables.service iptables.service ip6tables.service netfilter-persistent.service 2>/dev/null
-section policy
-if systemctl is-active -q firewalld 2>/dev/null; then
-    firewall-cmd --policy="nornir-$1" --list-rich-rules 2>/dev/null || echo absent
+if command -v firewall-cmd >/dev/null && systemctl is-active -q firewalld 2>/dev/null; then
+    section policy
     exit 0
 fi
 if command -v nft >/dev/null; then section nft; nft -j list ruleset || exit 1; fi

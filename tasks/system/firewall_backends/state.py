@@ -1,4 +1,4 @@
-"""Read everything that filters incoming packets on a host, in one round trip."""
+"""Read everything that filters incoming packets on a host."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ if TYPE_CHECKING:
     from nornir_stack import Node
     from nornir_stack.tasks.system.firewall_backends.rules import InputChain, RuleSet
 
-_PROBE = Path(__file__).with_name("probe.sh").read_text()
+_PROBE = sh(Path(__file__).with_name("probe.sh").read_text(), label="read the firewall")
+_POLICY = 'firewall-cmd --policy="nornir-$1" --list-rich-rules 2>/dev/null || echo absent'
 
 
 @dataclass(frozen=True)
@@ -43,7 +44,10 @@ class Firewall:
 
 def read_firewall(node: Node, rules: RuleSet) -> Firewall:
     """Read services, rules and our firewalld policy for these rules."""
-    return parse_firewall(node.read(sh(_PROBE, rules.name, label="read the firewall")).stdout, rules)
+    text = node.gate.recent(_PROBE, lambda: node.read(_PROBE).stdout)
+    if text.endswith("\n@@policy\n"):
+        text += node.read(sh(_POLICY, rules.name, label="read the policy of firewalld")).stdout
+    return parse_firewall(text, rules)
 
 
 def parse_firewall(text: str, rules: RuleSet) -> Firewall:
