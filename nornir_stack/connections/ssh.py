@@ -32,6 +32,9 @@ _CHANNEL_SECONDS = 30.0  # PAM may start a systemd for the user first
 _KEEPALIVE_SECONDS, _KEEPALIVE_COUNT = 5.0, 3  # to notice a connection that hangs
 _USER_CONFIG = Path("~/.ssh/config")
 
+# asyncssh loads the user's keys twice for each host, and OpenSSL 3 takes 0.3 s to validate an RSA key. OpenSSH does not validate it.
+asyncssh.set_default_skip_rsa_key_validation(True)
+
 
 class SshPlugin(Plugin[ShellConnection]):
     """Nornir's connection plugin `ssh`. Agents, certificates, ProxyJump and the other options of ~/.ssh/config work."""

@@ -72,6 +72,16 @@ def test_key_login(server: SshServer) -> None:
     assert not shell.alive
 
 
+def test_an_rsa_key_is_not_validated(server: SshServer, tmp_path: Path) -> None:
+    """The validation takes longer than ten logins. A second key with a wrong number shows that it is left out."""
+    key: Any = asyncssh.generate_private_key("ssh-rsa", key_size=1024)
+    numbers = bytearray(key.encode_ssh_private())
+    numbers[200] ^= 1  # in the private exponent
+    key.encode_ssh_private = lambda: bytes(numbers)
+    key.write_private_key(tmp_path / "id_rsa")
+    opened(server, client_keys=[server.client_key, str(tmp_path / "id_rsa")]).close()
+
+
 @pytest.mark.parametrize("password", [PASSWORD, Secret(literal=PASSWORD)])
 def test_password_login(server: SshServer, password: str | Secret) -> None:
     """The password can be a text or a Secret."""
