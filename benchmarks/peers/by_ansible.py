@@ -1,4 +1,7 @@
-"""ansible-playbook with pipelining, and with facts only if the job asks for them. A second run uses the open connections of OpenSSH."""
+"""ansible-playbook at its fastest: `raw` for commands, pipelining for modules, and facts only if the job asks for them.
+
+A second run uses the open connections of OpenSSH.
+"""
 
 import json
 import os
@@ -34,8 +37,8 @@ def play(tasks: list[object]) -> str:
 
 
 def run(times: int) -> Iterator[str]:
-    output = play([{"command": JOB.command}] * times)
-    return (JOB.answer for _ in range(output.count(f'"stdout": "{JOB.answer}"')))
+    output = play([{"raw": JOB.command}] * times)
+    return (JOB.answer for _ in range(output.count(f'"stdout_lines": ["{JOB.answer}"]')))
 
 
 def kernels() -> list[str]:
