@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.cinder.volume_node import service_status as ci
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings
 from nornir_stack.tasks.openstack.databases import databases, local_database
+from nornir_stack.tasks.openstack.deployment.downloads import download_node_packages
 from nornir_stack.tasks.openstack.deployment.https import (
     SITE,
     MovedEndpoint,
@@ -39,7 +40,7 @@ from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
 from nornir_stack.tasks.openstack.swift.rings import RingState, SwiftLayout, get_layout, plan_rings, ring_status
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
 from nornir_stack.tasks.openstack.systems import check_systems, read_system
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, get_topology
+from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 
 if TYPE_CHECKING:
     from nornir.core.task import Task
@@ -68,6 +69,7 @@ class Deployment:
         ovn: The network driver is OVN.
         https: Users reach the cloud by HTTPS.
         moved_endpoints: The public endpoints, if the cloud has or had HTTPS.
+        nodes: The network, compute and storage nodes, except the controller.
     """
 
     database_members: tuple[str, ...]
@@ -79,6 +81,7 @@ class Deployment:
     ovn: bool = False
     https: bool = False
     moved_endpoints: tuple[MovedEndpoint, ...] = ()
+    nodes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -137,6 +140,7 @@ def read_deployment(task: Task) -> Result[Deployment]:
         ovn=topology.runs_instances and topology.network_driver == "ovn",
         https=https,
         moved_endpoints=moved_endpoints(inventory) if https or node.file_state(SITE) else (),
+        nodes=((NETWORK | COMPUTE | STORAGE) - CONTROLLER).resolve(inventory),
     )
     return node.result(deployment)
 
@@ -171,6 +175,11 @@ def _plan_stages(deployments: Survey[Deployment], *, horizon: bool, timeout: flo
     return Chain(
         "in order",
         _databases(wanted.database_members),
+        *(
+            [Stage("download packages", [download_node_packages], hosts(*wanted.nodes), background=True)]
+            if wanted.nodes
+            else []
+        ),
         Stage(
             "keystone",
             [bind(deploy_service, service="keystone")],

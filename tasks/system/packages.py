@@ -105,6 +105,15 @@ def packages(
     return node.result(lambda: _verify(node, manager, desired))
 
 
+def download_packages(node: Node, names: Sequence[str]) -> None:
+    """Download the missing ones of these packages on Debian, so that `packages` installs them sooner. Raises as `packages` does."""
+    current = apt.parse_query(node.read(apt.query_command(names)).stdout)
+    transaction = plan_transaction(names, (), current, no_start=False)
+    if transaction.install:
+        _simulate(node, apt, transaction)  # it fetches old lists
+        node.change(apt.download_command(transaction.install, LOCK_SECONDS), idempotent=True)
+
+
 def _run_transaction(
     node: Node, manager: PackageManager, transaction: PackageTransaction, protected: Mapping[str, str]
 ) -> None:

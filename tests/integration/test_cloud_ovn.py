@@ -118,7 +118,9 @@ def answers(lab: Lab, target: str, *, port: int = 3306, connections: int = 1) ->
 def test_an_instance_answers_on_its_floating_ip(lab: Lab, site: Callable[..., Nornir]) -> None:
     """After site.deploy_cloud, an instance has its address by DHCP. It answers ping, and TCP at the allowed port only."""
     nr = site()
-    report = well(deploy_cloud().run(nr)).to_json()
+    done = well(deploy_cloud().run(nr))
+    assert any(" n2: download " in line and OVN_HOST in line for line in done.changed)
+    report = done.to_json()
     assert MASTER not in report
     assert "PRIVATE KEY" not in report
     wait_for(lambda: answers(lab, FLOATING_IP) == {MEMBERS["m1"]}, 600, "an answer of m1")

@@ -11,7 +11,8 @@ import pytest
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.commands import sh
 from nornir_stack.connections import get_shell
-from nornir_stack.results import Report, Status
+from nornir_stack.node import Node
+from nornir_stack.results import Report, Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.system.authorized_keys import authorized_keys
@@ -19,7 +20,7 @@ from nornir_stack.tasks.system.automatic_updates import UNATTENDED_UPGRADES_FILE
 from nornir_stack.tasks.system.clock import clock
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.hostnames import hostname, hosts_file
-from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.packages import download_packages, packages
 from nornir_stack.tasks.system.repositories import package_proxy, pin_packages, remove_repository, repository
 from nornir_stack.tasks.system.selinux import file_context, selinux_mode
 from nornir_stack.tasks.system.services import reload_service, restart_service, service, service_status
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir.core import Nornir
+    from nornir.core.task import Task
 
     from nornir_stack.commands import Command, Output
 
@@ -165,6 +167,24 @@ def test_packages_come_and_go(bare: Nornir) -> None:
     assert on_node(nr, "apt-mark showhold") == "socat"
     converges(nr, packages, released=["socat"])
     converges(nr, packages, absent=["socat"])
+
+
+def test_a_downloaded_package_needs_no_repository(bare: Nornir) -> None:
+    """The download installs nothing. Afterwards apt has all that the installation needs, and then nothing is downloaded again."""
+
+    def download(task: Task) -> Result[None]:
+        node = Node(task)
+        download_packages(node, ["socat", "bash"])
+        return node.result()
+
+    on_node(bare, "sed -i s/file:/copy:/ /etc/apt/sources.list && apt-get update")  # apt does not download from `file:`
+    try:
+        assert run(bare, download).changed == ("it node1: download socat",)
+        assert on_node(bare, "command -v socat || :") == ""
+        on_node(bare, "apt-get -y --no-download install socat")
+        assert run(bare, download).changed == ()
+    finally:
+        on_node(bare, "sed -i s/copy:/file:/ /etc/apt/sources.list && apt-get update")
 
 
 def test_nothing_to_do_is_one_round_trip(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -72,8 +72,7 @@ def compute_node(task: Task) -> Result[None]:
     """
     node = Node(task)
     topology = get_topology(task.nornir.inventory)
-    newer = nova.COMPUTE_PACKAGES_DEBIAN_13 if has_debian_13(node) else ()
-    packages(task, present=(*nova.COMPUTE_PACKAGES, *newer, *neutron.COMPUTE_PACKAGES[topology.network_driver]))
+    packages(task, present=compute_packages(node, topology.network_driver))
     if topology.uses_iscsi:
         node.run_task(initiator)
     present = node.read_file(nova.NOVA_CONF, ignore_pending=True) or ""
@@ -90,6 +89,12 @@ def compute_node(task: Task) -> Result[None]:
         _edit_files(node, configuration)
         node.run_task(restart_if_stale, unit=f"{ceilometer.COMPUTE_AGENT}.service", files=list(configuration))
     return node.result()
+
+
+def compute_packages(node: Node, network_driver: str) -> tuple[str, ...]:
+    """List the packages of a compute node."""
+    newer = nova.COMPUTE_PACKAGES_DEBIAN_13 if has_debian_13(node) else ()
+    return (*nova.COMPUTE_PACKAGES, *newer, *neutron.COMPUTE_PACKAGES[network_driver])
 
 
 def _edit_files(node: Node, configuration: Files) -> None:

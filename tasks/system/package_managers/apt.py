@@ -103,6 +103,11 @@ def transaction_command(transaction: PackageTransaction, seconds: int) -> Comman
     return sh(_APT, str(seconds), *words, label=f"apt-get install {' '.join(packages)}")
 
 
+def download_command(names: Sequence[str], seconds: int) -> Command:
+    """Return the command that downloads packages with their dependencies, and installs nothing."""
+    return sh(_APT, str(seconds), "download", *names, label=f"download {' '.join(names)}")
+
+
 def upgrade_command(seconds: int) -> Command:
     """Return the command that upgrades all packages. It removes no packages and keeps all configuration files."""
     return sh(_APT, str(seconds), "upgrade", label="apt-get upgrade")

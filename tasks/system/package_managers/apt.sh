@@ -3,6 +3,7 @@
 # Change packages with apt:
 #   SECONDS refresh [URI...]           Fetch the lists of packages. The repositories URI must answer.
 #   SECONDS upgrade
+#   SECONDS download PACKAGE...        Fill the cache of apt for a later installation.
 #   SECONDS hold COUNT PACKAGE...      Hold the first COUNT packages, release the others.
 #   SECONDS install NO_START OPTION NAMED PACKAGE...
 #       NO_START: `yes` starts no services, and disables those of the packages NAMED. OPTION: for apt-get install.
@@ -108,6 +109,9 @@ refresh)
     ;;
 upgrade)
     finish_interrupted && run_apt --with-new-pkgs upgrade
+    ;;
+download)
+    run_apt --no-install-recommends --download-only install "$@"
     ;;
 hold)
     count=$1; shift
