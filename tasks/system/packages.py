@@ -106,7 +106,12 @@ def packages(
 
 
 def download_packages(node: Node, names: Sequence[str]) -> None:
-    """Download the missing ones of these packages on Debian, so that `packages` installs them sooner. Raises as `packages` does."""
+    """Download missing packages on Debian, so that `packages` installs them sooner.
+
+    Raises:
+        RefusedError: No repository has a package.
+        CommandError: apt failed.
+    """
     current = apt.parse_query(node.read(apt.query_command(names)).stdout)
     transaction = plan_transaction(names, (), current, no_start=False)
     if transaction.install:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node
+from nornir_stack import CommandError, Node, RefusedError
 from nornir_stack.tasks.openstack.nova.compute_node import compute_packages
 from nornir_stack.tasks.openstack.services import cinder, neutron
 from nornir_stack.tasks.openstack.services.swift import SWIFT
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def download_node_packages(task: Task) -> Result[None]:
-    """Download the packages of this host's roles. Nothing is installed, so no service starts before the controller is ready."""
+    """Download the packages of this host's roles. The task installs nothing, so no service starts before the controller is ready."""
     node, inventory = Node(task), task.nornir.inventory
     if node.dry_run:
         return node.skipped("later stages show the packages")
@@ -31,5 +32,6 @@ def download_node_packages(task: Task) -> Result[None]:
         *(cinder.VOLUME_PACKAGES if node.name in topology.volume_nodes else ()),
     )
     if names:
-        download_packages(node, tuple(dict.fromkeys(names)))
+        with suppress(CommandError, RefusedError):  # the installation repairs an interrupted dpkg, and reports other problems
+            download_packages(node, tuple(dict.fromkeys(names)))
     return node.result()
