@@ -167,6 +167,14 @@ class SignalEvent(Event):
         self._cond = Condition()  # with an RLock
 
 
+@dataclass
+class Answers:
+    """What `ChangeGate.recent` has read in a run, each with the time at which the read began. Times are monotonic."""
+
+    values: dict[Hashable, tuple[Any, float]] = field(default_factory=dict)
+    changed_at: float = -math.inf
+
+
 class RunState(GlobalState):
     """The state of one run, in `nr.data`. It survives `filter`, `with_runner` and `task.run`, and each run has its own.
 
@@ -176,7 +184,7 @@ class RunState(GlobalState):
         overlays: For a dry run: host to the files that it would have.
         task_timeout: The time limit in seconds for each task on a host, or None.
         turns: The order in which the hosts of the current batch stop services. None if any order is safe.
-        answers: For `ChangeGate.recent`: host to key to an answer and its time. None outside of a chain.
+        answers: What earlier steps have read. None outside of a chain.
     """
 
     __slots__ = ("aborted", "answers", "overlays", "run", "stop", "task_timeout", "turns")
@@ -189,7 +197,7 @@ class RunState(GlobalState):
         self.aborted = SignalEvent()
         self.overlays: dict[str, dict[str, FileState | None]] = {}
         self.turns: Turns | None = None
-        self.answers: dict[str, dict[Hashable, tuple[Any, float]]] | None = None
+        self.answers: Answers | None = None
 
     def branch(self) -> RunState:
         """Return the state for a survey or a background stage of this run. It is not a dry run."""
@@ -244,8 +252,8 @@ class ChangeGate:
         self._log = change_log_of(task)
         self._first = len(self._log.changes)
         self.dry_run: bool = task.is_dry_run()
-        answers = task.nornir.data.answers if isinstance(task.nornir.data, RunState) else None
-        self._answers = None if answers is None else answers.setdefault(task.host.name, {})
+        self._host = task.host.name
+        self._answers = task.nornir.data.answers if isinstance(task.nornir.data, RunState) else None
 
     @property
     def changes(self) -> tuple[Change, ...]:
@@ -297,7 +305,7 @@ class ChangeGate:
         return found
 
     def recent(self, key: Hashable, read: Callable[[], R], *, max_age: float = 1.0) -> R:
-        """Call `read`, unless this run has an answer that is so recent, and has not changed the host since.
+        """Return a recent answer of this host, or call `read`. A change of any host discards all answers of the run.
 
         Use it for what neighbouring steps of a chain read. A check that allows a dangerous step must read again.
 
@@ -308,16 +316,13 @@ class ChangeGate:
         """
         if self._answers is None:
             return read()
-        key = (key, self.dry_run)  # the stages of a dry run see its pending changes, and surveys do not
-        answer, read_at = self._answers.pop(key, (None, -math.inf))
-        if time.monotonic() - read_at >= max_age or self.pending:
-            answer, read_at = read(), time.monotonic()
-        self._answers[key] = answer, read_at
+        key = (self._host, key, self.dry_run)  # the stages of a dry run see its pending changes, and surveys do not
+        answer, read_at = self._answers.values.pop(key, (None, -math.inf))
+        now = time.monotonic()
+        if read_at <= max(now - max_age, self._answers.changed_at) or self.pending:
+            answer, read_at = read(), now
+        self._answers.values[key] = answer, read_at
         return cast("R", answer)
-
-    def _forget_answers(self) -> None:
-        if self._answers:
-            self._answers.clear()
 
     def change(
         self,
@@ -357,6 +362,7 @@ class ChangeGate:
                 return None
             done = send()
         finally:
-            self._forget_answers()
+            if self._answers:
+                self._answers.changed_at = time.monotonic()
         self._deadline.check_finished(what)
         return done

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from nornir_stack.chain import Chain, Stage, batches
-from nornir_stack.changes import RunState
+from nornir_stack.changes import Answers, RunState
 from nornir_stack.errors import Interrupted, LockedError, NornirStackError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_run import ChainRun
@@ -49,7 +49,7 @@ def execute(
     state = RunState(dry_run=dry_run, task_timeout=timeout)
     inventory = str(nr.config.inventory.options.get("path", ""))
     record = new_run(chain.name, dry_run=dry_run, job=job, inventory=inventory)
-    state.run, state.answers = record.run, {}
+    state.run, state.answers = record.run, Answers()
     emit = Emitter((record.listener, *listeners))
     run = ChainRun(HostRunner(nr, state), emit, only, locks.lock_owner(record.run, chain.name), lock_timeout=wait)
     started, clock = time.time(), time.monotonic()

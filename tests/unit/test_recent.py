@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
-from nornir_stack import Chain, Node, Plan, Result, Stage, all_hosts, survey
+from nornir_stack import Chain, Node, Plan, Result, Stage, all_hosts, hosts, survey
+from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -69,6 +70,15 @@ def test_an_answer_lasts_until_a_change(nr: Nornir, steps: str, answers: list[in
     reader = Reader()
     assert reader.chain(steps).run(nr, dry_run=dry_run).ok
     assert reader.answers == answers
+
+
+@pytest.mark.usefixtures("nr")  # for its state folder
+def test_a_change_of_another_host() -> None:
+    """It ends the answer too, since the hosts of a cluster depend on each other."""
+    reader, pair = Reader(), fleet({"db": ["one", "two"]}, {name: {"connection": "netmiko"} for name in ("one", "two")})
+    steps = ((reader.recent, "one"), (reader.recent, "two"), (reader.failure, "two"), (reader.recent, "one"))
+    Chain("trial", *(Stage(str(number), [task], hosts(name)) for number, (task, name) in enumerate(steps))).run(pair)
+    assert reader.answers == [1, 2, 3]
 
 
 def test_an_answer_ends_with_its_run(nr: Nornir) -> None:

@@ -49,13 +49,13 @@ def member_status(task: Task, *, ask: Sequence[str] = ()) -> Result[Member]:
 
 
 def last_member_status(task: Task) -> Result[Member]:
-    """Show the state of this member. It can be that which the step before has just read."""
+    """Show the state of this member. The state can be one second old."""
     node = Node(task)
     return node.result(read_last_member(node))
 
 
 def read_last_member(node: Node) -> Member:
-    """Like `read_member`, for steps that neither start nor stop a server: the state can be a second old."""
+    """Read the member's state, or reuse a recent answer. Do not decide a start or a stop of a server with it."""
     return node.gate.recent(_STATE, lambda: _read_member(node, ()))
 
 
