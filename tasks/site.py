@@ -37,7 +37,7 @@ from nornir_stack.tasks.vm.uplinks import deploy_uplinks
 from nornir_stack.tasks.web.apache import install_on_new_host as install_apache
 from nornir_stack.tasks.web.deploy import WEB
 from nornir_stack.tasks.web.deploy import deploy as deploy_web
-from nornir_stack.tasks.web.page import load_page
+from nornir_stack.tasks.web.page import last_page
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -234,7 +234,7 @@ def show_summary(task: Task) -> Result[str]:
     elif host.has_parent_group("loadbalancer"):
         text = "; ".join(f"{probe.listener}: {_answers(probe.answered)}" for probe in read_listeners(task))
     else:
-        text = f"page: {_answers([fetch.member for fetch in load_page(node)])}"
+        text = f"page: {_answers([fetch.member for fetch in last_page(task).value])}"
     return node.result(text)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from nornir_stack import Chain, Check, Stage, bind, role
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.web.apache import apache
-from nornir_stack.tasks.web.page import TRIES, page, page_problems
+from nornir_stack.tasks.web.page import TRIES, last_page, page, page_problems
 from nornir_stack.tasks.web.table import table
 
 WEB = role("web")
@@ -18,10 +18,10 @@ def deploy(*, tries: int = TRIES) -> Chain:
     Args:
         tries: Number of times that the page is loaded at the end. All members must answer.
     """
-    load = bind(page, tries=tries)
+    answers = Check(bind(last_page, tries=tries), page_problems, WEB, timeout=_PAGE_SECONDS)
     return Chain(
         "web.deploy",
         Stage("table", [table], role("db")),
         Stage("page", [hosts_file, apache], WEB),
-        Stage("verify", [], WEB, after=Check(load, page_problems, WEB, timeout=_PAGE_SECONDS)),
+        Stage("verify", [bind(page, tries=tries)], WEB, after=answers),
     )

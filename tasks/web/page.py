@@ -56,11 +56,16 @@ def page(task: Task, *, tries: int = TRIES) -> Result[tuple[PageFetch, ...]]:
     if tries < 1:
         raise UsageError(f"tries must be at least 1, not {tries}")
     node = Node(task)
-    return node.result(load_page(node, tries, max_age=0))
+    return node.result(_load(node, tries, max_age=0))
 
 
-def load_page(node: Node, tries: int = TRIES, *, max_age: float = 1.0) -> tuple[PageFetch, ...]:
-    """Load the page several times, unless this run did so within `max_age` seconds."""
+def last_page(task: Task, *, tries: int = TRIES) -> Result[tuple[PageFetch, ...]]:
+    """Show which members answer through the page. The answers can be one second old."""
+    node = Node(task)
+    return node.result(_load(node, tries, max_age=1))
+
+
+def _load(node: Node, tries: int, *, max_age: float) -> tuple[PageFetch, ...]:
     load = sh(_LOAD, str(tries), _MARK, label="load the page")
     return node.gate.recent(load, lambda: parse_fetches(node.read(load, timeout=30.0 * tries).stdout), max_age=max_age)
 
