@@ -61,7 +61,9 @@ def haproxy(task: Task) -> Result[str]:
     packages(task, present=get_family(node).packages_of("haproxy"), no_start=True)
     if get_family(node).name == "redhat":
         create_socket_folder(node, mine)
-    if foreign or text != before or not was_running:  # otherwise an earlier run has checked this file
+    info = read_socket(node, mine, "show info", ignore_pending=True)
+    is_loaded = parse_pairs(info or "", ":").get("description") == read_config_id(text)
+    if foreign or text != before or not is_loaded:  # otherwise HAProxy runs with this very text
         check_config(node, text)
     if mine.keepalived:
         allow_nonlocal_bind(task)
@@ -69,11 +71,10 @@ def haproxy(task: Task) -> Result[str]:
         virtual_address(task)
     node.write_file(STATE_FILE, NO_STATE, ignore_pending=True)
     written = node.write_file(CONFIG, text, ignore_pending=True)
-    info = read_socket(node, mine, "show info", ignore_pending=True)
     if info is None and was_running:
         # HAProxy runs with a foreign configuration that has no socket, or a socket elsewhere.
         node.change("systemctl", "reload", unit, idempotent=True)
-    elif info is not None and (written or parse_pairs(info, ":").get("description") != read_config_id(text)):
+    elif info is not None and (written or not is_loaded):
         node.gate.change(f"reload {unit} and keep server states", lambda: _reload(node, mine, unit, text), idempotent=True)
     node.run_task(service, unit=unit, state="started", enabled=True)
     return node.result(text)
