@@ -11,7 +11,7 @@ has_tables() {
         ! -path './performance_schema/*' ! -name mysql.ibd -print -quit | grep -q .)
 }
 
-# Each systemctl costs more than the other programs together. So server_options uses these two answers, too.
+# Each systemctl takes as long as several other programs, so server_options reuses both outputs.
 units=$(systemctl show -p Id,LoadState,ActiveState,SubState,MainPID,ExecMainStartTimestampMonotonic \
     -p Environment,EnvironmentFiles,ExecStart "$unit" ${bootstrap_unit:+"$bootstrap_unit"} 2>/dev/null)
 environment=$(systemctl show-environment 2>/dev/null)
@@ -19,17 +19,12 @@ environment=$(systemctl show-environment 2>/dev/null)
 unit_properties=${units%%"
 
 "*}
-while IFS= read -r line; do
+printf '%s\n\n' "$units" | while IFS= read -r line; do
     case $line in Environment=*|EnvironmentFiles=*|ExecStart=*) ;; *) printf '%s\n' "$line" ;; esac
-done <<END
-$units
-
-END
-while IFS= read -r line; do
+done
+printf '%s\n' "$environment" | while IFS= read -r line; do
     case $line in _WSREP_NEW_CLUSTER=*) echo "environment $line" ;; esac
-done <<END
-$environment
-END
+done
 
 processes=$(galera_processes)
 [ -z "$processes" ] || echo "$processes" | while read -r pid name; do
