@@ -6,7 +6,7 @@
 resolve() {
     case $1 in
     */ | */. | */.. | *//*) ;;
-    *) [ ! -L "$1" ] && cd -P -- "${1%/*}/" 2>/dev/null && path=${PWD%/}/${1##*/} && return ;;
+    *) [ ! -L "$1" ] && cd -P -- "${1%/*}/" 2>/dev/null && path=${PWD%/}/${1##*/} && [ "${path#//}" = "$path" ] && return ;;
     esac
     # shellcheck disable=SC2034  # the callers read it
     path=$(readlink -f -- "$1")
