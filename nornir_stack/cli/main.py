@@ -33,7 +33,7 @@ _FOREIGN_OPTIONS = {
     "--diff": "A dry run shows diffs. In a real run, use -v.",
     "--parallel": "Use --forks.",
 }
-_NEW_OBJECTS = 50_000  # between two garbage collections. With the default, they search all imported code again and again
+_NEW_OBJECTS = 50_000  # between two garbage collections. With the default, Python scans all imported code repeatedly
 _FRAMES = -3  # the last frames of a traceback show the place of the error
 
 
