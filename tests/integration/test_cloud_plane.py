@@ -76,8 +76,8 @@ def nr(lab: Lab, tmp_path: Path) -> Nornir:
 
 @pytest.fixture(scope="module")
 def up(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Report:
-    """Deploy the cloud, and return the report."""
-    nr = site(lab, tmp_path_factory.mktemp("up"), EXTERNAL)
+    """Deploy the cloud, and return the report. Later tests add the other provider networks to the running server."""
+    nr = site(lab, tmp_path_factory.mktemp("up"), {"public": PUBLIC})
     return well(deploy().run(nr))
 
 

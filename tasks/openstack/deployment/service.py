@@ -10,6 +10,7 @@ from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stal
 from nornir_stack.tasks.openstack.databases import migrate
 from nornir_stack.tasks.openstack.deployment.first_start import PREPARE
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
+from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.systems import has_debian_13
 from nornir_stack.tasks.openstack.topology import get_topology
@@ -44,6 +45,8 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     configuration = wanted.configuration(topology)
     for path, sections in configuration.items():
         edit_config(node, path, sections, own_files=wanted.own_files)
+    if service == "neutron" and node.gate.changes:  # the server starts anyway, and a later restart can take a minute
+        allow_provider_networks(node)
     for path, content in wanted.own_files.items():
         node.make_directory(path.rpartition("/")[0])
         node.write_file(path, content, ignore_pending=True)

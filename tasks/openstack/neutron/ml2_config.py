@@ -41,15 +41,20 @@ def ml2_config(task: Task) -> Result[None]:
         RefusedError: The host does not have the configuration file of ML2.
     """
     node = Node(task)
-    text = node.read_file(ML2_CONF, ignore_pending=True)
-    if text is None:
-        raise RefusedError(f"{node.name}: {ML2_CONF} does not exist. Run neutron.ml2_config on the host of Neutron's server.")
-    networks = cloud_settings(task.nornir.inventory, NeutronSettings).provider_networks
-    edit_config(node, ML2_CONF, ml2_changes(text, networks.values()))
+    allow_provider_networks(node)
     for unit in _SERVER_UNITS:
         if not node.gate.pending and service_status(task, unit=unit).value.running:
             node.run_task(restart_if_stale, unit=unit, files=[ML2_CONF, NEUTRON_CONF])
     return node.result()
+
+
+def allow_provider_networks(node: Node) -> None:
+    """Add the declared provider networks to ml2_conf.ini. Raise RefusedError if the file does not exist."""
+    text = node.read_file(ML2_CONF, ignore_pending=True)
+    if text is None:
+        raise RefusedError(f"{node.name}: {ML2_CONF} does not exist. Run neutron.ml2_config on the host of Neutron's server.")
+    networks = cloud_settings(node.task.nornir.inventory, NeutronSettings).provider_networks
+    edit_config(node, ML2_CONF, ml2_changes(text, networks.values()))
 
 
 def ml2_changes(text: str, networks: Iterable[ProviderNetwork]) -> dict[str, dict[str, str]]:
