@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from nornir_stack import validation as schema
 from nornir_stack.inventory.roles import EVERYONE, classes_of
-from nornir_stack.settings import data_layers, raw_settings
+from nornir_stack.settings import raw_settings
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from nornir.core.inventory import Group, Host
 
     from nornir_stack.inventory.problems import ProblemList
     from nornir_stack.inventory.roles import Roles
@@ -57,22 +58,34 @@ def check_settings(problems: ProblemList, roles: Roles) -> SettingsByHost:
     """Validate the settings of all hosts. Return the valid ones by class and host."""
     good: defaultdict[type[Settings], dict[str, Settings]] = defaultdict(dict)
     bad: set[type[Settings]] = set()
-    defaults = cache(lambda cls: schema.validate(cls, {}))  # most hosts of a large inventory have no settings of their own
-    for host in problems.inventory.hosts.values():
-        keys = {key for layer in data_layers(host) for key in layer}
-        for _, cls in classes_of(host, roles):
-            raw = raw_settings(host, cls) if cls.key in keys or hasattr(cls, "from_host") else {}
-            value, found = defaults(cls) if raw == {} else schema.validate(cls, raw)
-            for problem in found:
-                problems.add_for(host, (cls.key, *problem.path), problem.text)
-            if value is None:
-                bad.add(cls)
-            else:
-                good[cls][host.name] = value
+    for host, cls, value, found in _validate_all(problems.inventory.hosts.values(), roles):
+        for problem in found:
+            problems.add_for(host, (cls.key, *problem.path), problem.text)
+        if value is None:
+            bad.add(cls)
+        else:
+            good[cls][host.name] = value
     _unused_settings(problems, roles)
     for cls, mine in good.items():
         _check_together(problems, cls, mine, complete=cls not in bad)
     return dict(good)
+
+
+def _validate_all(
+    hosts: Iterable[Host], roles: Roles
+) -> Iterator[tuple[Host, type[Settings], Settings | None, Sequence[schema.ValidationProblem]]]:
+    """Validate each class of settings of each host. Hosts of the same groups share the result, unless they have own values."""
+    by_groups: dict[tuple[Group, ...], dict[type[Settings], Any]] = {}
+    for host in hosts:
+        groups, data = tuple(host.groups), host.data
+        if groups not in by_groups:
+            by_groups[groups] = dict.fromkeys(cls for _, cls in classes_of(host, roles))
+        for cls, shared in by_groups[groups].items():
+            is_own = cls.key in data or hasattr(cls, "from_host")
+            value, found = schema.validate(cls, raw_settings(host, cls)) if is_own or shared is None else shared
+            if not is_own:
+                by_groups[groups][cls] = value, found
+            yield host, cls, value, found
 
 
 def _check_together(problems: ProblemList, cls: type[Settings], mine: dict[str, Settings], *, complete: bool) -> None:
