@@ -14,7 +14,7 @@ cd -- "$unpacked"
 cat > files.tar
 mmdebstrap --quiet --variant=minbase --mode=root --include="$packages" --keyring="$keyring" \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
-    --dpkgopt='path-exclude=/usr/share/locale/*' "$suite" tree \
+    --dpkgopt='path-exclude=/usr/share/locale/*' --aptopt='Acquire::Languages "none"' "$suite" tree \
     "deb $mirror $suite main" "deb $mirror $suite-updates main" "deb $security $suite-security main" </dev/null
 # These must be different in each VM.
 rm -f tree/etc/ssh/ssh_host_* tree/etc/hostname tree/etc/resolv.conf tree/var/lib/dbus/machine-id \
@@ -22,7 +22,8 @@ rm -f tree/etc/ssh/ssh_host_* tree/etc/hostname tree/etc/resolv.conf tree/var/li
 for timer in apt-daily apt-daily-upgrade; do rm -f "tree/etc/systemd/system/timers.target.wants/$timer.timer"; done
 tar -x -f files.tar -C tree --no-same-owner
 used=$(du -sm tree | cut -f1)
-mke2fs -q -t ext4 -L "$label" -E lazy_itable_init=1 -m 0 -d tree disk.raw "$((used + used / 8 + 96))M"
+# The file system grows in the VM. For one of less than 512 MiB, mke2fs would choose blocks of 1 KiB.
+mke2fs -q -t ext4 -b 4096 -i 8192 -L "$label" -E lazy_itable_init=1 -m 0 -d tree disk.raw "$((used + used / 8 + 96))M"
 qemu-img convert -q -f raw -O qcow2 disk.raw disk.qcow2
 cp -L tree/vmlinuz "$base.vmlinuz"
 cp -L tree/initrd.img "$base.initrd"

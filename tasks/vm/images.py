@@ -23,10 +23,11 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.vm.settings import Image
 
 # Increase this number when build_image.sh builds something else from the same packages.
-_RECIPE = "3"
+_RECIPE = "4"
 BASE_PACKAGES = (
     "ca-certificates",
     "dbus",
+    "e2fsprogs",  # enlarges the root file system. Since Debian 13, a minimal system does not have it
     "initramfs-tools",
     "iproute2",
     "iputils-ping",
