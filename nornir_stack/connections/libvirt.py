@@ -171,8 +171,15 @@ class LibvirtConnection:
             return function(link)
         except libvirt.libvirtError as error:
             if not self.alive:
-                raise ConnectionLostError(f"{self.uri}: connection lost: {error}. libvirt may have made the change.") from None
-            raise LibvirtError(self.uri, int(error.get_error_code() or 0), str(error)) from None
+                raise ConnectionLostError(
+                    f"{_shown(self.uri)}: connection lost: {error}. libvirt may have made the change."
+                ) from None
+            raise LibvirtError(_shown(self.uri), int(error.get_error_code() or 0), str(error)) from None
+
+
+def _shown(uri: str) -> str:
+    """Remove the long options that `libvirt_uri` adds for ssh."""
+    return uri.partition("?no_tty=")[0]
 
 
 def _connect(uri: str, *, writable: bool) -> virConnect:
@@ -185,7 +192,7 @@ def _connect(uri: str, *, writable: bool) -> virConnect:
     try:
         return libvirt.open(uri) if writable else libvirt.openReadOnly(uri)
     except libvirt.libvirtError as error:
-        raise ConnectError(f"{uri}: {error}. Check that libvirtd runs there and that this login may use it.") from None
+        raise ConnectError(f"{_shown(uri)}: {error}. Check that libvirtd runs there and that this login may use it.") from None
 
 
 class LibvirtPlugin(Plugin[LibvirtConnection]):
