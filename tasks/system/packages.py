@@ -145,13 +145,15 @@ def _simulate(node: Node, manager: PackageManager, transaction: PackageTransacti
     if simulate is None:
         return Simulation()
     simulation = manager.parse_simulation(node.read(simulate).stdout)
+    refresh_output = ""
     if transaction.install and (simulation.unknown or simulation.lists_are_stale):
-        node.change(manager.refresh_command(LOCK_SECONDS), description="fetch the lists of packages", idempotent=True)
+        done = node.change(manager.refresh_command(LOCK_SECONDS), description="fetch the lists of packages", idempotent=True)
         if node.dry_run:
             return simulation
+        refresh_output = done.stdout + done.stderr
         simulation = manager.parse_simulation(node.read(simulate).stdout)
     if simulation.unknown:
-        raise unknown_packages_error(simulation.unknown, node.name)
+        raise unknown_packages_error(simulation.unknown, node.name, refresh_output)
     if simulation.blockers:
         raise RefusedError(f"{node.name}: {' '.join(simulation.blockers)}")
     check_no_extra_removals(simulation, transaction, node.name)

@@ -102,6 +102,8 @@ def check_no_extra_removals(simulation: Simulation, transaction: PackageTransact
         )
 
 
-def unknown_packages_error(names: Sequence[str], host: str) -> RefusedError:
-    """Return the error for packages that no repository has."""
-    return RefusedError(f"{host}: no repository has {' or '.join(names)}. Check the name, or add a repository.")
+def unknown_packages_error(names: Sequence[str], host: str, refresh_output: str = "") -> RefusedError:
+    """Return the error for packages that no repository has. If apt could not fetch a list, that is the likely cause."""
+    failed = next((line[3:] for line in refresh_output.splitlines() if line[1:].startswith(": Failed to fetch ")), "")
+    remedy = f"Repair this error of apt-get update: {failed}" if failed else "Check the name, or add a repository."
+    return RefusedError(f"{host}: no repository has {' or '.join(names)}. {remedy}")

@@ -128,6 +128,8 @@ def test_unknown_packages() -> None:
     ) == ("foo", "bar")
     assert dnf.parse_unknown_packages("No match for argument: foo\nError: Unable to find a match: foo bar\n") == ("foo", "bar")
     assert "db1: no repository has foo or bar" in str(unknown_packages_error(("foo", "bar"), "db1"))
+    output = "Hit:1 http://a/ b InRelease\nE: Failed to fetch http://c/Packages  404  Not Found\n"
+    assert "apt-get update: Failed to fetch http://c/Packages  404" in str(unknown_packages_error(("foo",), "db1", output))
 
 
 @pytest.mark.parametrize(
