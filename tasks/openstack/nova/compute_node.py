@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError
+from nornir_stack import Node, RefusedError, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
@@ -17,6 +18,7 @@ from nornir_stack.tasks.openstack.systems import has_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import reserved_memory
 
 if TYPE_CHECKING:
@@ -33,6 +35,14 @@ WHERE `binary` = 'nova-compute' AND deleted = 0"""
 _REPORTED = "SELECT host FROM compute_nodes WHERE deleted = 0"
 _MAPPED = "SELECT host FROM host_mappings"
 _DISCOVER = ("runuser", "-u", "nova", "--", "nova-manage", "cell_v2", "discover_hosts")
+_OWNERS = """
+! systemctl is-active --quiet nova-compute || exit 0
+for vm in $(virsh -c qemu:///system list --all --uuid); do
+    if virsh -c qemu:///system dumpxml "$vm" | grep -q openstack.org/xmlns/libvirt/nova; then echo nova; else echo other; fi
+done
+"""
+_VISIBLE = 'for folder; do if runuser -u nova -- test -x "$folder"; then echo "$folder"; fi; done'
+_REGISTER = Path(__file__).with_name("register_compute.sh").read_text(encoding="utf-8")
 _REPORT_SECONDS, _PAUSE = 60.0, 1.0
 
 
@@ -72,7 +82,8 @@ def compute_node(task: Task) -> Result[None]:
     """
     node = Node(task)
     topology = get_topology(task.nornir.inventory)
-    packages(task, present=compute_packages(node, topology.network_driver))
+    # With the options of its package, nova-compute would wait for a RabbitMQ on this host until systemd ends it.
+    packages(task, present=compute_packages(node, topology.network_driver), no_start=True)
     if topology.uses_iscsi:
         node.run_task(initiator)
     present = node.read_file(nova.NOVA_CONF, ignore_pending=True) or ""
@@ -82,6 +93,9 @@ def compute_node(task: Task) -> Result[None]:
     _edit_files(node, configuration)
     if topology.compute_driver != "fake":
         node.run_task(service, unit="libvirtd.service", state="started", enabled=True)
+        if task.host.has_parent_group("hypervisor"):
+            _hide_pools(node)
+        _register_next_to_vms(node)
     node.run_task(restart_if_stale, unit="nova-compute.service", files=list(configuration))
     if topology.measures_instances:
         packages(task, present=(ceilometer.COMPUTE_AGENT,))
@@ -89,6 +103,34 @@ def compute_node(task: Task) -> Result[None]:
         _edit_files(node, configuration)
         node.run_task(restart_if_stale, unit=f"{ceilometer.COMPUTE_AGENT}.service", files=list(configuration))
     return node.result()
+
+
+def _hide_pools(node: Node) -> None:
+    """Keep Nova out of the folders with the disks of the VMs.
+
+    Nova measures the disks of all VMs of libvirt. It skips a disk that it cannot find. But if it finds a disk and may not read it, it
+    does not report this host at all (nova/virt/libvirt/driver.py, `_get_disk_over_committed_size_total`).
+    """
+    folders = [str(pool.path) for pool in settings_of(node.host, HypervisorSettings).pools.values() if pool.path]
+    if (
+        folders
+        and not node.gate.pending
+        and (visible := node.read(sh(_VISIBLE, *folders, label="look into the pools as nova")).lines)
+    ):
+        node.run_task(packages, present=("acl",))
+        node.change("setfacl", "-m", "user:nova:---", "--", *visible, idempotent=True)
+
+
+def _register_next_to_vms(node: Node) -> None:
+    """Register nova-compute on a host with other VMs, such as those of the controller.
+
+    Since 2023.1, a new nova-compute does not start if libvirt has any VM. It takes them for instances that its database has lost.
+    This protection stays for a host that has an instance of Nova.
+    """
+    if has_debian_13(node) and not node.gate.pending:
+        owners = node.read(sh(_OWNERS, label="list the VMs, if nova-compute does not run")).lines
+        if set(owners) == {"other"}:
+            node.change(sh(_REGISTER), description="register nova-compute next to other VMs", idempotent=True)
 
 
 def compute_packages(node: Node, network_driver: str) -> tuple[str, ...]:
