@@ -132,7 +132,9 @@ def compute_configuration(topology: Topology, address: str, *, reserved_memory: 
     """
     driver = {"fake": "fake.FakeDriver"}.get(topology.compute_driver, "libvirt.LibvirtDriver")
     # With a config drive an instance gets its SSH keys without a metadata service.
-    compute: dict[str, Section] = {"DEFAULT": {"compute_driver": driver, "force_config_drive": True}}
+    options: Section = {"compute_driver": driver, "force_config_drive": True}
+    # By default, all instances stay off after a power cut.
+    compute: dict[str, Section] = {"DEFAULT": {**options, "resume_guests_state_on_host_boot": True}}
     if topology.compute_driver != "fake":
         compute["libvirt"] = {
             "virt_type": topology.compute_driver,
