@@ -92,7 +92,13 @@ def _plan_instances(declared: Survey[NovaSettings]) -> Chain:
         *[bind(keypair, keypair=name) for name in settings.keypairs],
     ]
     stages: list[Stage | Plan[Any]] = [Stage("images, flavors and key pairs", parts, CLOUD)] if parts else []
-    stages.append(Stage("instances", [bind(instance, instance=name) for name in settings.instances], CLOUD))
+    # Nova builds all instances at the same time, while the first one is completed.
+    first, *others = settings.instances
+    tasks = [
+        *(bind(begin_instance, instance=name) for name in others),
+        *(bind(instance, instance=name) for name in (first, *others)),
+    ]
+    stages.append(Stage("instances", tasks, CLOUD))
     if allow := [bind(allow_virtual_ip, instance=name) for name, each in settings.instances.items() if each.virtual_ip]:
         stages.append(Stage("virtual IPs", allow, CLOUD))
     if members := [name for name, each in settings.instances.items() if isinstance(each, InstanceSettings)]:
@@ -191,6 +197,21 @@ def ssh_host_keys(task: Task, *, address: str) -> Result[tuple[str, ...]]:
     node = Node(task)
     lines = node.read(sh(_SCAN, address, label=f"ssh-keyscan {address}")).text.splitlines()
     return node.result(tuple(line.partition(" ")[2] for line in lines if not line.startswith("#")))
+
+
+def begin_instance(task: Task, *, instance: str) -> Result[None]:
+    """Ask Nova for a missing instance, and do not wait for it. `nova.instance` completes it.
+
+    Args:
+        instance: The instance's name in the inventory.
+    """
+    node = Node(task)
+    desired, cloud = declared_item(task, "instances", instance), OpenStackClient(node)
+    if not node.dry_run:  # `instance` shows the change
+        current = cloud.read(f"instance {instance}", lambda c: api.read_instance(c, instance, desired))
+        if not current.id and not current.is_busy and (step := plan_steps(instance, current, desired)[0]).action == "boot":
+            _run_step(cloud, instance, desired, step, "")
+    return node.result()
 
 
 def instance(task: Task, *, instance: str) -> Result[InstanceState]:
