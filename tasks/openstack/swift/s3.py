@@ -113,7 +113,7 @@ def check_s3(task: Task, *, user: str = "", project: str = "") -> Result[S3Check
     keys = cloud.read("the user's keys", lambda c: _read_keys(c, user_id, project_id))
     if keys is None:
         raise RefusedError(f"There are no S3 keys for {_describe_owner(user, project)}.", run="swift.deploy_s3")
-    url = cloud.read("the URL of S3", _find_url)
+    url = cloud.read("the URL of S3", find_s3_url)
     status, code = cloud.read("list the buckets", lambda c: _list_buckets(c, url, keys.access, keys.secret.reveal()))
     false_key = keys.secret.reveal()[::-1] + "x"
     false_status, false_code = cloud.read(
@@ -153,13 +153,14 @@ def _read_new_keys(cloud: OpenStackClient, user: str, project: str) -> S3Keys:
     return keys
 
 
-def _find_url(cloud: Any) -> str:
-    """Return the URL of S3's endpoint, or else the URL of Swift's endpoint without the account."""
+def find_s3_url(cloud: Any, interface: str = "") -> str:
+    """Return the URL of S3's endpoint, or else the URL of Swift's endpoint without the account. `interface` is by default that of clouds.yaml."""
+    interface = interface or cloud.config.get_interface() or "public"
+    found = cloud.session.auth.get_access(cloud.session).service_catalog
     for type_ in ("s3", "object-store"):
-        url = cloud.session.get_endpoint(service_type=type_, interface="public", region_name=cloud.config.get_region_name())
-        if url:
-            return str(parse_base_url(url))
-    raise RefusedError("The catalog has no public endpoint of Swift.", run="swift.fix_endpoint")
+        if urls := found.get_urls(service_type=type_, interface=interface, region_name=cloud.config.get_region_name() or None):
+            return str(parse_base_url(urls[0]))
+    raise RefusedError(f"The catalog has no {interface} endpoint of Swift.", run="swift.fix_endpoint")
 
 
 def _list_buckets(cloud: Any, url: str, access: str, secret: str) -> tuple[int, str]:
