@@ -83,6 +83,7 @@ cloud1: # the API of the cloud
       images:
         debian:
           file: /srv/images/debian-13-genericcloud-amd64.qcow2
+          source: https://cloud.debian.org/images/cloud/trixie/latest/debian-13-genericcloud-amd64.qcow2
       flavors:
         small: {vcpus: 1, ram: 1024, disk: 10} # MiB and GiB
       keypairs:

@@ -178,6 +178,7 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
         "folder": folder,
         "secrets": secrets,
         "image": image,
+        "image_url": IMAGE_URL,
         "public_key": public_key,
     }
     return {name: templates.get_template(f"cloud-{name}.j2").render(values) for name in FILES}
@@ -190,14 +191,13 @@ def create_secrets(folder: Path) -> str:
     return create_key_pair(folder / "id_ed25519").strip()
 
 
-def print_next_steps(folder: Path, machine: CloudMachine, image: Path) -> None:
+def print_next_steps(folder: Path, machine: CloudMachine) -> None:
     """Print the commands that create the cloud."""
     lines = [
         f"{folder} has the inventory of the cloud {machine.name}, and its passwords in secrets/.",
         "",
         "Next steps:",
         f"  cd {folder}",
-        f"  curl -L -o {image.name} {IMAGE_URL}",
         "  nornir-stack inventory check",
         "  nornir-stack run site.deploy_cloud",
     ]

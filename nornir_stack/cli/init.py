@@ -74,7 +74,7 @@ def _write_cloud(args: Namespace, folder: Path) -> int:
     paths = {"folder": str(folder / "inventory"), "secrets": str(secrets), "image": str(image)}
     files = render(machine, **paths, public_key=create_secrets(secrets))
     loaded = _write_folder(folder, files)
-    print_next_steps(folder, machine, image)
+    print_next_steps(folder, machine)
     loaded.require()
     return 0
 

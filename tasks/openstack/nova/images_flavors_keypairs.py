@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import hashlib
+import urllib.request
 from functools import partial
+from http.client import HTTPException
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+from urllib.error import HTTPError
 
-from nornir_stack import Node, OpenStackClient, RefusedError, UsageError
+from nornir_stack import DryRunUnknownError, Node, NornirStackError, OpenStackClient, RefusedError, UsageError
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
@@ -21,6 +24,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
 
 _CHUNK = 1 << 20
+_SILENT_SECONDS = 30.0
 # openstacksdk sets this property of each image that it uploads.
 _SHA256 = "owner_specified.openstack.sha256"
 # An image in these states does not have all its content (Glance's manual, "Image statuses").
@@ -42,6 +46,45 @@ def declared_item(task: Task, kind: str, name: str) -> Any:
     return declared[name]
 
 
+def download_image(task: Task, *, image: str) -> Result[bool]:
+    """Download the file of an image from its `source` to this machine, if the file is missing.
+
+    Args:
+        image: The image's name in the inventory.
+
+    Returns:
+        Whether the file was missing.
+
+    Raises:
+        NornirStackError: The download failed. No file stays.
+    """
+    node, declared = Node(task), declared_item(task, "images", image)
+    file = Path(declared.file)
+    if missing := bool(declared.source) and not file.exists():
+        node.gate.change(f"download {declared.source}", partial(_download, node, declared.source, file), idempotent=True)
+    return node.result(missing)
+
+
+def _download(node: Node, url: str, file: Path) -> None:
+    part = file.with_name(f"{file.name}.part")
+    try:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        with urllib.request.urlopen(url, timeout=_SILENT_SECONDS) as answer, part.open("wb") as copy:  # noqa: S310  only HTTP
+            while chunk := answer.read1(_CHUNK):
+                node.gate.check(f"download {url}")
+                copy.write(chunk)
+            if answer.length:  # what remains of Content-Length. Python does not raise an error for it
+                raise ConnectionError(f"{answer.length} bytes are missing")
+        part.rename(file)
+    except (OSError, HTTPException) as error:
+        if isinstance(error, HTTPError):
+            error.close()
+        raise NornirStackError(f"Cannot download {url}: {error}. Try again, or copy the image to {file}.") from None
+    finally:
+        if part.exists():
+            part.unlink()
+
+
 def image(task: Task, *, image: str) -> Result[str]:
     """Upload an image of the inventory to Glance, if Glance does not have it.
 
@@ -56,6 +99,8 @@ def image(task: Task, *, image: str) -> Result[str]:
     """
     node = Node(task)
     declared, cloud = declared_item(task, "images", image), OpenStackClient(node)
+    if download_image(task, image=image).value and node.dry_run:
+        raise DryRunUnknownError(f"the checksum of {declared.file}", "its download")
     files = {f"{image}-kernel": declared.kernel, f"{image}-initrd": declared.initrd, image: declared.file}
     ids: dict[str, str] = {}
     for name, path in ((name, path) for name, path in files.items() if path):

@@ -28,6 +28,7 @@ PublicKey = Annotated[
     AuthorizedKey,
     matching(r"(ssh|ecdsa|sk)-\S+ [A-Za-z0-9+/=]+( .*)?", "a public key, as in an authorized_keys file"),
 ]
+HttpUrl = Annotated[str, matching(r"https?://[^\s@]+", "a URL that begins with https:// or http://, without a password")]
 BOOT_VOLUME = "disk"
 
 
@@ -36,6 +37,7 @@ class GlanceImage:
     """An image that is uploaded from a file of this machine. Images never change: use a new name for new content."""
 
     file: AbsolutePath
+    source: HttpUrl | None = None  # downloaded to `file`, if that is missing
     format: Literal["qcow2", "raw"] = "qcow2"
     sha256: Sha256 | None = None  # checked before the upload
     kernel: AbsolutePath | None = None  # for images without a boot loader
