@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import sys
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, settings_of
+from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, bind, settings_of
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.galera.listener_probe import listener_problems, probe_listeners, read_listeners
 from nornir_stack.tasks.galera.member.observe import read_last_member
@@ -21,12 +21,16 @@ from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.cloud import CLOUD, INSTANCES, cloud_settings, read_cloud
 from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
+from nornir_stack.tasks.openstack.hardware import check_hardware, read_hardware
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
+from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import download_image
 from nornir_stack.tasks.openstack.nova.instance_api import read_instance
 from nornir_stack.tasks.openstack.nova.instances import deploy_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
+from nornir_stack.tasks.openstack.swift.rings import get_layout
+from nornir_stack.tasks.openstack.swift.s3 import deploy_s3, find_s3_url
 from nornir_stack.tasks.openstack.systems import check_systems, read_system
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.hostnames import hosts_file
@@ -58,18 +62,22 @@ class DeclaredSite:
         vms: It has VMs on hypervisors.
         uplinks: Hypervisors connect public networks.
         databases: It has a Galera cluster.
+        objects: It has devices for Swift.
         networks: It has provider networks.
         projects: It has projects.
         instances: Names of the instances.
-        missing_images: Files of images that this machine does not have.
+        downloads: Names of the images that have a source.
+        missing_images: Files of other images that this machine does not have.
     """
 
     vms: bool = False
     uplinks: bool = False
     databases: bool = False
+    objects: bool = False
     networks: bool = False
     projects: bool = False
     instances: tuple[str, ...] = ()
+    downloads: tuple[str, ...] = ()
     missing_images: tuple[str, ...] = ()
 
 
@@ -77,22 +85,24 @@ class DeclaredSite:
 class CloudAccess(AccessInfo):
     """Where to log in, the addresses of the instances, and what to do next."""
 
+    s3: str = "none"
     instances: Mapping[str, str] = field(default_factory=dict)
-    next: str = "declare instances below nova: in the inventory, and run nova.deploy_instances"
+    next: str = "add hosts with the role instance to hosts.yaml, and run nova.deploy_instances"
 
 
 def deploy_cloud() -> Chain:
     """Deploy a cloud, from the hypervisors to an instance with a floating IP.
 
     The chain runs `vm.deploy`, `vm.deploy_uplinks`, `galera.deploy`, `loadbalancer.deploy`, `openstack.deploy`,
-    `neutron.deploy_networks`, `neutron.deploy_projects` and `nova.deploy_instances`, each if the inventory declares something for it.
-    You can run each of them alone. After a failure, run the chain again: it continues where it ended.
+    `swift.deploy_s3`, `neutron.deploy_networks`, `neutron.deploy_projects` and `nova.deploy_instances`, each if the inventory declares
+    something for it. You can run each of them alone. After a failure, run the chain again: it continues where it ended.
     """
     existing = (HYPERVISORS | CONTROLLER | NETWORK | COMPUTE) - VMS
     return Chain(
         "site.deploy_cloud",
         Plan("systems", read_system, check_systems, existing),
         Plan("host names", read_hostname, check_hostnames, (NETWORK | COMPUTE) - VMS),
+        Plan("hardware", read_hardware, check_hardware, (HYPERVISORS | COMPUTE) - VMS),
         Plan("site", read_site, plan_site, CLOUD),
     )
 
@@ -116,15 +126,19 @@ def read_site(task: Task) -> Result[DeclaredSite]:
     """Read which parts of a cloud the inventory declares."""
     inventory = task.nornir.inventory
     neutron, nova = cloud_settings(inventory, NeutronSettings), cloud_settings(inventory, NovaSettings)
-    files = [path for image in nova.images.values() for path in (image.file, image.kernel, image.initrd) if path]
+    files = [
+        path for one in nova.images.values() for path in (None if one.source else one.file, one.kernel, one.initrd) if path
+    ]
     hypervisors = [inventory.hosts[name] for name in HYPERVISORS.resolve(inventory)]
     site = DeclaredSite(
         vms=bool(hypervisors),
         uplinks=any(settings_of(host, UplinkSettings).networks for host in hypervisors),
         databases=bool((DB - INSTANCES).resolve(inventory)),  # instances need the cloud first
+        objects=bool(get_layout(inventory).devices),
         networks=bool(neutron.provider_networks),
         projects=bool(neutron.projects),
         instances=tuple(declared_instances(inventory)),
+        downloads=tuple(name for name, image in nova.images.items() if image.source),
         missing_images=tuple(path for path in files if not Path(path).is_file()),
     )
     return Node(task).result(site)
@@ -142,9 +156,10 @@ def plan_site(survey: Survey[DeclaredSite]) -> Chain:
         raise RefusedError(
             f"This machine does not have {', '.join(site.missing_images)}. Download it, or correct nova: images."
         )
+    images = [Stage("images", [bind(download_image, image=name) for name in site.downloads], CLOUD)] if site.downloads else []
     if not site.vms:
-        return Chain("in order", *_cloud_parts(site))
-    return Chain("in order", deploy_vms(), Plan("cloud", list_domains, partial(plan_cloud, site=site), HYPERVISORS))
+        return Chain("in order", *images, *_cloud_parts(site))
+    return Chain("in order", *images, deploy_vms(), Plan("cloud", list_domains, partial(plan_cloud, site=site), HYPERVISORS))
 
 
 def plan_cloud(survey: Survey[HostDomains], *, site: DeclaredSite) -> Chain:
@@ -167,6 +182,7 @@ def _cloud_parts(site: DeclaredSite) -> list[Chain | Stage]:
         Stage("names", [hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE),
         *([deploy_galera(), deploy_loadbalancer()] if site.databases else []),
         deploy_openstack(),
+        *([deploy_s3()] if site.objects else []),
         *([deploy_networks()] if site.networks else []),
         *([deploy_projects()] if site.projects else []),
         *([deploy_instances()] if site.instances else []),
@@ -177,14 +193,21 @@ def _cloud_parts(site: DeclaredSite) -> list[Chain | Stage]:
 def show_access(task: Task) -> Result[CloudAccess]:
     """Show where to log in, and the addresses of the declared instances."""
     node = Node(task)
-    declared = declared_instances(task.nornir.inventory)
+    inventory = task.nornir.inventory
+    declared = declared_instances(inventory)
 
     def addresses(cloud: Any) -> dict[str, str]:
         states = {name: read_instance(cloud, name, instance) for name, instance in declared.items()}
         return {name: state.floating_ip or state.address for name, state in states.items()}
 
     found = read_cloud(node, "the addresses of the instances", addresses) if declared else {}
-    return node.result(CloudAccess(**vars(access_info(task, horizon=True).value), instances=found))
+    access = CloudAccess(**vars(access_info(task, horizon=True).value), instances=found)
+    if get_layout(inventory).devices:
+        access = replace(access, s3=read_cloud(node, "the URL of S3", partial(find_s3_url, interface="public")))
+    if first := next(iter(INSTANCES.resolve(inventory)), None):
+        more = f"For more instances, copy {first} in hosts.yaml and run nova.deploy_instances"
+        access = replace(access, next=f"nornir-stack exec uptime --limit {first}. {more}")
+    return node.result(access)
 
 
 def deploy_database(*, lost: Sequence[str] = ()) -> Chain:

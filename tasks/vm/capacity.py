@@ -94,7 +94,9 @@ def check_capacity(hypervisor: str, cpus: int, memory: int, reserved: int, reser
         )
     for each in reservations:
         if each.cpus > cpus:
-            raise RefusedError(f"{hypervisor}: {each.vm} needs {each.cpus} CPUs, and the hypervisor has {cpus}.")
+            raise RefusedError(
+                f"{hypervisor}: {each.vm} needs {each.cpus} CPUs, and the hypervisor has {cpus}. Reduce 'vm: cpus' of {each.vm}."
+            )
     total = sum(each.cpus for each in reservations)
     if total > CPU_ALLOCATION_RATIO * cpus:
         raise RefusedError(
