@@ -160,6 +160,7 @@ def _remove_identity(tree: Path) -> None:
     (tree / "etc/hostname").unlink(missing_ok=True)
     (tree / "etc/machine-id").write_text("")
     # a host cannot reach the name servers of this machine. Without a name server, a lookup fails without a wait.
+    (tree / "etc/resolv.conf").unlink(missing_ok=True)  # systemd-resolved makes it a link
     (tree / "etc/resolv.conf").write_text("# no name server: a lab is isolated\n")
     (tree / "var/lib/dbus/machine-id").unlink(missing_ok=True)
     wants = tree / "etc/systemd/system/timers.target.wants"
