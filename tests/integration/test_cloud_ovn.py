@@ -5,6 +5,7 @@ All packets come from the provider network, and pass the tunnel between the two 
 
 from __future__ import annotations
 
+import time
 from base64 import b64decode
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -22,6 +23,7 @@ from nornir_stack.tasks.openstack.services.octavia import OVN_PACKAGES
 from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.cloud_lab import address, asked, cloud, enter, well
 from tests.integration.cloud_site import MASTER, PROJECTS, PUBLIC, SETTINGS
+from tests.integration.cluster_lab import measured
 from tests.integration.test_cloud_instance import LIBVIRT, OUTSIDE, TAPS
 from tests.vm.qemu import EMULATION_PARAMETERS, KERNEL_PARAMETERS
 
@@ -117,7 +119,7 @@ def answers(lab: Lab, target: str, *, port: int = 3306, connections: int = 1) ->
 
 def test_an_instance_answers_on_its_floating_ip(lab: Lab, site: Callable[..., Nornir]) -> None:
     """After site.deploy_cloud, an instance has its address by DHCP. It answers ping, and TCP at the allowed port only."""
-    nr = site()
+    nr, began = site(), time.monotonic()
     done = well(deploy_cloud().run(nr))
     assert any(" n2: download " in line and OVN_HOST in line for line in done.changed)
     assert not done.stage("site/neutron.deploy_networks/inventory/server").changed  # a restart would take a minute
@@ -125,6 +127,7 @@ def test_an_instance_answers_on_its_floating_ip(lab: Lab, site: Callable[..., No
     assert MASTER not in report
     assert "PRIVATE KEY" not in report
     wait_for(lambda: answers(lab, FLOATING_IP) == {MEMBERS["m1"]}, 600, "an answer of m1")
+    measured(f"from empty hosts to the answer of an instance: {time.monotonic() - began:.0f} s")
     enter(lab, "c1", f"ping -c 1 -w 60 {FLOATING_IP}")
     assert answers(lab, FLOATING_IP, port=3307) == {"none"}
     assert asked(nr, lambda c: {each.binary for each in c.network.agents()}) == {"ovn-controller"}

@@ -54,7 +54,7 @@ class VmSpec:
     @contextmanager
     def boot(self) -> Iterator[RunningVm]:
         """Boot the VM and wait for ssh. Kill QEMU at the end, also if this process is killed."""
-        port = _free_port()
+        port = free_port()
         known = self.console.with_name("known_hosts")
         known.write_text(f"[127.0.0.1]:{port} {' '.join(self.host_key.split()[:2])}\n")
         with subprocess.Popen(self._argv(port), stdin=subprocess.DEVNULL) as process:
@@ -141,7 +141,7 @@ def answers_ssh(address: str, port: int) -> bool:
         return False
 
 
-def _free_port() -> int:
+def free_port() -> int:
     with socket.socket() as connection:
         connection.bind(("127.0.0.1", 0))
         return int(connection.getsockname()[1])
