@@ -65,6 +65,7 @@ OPENSTACK = (
     *(
         "deploy",
         "deployment",
+        "hardware",
         "packstack",
         "ceilometer",
         "gnocchi",

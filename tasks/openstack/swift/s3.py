@@ -154,7 +154,11 @@ def _read_new_keys(cloud: OpenStackClient, user: str, project: str) -> S3Keys:
 
 
 def find_s3_url(cloud: Any, interface: str = "") -> str:
-    """Return the URL of S3's endpoint, or else the URL of Swift's endpoint without the account. `interface` is by default that of clouds.yaml."""
+    """Return the URL of S3's endpoint, or else the URL of Swift's endpoint without the account.
+
+    Args:
+        interface: By default that of clouds.yaml.
+    """
     interface = interface or cloud.config.get_interface() or "public"
     found = cloud.session.auth.get_access(cloud.session).service_catalog
     for type_ in ("s3", "object-store"):
