@@ -32,7 +32,7 @@ def show_drift(folder: str) -> int:
         found = survey(nr, compare_instances, CLOUD)
     found.require_all()
     lines = [line for drift in found.values() for line in format_drift(drift)]
-    print_line("\n".join(lines or [f"The cloud has the {declared} declared instances, and no others."]))
+    print_line("\n".join(lines or [f"The cloud has all declared instances ({declared}), and no others."]))
     return _DIFFERENCES if lines else 0
 
 
