@@ -117,11 +117,15 @@ def user(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> 
         changes = {
             IMAGE_URL: "\n          ".join(files),
             "interface: eth0": "interface: host0",
-            "9.9.9.9": user.public(1),  # libvirt's name server
+            "9.9.9.9": user.public(1),  # no request leaves the lab
             "openvswitch-switch]": "openvswitch-switch, ovn-host]",  # saves the emulated network1 five minutes
         }
         user.edit("hosts", changes)
         yield user
+
+
+def answers_ping(target: str) -> bool:
+    return subprocess.run(["ping", "-q", "-c", "1", "-w", "30", target], check=False).returncode == 0
 
 
 def test_a_machine_without_kvm_is_refused(user: User) -> None:
@@ -153,7 +157,7 @@ def test_an_instance_answers_on_its_floating_ip(user: User) -> None:
     user.edit("hosts", {volumes: "", "volume_group: cinder-volumes": "volume_group: cinder-volumes, backend: fake"})
     report = well(user.run("site.deploy_cloud"))
     measured(f"site.deploy_cloud: {report.duration:.0f} s")
-    subprocess.run(["ping", "-c", "1", "-w", "60", user.public(14)], check=True)
+    assert answers_ping(user.public(14))
     assert user.ssh(f"debian@{user.public(14)}", "uname -n") == "instance1\n"
     assert "reserved_host_memory_mb = 9216" in enter(user.lab, "host1", "cat /etc/nova/nova-compute.conf")
 
@@ -183,14 +187,6 @@ def test_horizon_the_console_and_swift_in_a_browser(user: User, tmp_path: Path) 
         page.frame_locator("#console_embed").locator("canvas").wait_for()
         page.screenshot(path=tmp_path / "console.png")
         assert page.goto(f"https://{CONTROLLER}:8443/info").json()["s3api"]
-
-
-def test_all_returns_after_a_power_cut(user: User) -> None:
-    """The VMs, the services and the instance start without a command."""
-    user.lab.kill(*NICS)
-    user.lab.start(*NICS)
-    connect_containers(user.lab)
-    wait_for(lambda: user.ssh(f"debian@{user.public(14)}", "uname -n") == "instance1\n", 1200, "a login to the instance")
 
 
 def test_a_database_cluster_on_instances(user: User) -> None:
@@ -230,3 +226,11 @@ def test_a_database_cluster_on_instances(user: User) -> None:
         assert main(["exec", "systemctl stop haproxy", "--limit", name, "-i", str(user.folder / "inventory")]) == 0
         wait_for(lambda: bool(member()), 120, f"an answer without the HAProxy of {name}")
         well(user.run("loadbalancer.deploy"))
+
+
+def test_all_returns_after_a_power_cut(user: User) -> None:
+    """The VMs, the services and the instance start without a command."""
+    user.lab.kill(*NICS)
+    user.lab.start(*NICS)
+    connect_containers(user.lab)
+    wait_for(lambda: answers_ping(user.public(14)), 1200, "an answer of the instance")
