@@ -57,15 +57,18 @@ def download_image(task: Task, *, image: str) -> Result[bool]:
 
     Raises:
         NornirStackError: The download failed. No file stays.
+        RefusedError: The download does not have the declared checksum.
     """
     node, declared = Node(task), declared_item(task, "images", image)
     file = Path(declared.file)
     if missing := bool(declared.source) and not file.exists():
-        node.gate.change(f"download {declared.source}", partial(_download, node, declared.source, file), idempotent=True)
+        node.gate.change(
+            f"download {declared.source}", partial(_download, node, declared.source, file, declared.sha256), idempotent=True
+        )
     return node.result(missing)
 
 
-def _download(node: Node, url: str, file: Path) -> None:
+def _download(node: Node, url: str, file: Path, sha256: str | None) -> None:
     part = file.with_name(f"{file.name}.part")
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
@@ -75,11 +78,13 @@ def _download(node: Node, url: str, file: Path) -> None:
                 copy.write(chunk)
             if answer.length:  # what remains of Content-Length. Python does not raise an error for it
                 raise ConnectionError(f"{answer.length} bytes are missing")
+        if sha256 and (found := compute_sha256(str(part))) != sha256:
+            raise RefusedError(f"{url}: the SHA-256 checksum is {found}, but the inventory declares {sha256}.")
         part.rename(file)
     except (OSError, HTTPException) as error:
         if isinstance(error, HTTPError):
             error.close()
-        raise NornirStackError(f"Cannot download {url}: {error}. Try again, or copy the image to {file}.") from None
+        raise NornirStackError(f"{url}: the download failed: {error}. Try again, or copy the image to {file}.") from None
     finally:
         if part.exists():
             part.unlink()
@@ -109,7 +114,9 @@ def image(task: Task, *, image: str) -> Result[str]:
         checksum = compute_sha256(path)
         if name == image and declared.sha256 not in {None, checksum}:
             raise RefusedError(f"{path}: the SHA-256 checksum is {checksum}, but the inventory declares {declared.sha256}.")
-        if image_id and uploaded != checksum:
+        # Another machine may have downloaded an earlier build from the same URL.
+        may_differ = name == image and declared.source and not declared.sha256
+        if image_id and uploaded != checksum and not may_differ:
             raise RefusedError(f"Glance has an image {name} with other content than {path}. Give the new image another name.")
         if status in _INCOMPLETE:
             raise RefusedError(

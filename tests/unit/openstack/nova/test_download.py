@@ -38,9 +38,9 @@ def mirror() -> Iterator[str]:
         server.shutdown()
 
 
-def declare(folder: Path, source: str) -> Nornir:
+def declare(folder: Path, source: str, **more: str) -> Nornir:
     hosts = deepcopy(HOSTS)
-    hosts["cloud1"]["data"]["nova"]["images"] = {"debian": {"file": f"{folder}/images/debian", "source": source}}
+    hosts["cloud1"]["data"]["nova"]["images"] = {"debian": {"file": f"{folder}/images/debian", "source": source, **more}}
     return inventory(folder, hosts).nornir()
 
 
@@ -57,4 +57,11 @@ def test_a_failed_download_leaves_no_file(tmp_path: Path, mirror: str, path: str
     """The next run would upload half an image."""
     error = DOWNLOAD.run(declare(tmp_path, f"{mirror}/{path}")).stage("download").host("cloud1").error
     assert (problem in error, "copy the image to" in error) == (True, True)
+    assert not list((tmp_path / "images").iterdir())
+
+
+def test_a_download_with_another_checksum_is_deleted(tmp_path: Path, mirror: str) -> None:
+    """A proxy may answer with its own page."""
+    report = DOWNLOAD.run(declare(tmp_path, f"{mirror}/debian", sha256="a" * 64))
+    assert "but the inventory declares aaa" in report.stage("download").host("cloud1").error
     assert not list((tmp_path / "images").iterdir())
