@@ -34,7 +34,7 @@ def libvirt(task: Task) -> Result[None]:
             raise RefusedError(f"{node.name}: libvirt is not installed. Install libvirt and QEMU, and start libvirt.")
         node.run_task(packages, present=PACKAGES)
     if any(vm.console == "spice" for vm in vms_of(node.name, task.nornir.inventory).values()):
-        found = node.read(sh(_FIND_SPICE, label="find QEMU's SPICE module"), exit_codes=(0, 1), ignore_pending=True)
+        found = node.read(sh(_FIND_SPICE, label="find QEMU's SPICE module"), exit_codes=(0, 1))
         if not found.ok and get_family(node).name == "debian":
             node.run_task(packages, present=(SPICE_PACKAGE,))
     return node.result()

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir_stack import CommandError, Node, RefusedError, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
@@ -112,22 +112,21 @@ def _hide_pools(node: Node) -> None:
     does not report this host at all (nova/virt/libvirt/driver.py, `_get_disk_over_committed_size_total`).
     """
     folders = [str(pool.path) for pool in settings_of(node.host, HypervisorSettings).pools.values() if pool.path]
-    if (
-        folders
-        and not node.gate.pending
-        and (visible := node.read(sh(_VISIBLE, *folders, label="look into the pools as nova")).lines)
-    ):
+    if visible := node.read(sh(_VISIBLE, *folders, label="look into the pools as nova")).lines:
         node.run_task(packages, present=("acl",))
-        node.change("setfacl", "-m", "user:nova:---", "--", *visible, idempotent=True)
+        try:
+            node.change("setfacl", "-m", "user:nova:---", "--", *visible, idempotent=True)
+        except CommandError as error:
+            raise RefusedError(f"{node.name}: {error}. Deny the user nova access to {', '.join(visible)} yourself.") from None
 
 
 def _register_next_to_vms(node: Node) -> None:
     """Register nova-compute on a host with other VMs, such as those of the controller.
 
-    Since 2023.1, a new nova-compute does not start if libvirt has any VM. It takes them for instances that its database has lost.
+    Since 2023.1, a new nova-compute does not start if libvirt has any VM. Nova treats VMs as instances that its database has lost.
     This protection stays for a host that has an instance of Nova.
     """
-    if has_debian_13(node) and not node.gate.pending:
+    if has_debian_13(node):
         owners = node.read(sh(_OWNERS, label="list the VMs, if nova-compute does not run")).lines
         if set(owners) == {"other"}:
             node.change(sh(_REGISTER), description="register nova-compute next to other VMs", idempotent=True)
