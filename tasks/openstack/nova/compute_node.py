@@ -89,7 +89,8 @@ def compute_node(task: Task) -> Result[None]:
     present = node.read_file(nova.NOVA_CONF, ignore_pending=True) or ""
     is_free = task.host.has_parent_group("hypervisor") and not get_values(present, "DEFAULT", "reserved_host_memory_mb")
     reserved = reserved_memory(task.host, task.nornir.inventory) if is_free else 0
-    configuration = nova.compute_configuration(topology, address_of(task.host), reserved_memory=reserved)
+    resume = not get_values(present, "DEFAULT", nova.RESUME)
+    configuration = nova.compute_configuration(topology, address_of(task.host), reserved_memory=reserved, resume=resume)
     _edit_files(node, configuration)
     if topology.compute_driver != "fake":
         node.run_task(service, unit="libvirtd.service", state="started", enabled=True)

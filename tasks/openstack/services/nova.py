@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.topology import Topology
 
 NOVA_CONF = "/etc/nova/nova.conf"
+RESUME = "resume_guests_state_on_host_boot"
 CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
 CONSOLE_PATH = "console"  # of the proxy behind Apache
 # genisoimage: Nova creates config drives with it, and Nova's packages only recommend it.
@@ -122,24 +123,25 @@ def _configuration(topology: Topology) -> Files:
     return {NOVA_CONF: sections}
 
 
-def compute_configuration(topology: Topology, address: str, *, reserved_memory: int = 0) -> Files:
+def compute_configuration(topology: Topology, address: str, *, reserved_memory: int = 0, resume: bool = False) -> Files:
     """Return the options of a compute node.
 
     Args:
         topology: The cloud.
         address: The address of the compute node.
         reserved_memory: Bytes that instances cannot use. 0: Nova's default, 512 MiB.
+        resume: Instances start again after a power cut. False leaves this to nova.conf.
     """
     driver = {"fake": "fake.FakeDriver"}.get(topology.compute_driver, "libvirt.LibvirtDriver")
     # With a config drive an instance gets its SSH keys without a metadata service.
-    options: Section = {"compute_driver": driver, "force_config_drive": True}
-    # By default, all instances stay off after a power cut.
-    compute: dict[str, Section] = {"DEFAULT": {**options, "resume_guests_state_on_host_boot": True}}
+    compute: dict[str, Section] = {"DEFAULT": {"compute_driver": driver, "force_config_drive": True}}
     if topology.compute_driver != "fake":
         compute["libvirt"] = {
             "virt_type": topology.compute_driver,
             "cpu_mode": "none" if topology.compute_driver == "qemu" else None,
         }
+    if resume:
+        compute["DEFAULT"] = {**compute["DEFAULT"], RESUME: True}
     if reserved_memory:
         compute["DEFAULT"] = {**compute["DEFAULT"], "reserved_host_memory_mb": reserved_memory >> 20}
     return {NOVA_CONF: _common(topology, address), "/etc/nova/nova-compute.conf": compute}
