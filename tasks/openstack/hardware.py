@@ -22,7 +22,7 @@ _READ = r"getconf _NPROCESSORS_ONLN; sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /p
 
 @dataclass(frozen=True, kw_only=True)
 class Hardware:
-    """What a machine has, and what the inventory needs of it.
+    """The hardware of a machine, and the needs of the inventory.
 
     Attributes:
         cpus: Its processors.
@@ -68,6 +68,6 @@ def check_hardware(survey: Survey[Hardware]) -> Chain:
         if found.needs_kvm and not found.has_kvm:
             raise RefusedError(
                 f"{host}: /dev/kvm is missing, so no instance can start. Enable virtualization in the firmware. For a trial with"
-                " slow instances, set openstack: compute_driver: qemu."
+                " slow instances, set 'openstack: compute_driver: qemu'."
             )
     return Chain("hardware")

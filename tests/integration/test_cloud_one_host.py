@@ -132,7 +132,7 @@ def test_a_machine_without_kvm_is_refused(user: User) -> None:
     """The run changes nothing, and names the setting for a trial."""
     user.edit("groups", {"      hypervisor: host1": "      hypervisor: host1\n      cpus: 1"})
     report = user.run("site.deploy_cloud")
-    assert (report.changed, "set openstack: compute_driver: qemu" in report.to_json()) == ((), True)
+    assert (report.changed, "openstack: compute_driver: qemu" in report.to_json()) == ((), True)
     user.edit("defaults", {"    workers:": "    compute_driver: qemu\n    workers:"})
 
 

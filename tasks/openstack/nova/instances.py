@@ -92,7 +92,7 @@ def _plan_instances(declared: Survey[NovaSettings]) -> Chain:
         *[bind(keypair, keypair=name) for name in settings.keypairs],
     ]
     stages: list[Stage | Plan[Any]] = [Stage("images, flavors and key pairs", parts, CLOUD)] if parts else []
-    # Nova builds all instances at the same time, while the first one is completed.
+    # Nova builds the other instances while `instance` completes the first.
     first, *others = settings.instances
     tasks = [
         *(bind(begin_instance, instance=name) for name in others),

@@ -164,7 +164,9 @@ def find_s3_url(cloud: Any, interface: str = "") -> str:
     for type_ in ("s3", "object-store"):
         if urls := found.get_urls(service_type=type_, interface=interface, region_name=cloud.config.get_region_name() or None):
             return str(parse_base_url(urls[0]))
-    raise RefusedError(f"The catalog has no {interface} endpoint of Swift.", run="swift.fix_endpoint")
+    raise RefusedError(
+        f"The catalog does not have an endpoint of Swift for the interface '{interface}'.", run="swift.fix_endpoint"
+    )
 
 
 def _list_buckets(cloud: Any, url: str, access: str, secret: str) -> tuple[int, str]:
