@@ -42,6 +42,7 @@ _LATE = "no time left (scripts/test --minutes)"
 _LONG = (
     "test_infrastructure",
     "test_cloud_plane",
+    "test_cloud_one_node",
     "test_kernel",
     "test_recover",
     "test_release",
@@ -66,11 +67,19 @@ _LONG = (
 # Slow files take turns: a run of all tests has one file of each group, drawn by the seed. With --campaign it has all.
 _TURNS = (
     ("test_infrastructure", "test_kernel", "test_release", "test_upgrade", "test_faults_members", "test_logical"),
-    ("test_balancers", "test_care_mongodb", "test_links", "test_monitoring", "test_tutorial", "test_enable_tls"),
-    ("test_form_killed", "test_recover_killed", "test_roll_killed"),
-    ("test_dnf", "test_cloud_swift", "test_managers", "test_firewall"),
+    (
+        "test_balancers",
+        "test_care_mongodb",
+        "test_links",
+        "test_monitoring",
+        "test_tutorial",
+        "test_enable_tls",
+        "test_form_killed",
+        "test_recover_killed",
+        "test_roll_killed",
+    ),
+    ("test_dnf", "test_cloud_swift", "test_managers", "test_firewall", "test_lab", "test_libvirt", "test_hypervisor"),
     ("test_arbitrator", "test_care_power", "test_care_horizon", "test_bad_input", "test_external"),
-    ("test_lab", "test_libvirt", "test_hypervisor"),
 )
 # A run of all tests has a third of the tests of these files, drawn by the seed. None of them needs another one.
 _SAMPLED = ("test_form", "test_recover", "test_roll", "test_backup")
