@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("most of an hour"),
+    pytest.mark.campaign("about an hour"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 CONTROLLER = "172.16.99.11"
