@@ -87,9 +87,15 @@ def probe_listeners(task: Task) -> Result[tuple[ListenerProbe, ...]]:
 def read_listeners(task: Task, *, max_age: float = 1.0) -> tuple[ListenerProbe, ...]:
     """Connect through all listeners, unless this run did so within `max_age` seconds."""
     listeners = settings_of(task.host, LoadBalancer).listeners
-    return Node(task).gate.recent(
-        "listeners", lambda: tuple(probe_listener(task, listener=name).value for name in listeners), max_age=max_age
-    )
+    return Node(task).gate.recent("listeners", lambda: tuple(_probe_briefly(task, name) for name in listeners), max_age=max_age)
+
+
+def _probe_briefly(task: Task, listener: str) -> ListenerProbe:
+    """Connect once for each member. Connect more often if other clients took the turn of a member."""
+    inventory = task.nornir.inventory
+    members = len(list_backends(*find_listener(inventory, listener, task.host), inventory))
+    probe = probe_listener(task, listener=listener, tries=members).value
+    return probe_listener(task, listener=listener).value if probe_problems(probe) and not probe.failures else probe
 
 
 def listener_problems(survey: Survey[tuple[ListenerProbe, ...]]) -> list[str]:
