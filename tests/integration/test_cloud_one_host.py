@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("about an hour"),
+    pytest.mark.campaign("an hour and a half"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 CONTROLLER = "172.16.99.11"
@@ -58,7 +58,7 @@ loadbalancer:
     loadbalancer:
       virtual_address: 10.1.0.20
       network: main
-      keepalived: {virtual_router_id: 20, secret: !secret 'file:SECRETS/admin'}
+      keepalived: {virtual_router_id: 20, secret: !secret 'file:SECRETS/vrrp'}
       listeners: {reads: {port: 3307}}
 web:
   data:
@@ -203,6 +203,7 @@ def test_a_database_cluster_on_instances(user: User) -> None:
         "          dns:": "          allow_tcp: [80, 3307]\n          dns:",
     }
     user.edit("hosts", changes)
+    (user.folder / "secrets/vrrp").write_text("vrrp1234")
     user.edit("groups", {"cloud: {}\n": "cloud: {}\n" + DATABASE.replace("SECRETS", str(user.folder / "secrets"))})
     for chain in ("neutron.deploy_projects", "nova.deploy_instances", "site.deploy_database"):
         measured(f"{chain}: {well(user.run(chain)).duration:.0f} s")
