@@ -110,7 +110,7 @@ def user(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> 
     known = f"known_hosts: {lab.spec.state}/known_hosts"
     login = f"connection_options: {{ssh: {{extras: {{{known}, client_keys: [{lab.spec.state}/id_ed25519]}}}}}}"
     user.edit("defaults", {"username: root": f"username: root\n{login}"})
-    user.edit("groups", {"        client_keys:": f"        {known}\n        client_keys:"})
+    user.edit("groups", {"        client_keys:": f"        {known}\n        connect_timeout: 120\n        client_keys:"})
     kernel = f"root=/dev/vda rw {KERNEL_PARAMETERS} {EMULATION_PARAMETERS} no_timer_check"
     with debian_mirror(lab), served(image) as url:
         files = (f"{url}/disk.qcow2", f"kernel: {image}/vmlinuz", f"initrd: {image}/initrd.img", f"kernel_cmdline: {kernel}")
