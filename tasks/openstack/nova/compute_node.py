@@ -41,7 +41,13 @@ for vm in $(virsh -c qemu:///system list --all --uuid); do
     if virsh -c qemu:///system dumpxml "$vm" | grep -q openstack.org/xmlns/libvirt/nova; then echo nova; else echo other; fi
 done
 """
-_VISIBLE = 'for folder; do if runuser -u nova -- test -x "$folder"; then echo "$folder"; fi; done'
+# A pool may be a folder that Nova needs: virt-manager creates pools for the folders of instances.
+_VISIBLE = """
+for folder; do
+    case /var/lib/nova/ in "${folder%/}"/*) continue ;; esac
+    if runuser -u nova -- test -x "$folder" -a ! -w "$folder"; then echo "$folder"; fi
+done
+"""
 _REGISTER = Path(__file__).with_name("register_compute.sh").read_text(encoding="utf-8")
 _REPORT_SECONDS, _PAUSE = 60.0, 1.0
 
