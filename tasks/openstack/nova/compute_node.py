@@ -38,7 +38,8 @@ _DISCOVER = ("runuser", "-u", "nova", "--", "nova-manage", "cell_v2", "discover_
 _OWNERS = """
 ! systemctl is-active --quiet nova-compute || exit 0
 for vm in $(virsh -c qemu:///system list --all --uuid); do
-    if virsh -c qemu:///system dumpxml "$vm" | grep -q openstack.org/xmlns/libvirt/nova; then echo nova; else echo other; fi
+    xml=$(virsh -c qemu:///system dumpxml "$vm") || exit
+    case $xml in *openstack.org/xmlns/libvirt/nova*) echo nova ;; *) echo other ;; esac
 done
 """
 # A pool may be a folder that Nova needs: virt-manager creates pools for the folders of instances.
