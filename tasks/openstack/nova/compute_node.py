@@ -35,6 +35,8 @@ WHERE `binary` = 'nova-compute' AND deleted = 0"""
 _REPORTED = "SELECT host FROM compute_nodes WHERE deleted = 0"
 _MAPPED = "SELECT host FROM host_mappings"
 _DISCOVER = ("runuser", "-u", "nova", "--", "nova-manage", "cell_v2", "discover_hosts")
+# 2: nova-scheduler added the same host at the same moment. It does so every minute (nova/cmd/manage.py, HostMappingExists).
+_DISCOVERED = (0, 2)
 _OWNERS = """
 ! systemctl is-active --quiet nova-compute || exit 0
 for vm in $(virsh -c qemu:///system list --all --uuid); do
@@ -178,15 +180,12 @@ def discover_hosts(task: Task) -> Result[tuple[str, ...]]:
         node.gate.wait(_PAUSE, f"{', '.join(found.unreported)} to report")
         found = read_hosts()
     if new := (*found.new, *(found.unreported if node.dry_run else ())):
-        node.change(
-            *_DISCOVER,
-            description=f"add {', '.join(new)} to Nova's cell",
-            idempotent=True,
-        )
+        node.change(*_DISCOVER, description=f"add {', '.join(new)} to Nova's cell", exit_codes=_DISCOVERED, idempotent=True)
         found = found if node.dry_run else read_hosts()
     if found.new and not node.dry_run:
         # Epoxy restores the old record of a removed node, which still says "mapped". So the command above skips the node.
-        node.change(*_DISCOVER, "--by-service", description=f"return {', '.join(found.new)} to Nova's cell", idempotent=True)
+        description = f"return {', '.join(found.new)} to Nova's cell"
+        node.change(*_DISCOVER, "--by-service", description=description, exit_codes=_DISCOVERED, idempotent=True)
         found = read_hosts()
     if not node.dry_run and (outside := (*found.new, *found.unreported)):
         raise RefusedError(

@@ -76,6 +76,13 @@ def test_a_node_that_has_not_reported_yet_is_waited_for(called: Path, monkeypatc
     assert run(nova, monkeypatch).changed == ()
 
 
+def test_the_scheduler_adds_the_node_at_the_same_moment(called: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """nova-manage then ends with exit code 2. The node is in the cell, so the task succeeds."""
+    runuser = called.with_name("runuser")
+    runuser.write_text(f"{runuser.read_text()}exit 2\n")
+    assert run(Nova(called, ComputeHosts(ALIVE, frozenset({"n1"}), frozenset())), monkeypatch).ok
+
+
 def test_a_node_that_is_not_added_to_the_cell(called: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A node that is not added is an error. A stopped node delays nothing, and a dry run does not wait."""
     silent = ComputeHosts(ALIVE, frozenset(), frozenset())
