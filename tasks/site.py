@@ -18,7 +18,7 @@ from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.loadbalancer.haproxy import install_on_new_host as install_haproxy
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
-from nornir_stack.tasks.openstack.cloud import CLOUD, INSTANCES, cloud_settings, read_cloud
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, INSTANCES, cloud_settings, read_cloud
 from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.hardware import check_hardware, read_hardware
@@ -133,7 +133,7 @@ def read_site(task: Task) -> Result[DeclaredSite]:
     site = DeclaredSite(
         vms=bool(hypervisors),
         uplinks=any(settings_of(host, UplinkSettings).networks for host in hypervisors),
-        databases=bool((DB - INSTANCES).resolve(inventory)),  # instances need the cloud first
+        databases=bool(CLOUD_DB.resolve(inventory)),
         objects=bool(get_layout(inventory).devices),
         networks=bool(neutron.provider_networks),
         projects=bool(neutron.projects),

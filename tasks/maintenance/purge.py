@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Chain, MySqlClient, Node, Plan, RefusedError, Stage, UsageError, bind, hosts, role, sh
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
+from nornir_stack.tasks.openstack.cloud import CLOUD_DB
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.text import did_you_mean
 
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.services.service import Purge
 
 
-CONTROLLER, DB = role("controller"), role("db")
+CONTROLLER = role("controller")
 _PROGRAMS = 'for program; do command -v "$program" >/dev/null && echo "$program"; done; :'
 _COLUMNS = (
     "SELECT TABLE_SCHEMA AS a, TABLE_NAME AS b FROM information_schema.COLUMNS"
@@ -72,8 +73,8 @@ def purge(*, days: int = 90, services: Sequence[str] = (), rows: int = 1000, bat
     look = bind(count_deleted_rows, days=days)
     return Chain(
         "maintenance.purge",
-        Plan("count", look, decide, DB | CONTROLLER),
-        Plan("count again", look, partial(report_remaining, services=tuple(services)), DB | CONTROLLER),
+        Plan("count", look, decide, CLOUD_DB | CONTROLLER),
+        Plan("count again", look, partial(report_remaining, services=tuple(services)), CLOUD_DB | CONTROLLER),
     )
 
 
@@ -82,7 +83,7 @@ def count_deleted_rows(task: Task, *, days: int) -> Result[DeletedRows]:
     node = Node(task)
     inventory = task.nornir.inventory
     programs = tuple(node.read(sh(_PROGRAMS, *(one.program for one in PURGES.values()), label="find the purge commands")).lines)
-    if node.name not in (DB.resolve(inventory) or CONTROLLER.resolve(inventory)):
+    if node.name not in (CLOUD_DB.resolve(inventory) or CONTROLLER.resolve(inventory)):
         return node.result(DeletedRows(programs=programs))
     sql = MySqlClient(node)
     day = str(sql.read(_DAY, days)[0]["day"])

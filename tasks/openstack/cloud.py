@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 CLOUD = role("cloud")
 INSTANCES = role("instance")  # hosts that run in this cloud, so its own services cannot need them
+CLOUD_DB, CLOUD_BALANCERS = role("db") - INSTANCES, role("loadbalancer") - INSTANCES
 S = TypeVar("S", bound=Settings)
 T = TypeVar("T")
 

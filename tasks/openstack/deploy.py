@@ -11,7 +11,7 @@ from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, initiator_name
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.databases import databases, local_database
 from nornir_stack.tasks.openstack.deployment.downloads import download_node_packages
 from nornir_stack.tasks.openstack.deployment.https import (
@@ -49,7 +49,6 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.member import Member
     from nornir_stack.tasks.openstack.service_probe import HostServices
 
-DATABASE = role("db")
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200
 _TRUST = "{file} on {host}. Import it in your browser, and name it in clouds.yaml (cacert) or OS_CACERT"
@@ -261,7 +260,7 @@ def _check_services(types: tuple[str, ...], timeout: float) -> Check[HostService
 def _databases(members: tuple[str, ...]) -> Chain | Stage:
     if not members:
         return Stage("databases", [local_database, databases], CONTROLLER)
-    return Chain("databases", Plan("members", member_status, _on_synced_member, DATABASE))
+    return Chain("databases", Plan("members", member_status, _on_synced_member, CLOUD_DB))
 
 
 def _on_synced_member(members: Survey[Member]) -> Chain:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Node, role, settings_of, sh
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
+from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, ProbeResult, http_get, probe_service
 
 if TYPE_CHECKING:
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result, Survey
 
-SERVICE_HOSTS = role("controller") | role("storage") | role("network") | role("compute") | role("loadbalancer")
+SERVICE_HOSTS = role("controller") | role("storage") | role("network") | role("compute") | CLOUD_BALANCERS
 # Default ports (OpenStack's install guide, "Firewalls and default ports").
 PORTS = {
     5000: "identity",

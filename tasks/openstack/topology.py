@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Secret, UsageError, role, settings_of
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.openstack.cloud import INSTANCES
+from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS, CLOUD_DB
 from nornir_stack.tasks.openstack.services.nova import ConsoleProxy
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.settings import CinderSettings, OpenStackSettings
@@ -135,7 +135,7 @@ def get_topology(inventory: Inventory) -> Topology:
     if own.secret is None or own.admin_password is None:
         raise UsageError(f"{host.name}: openstack.secret or openstack.admin_password is missing. Add both to the inventory.")
     address = address_of(host)
-    members = (role("db") - INSTANCES).resolve(inventory)
+    members = CLOUD_DB.resolve(inventory)
     storage = {name: settings_of(inventory.hosts[name], CinderSettings) for name in STORAGE.resolve(inventory)}
     return Topology(
         controller=host.name,
@@ -185,7 +185,7 @@ def console_proxy(host: Host) -> ConsoleProxy:
 
 
 def _listener_address(inventory: Inventory, name: str) -> tuple[str, int]:
-    balancers = (role("loadbalancer") - INSTANCES).resolve(inventory)
+    balancers = CLOUD_BALANCERS.resolve(inventory)
     if not balancers:
         raise UsageError(
             "The inventory has a Galera cluster but no load balancer. OpenStack needs one address for its databases."

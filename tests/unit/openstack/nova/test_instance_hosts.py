@@ -23,6 +23,7 @@ from nornir_stack.tasks.openstack.nova.instance_plan import InstanceState
 from nornir_stack.tasks.openstack.nova.instances import _plan_instances, trust_host_keys
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift, find_drift, plan_deletion
+from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS
 from nornir_stack.tasks.openstack.topology import get_topology
 
 if TYPE_CHECKING:
@@ -201,7 +202,7 @@ def test_host_keys_come_from_the_console(tmp_path: Path, monkeypatch: pytest.Mon
 
 
 def test_a_load_balancer_may_use_its_virtual_ip(tmp_path: Path) -> None:
-    """The virtual IP is declared once, for the load balancers. Both may name the same floating IP."""
+    """The virtual IP is declared once, for the load balancers. Both may name the same floating IP. The cloud does not need them."""
     balancer = {
         "virtual_address": "10.1.0.5",
         "network": "main",
@@ -216,3 +217,4 @@ def test_a_load_balancer_may_use_its_virtual_ip(tmp_path: Path) -> None:
     assert loaded.problems == ()
     found = {name: str(each.virtual_ip) for name, each in declared_instances(loaded.inventory).items() if each.virtual_ip}
     assert found == {"lb1": "10.1.0.5", "lb2": "10.1.0.5"}
+    assert SERVICE_HOSTS.resolve(loaded.inventory) == ("c1",)
