@@ -137,7 +137,7 @@ def _check_declarations(node: Node, inventory: Inventory, vms: Mapping[str, VmSe
             check_not_paused(domain)
         for kind, names, known in (
             ("image", [vm.image], settings.images),
-            ("pool", [vm.pool], settings.pools),
+            ("pool", [vm.pool, *vm.disk_pools.values()], settings.pools),
             ("network", list(vm.networks), settings.networks),
         ):
             if missing := [each for each in names if each not in known]:
@@ -167,8 +167,8 @@ def _create_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
     settings = settings_of(node.host, HypervisorSettings)
     image = image_files(settings.images[vm.image], str(settings.pools[settings.image_pool].path))
     disks = desired_disks(host, vm, node.host, image)
-    existing = state.volumes.get(vm.pool, {})
-    if found := [existing[disk.volume_name].path for disk in disks.values() if disk.volume_name in existing]:
+    existing = (state.volumes.get(disk.pool, {}).get(disk.volume_name) for disk in disks.values())
+    if found := [volume.path for volume in existing if volume]:
         raise RefusedError(f"{host.name}: {', '.join(found)} exists already. Move or delete this disk.")
     check_disk_fits_image(host.name, disks["root"], state.volumes.get(settings.image_pool, {}).values())
     private, public = hostkeys.generate_host_key()

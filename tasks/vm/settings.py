@@ -140,7 +140,8 @@ class VmSettings:
     """A VM: its hypervisor, image, sizes, disks and networks.
 
     `networks` are the libvirt networks of its NICs, in order, each with the address of the VM or null. `disks` are more
-    disks by name and size. The VM finds them at /dev/disk/by-id/virtio-NAME. The roles of the host determine `cpus`, `memory`
+    disks by name and size. The VM finds them at /dev/disk/by-id/virtio-NAME. New disks are created in `pool`, unless
+    `disk_pools` has another pool for their name. The roles of the host determine `cpus`, `memory`
     and `disk` if these are not declared. `name_servers` and `search_domains` are those of the networks by default, and of the
     hypervisor if these have none. They hold for new VMs.
     """
@@ -154,6 +155,7 @@ class VmSettings:
     memory: Size | None = None
     disk: Size | None = None
     disks: Mapping[DiskName, Size] = field(default_factory=dict)
+    disk_pools: Mapping[DiskName, Name] = field(default_factory=dict)
     networks: Mapping[Name, Address | None]
     authorized_keys: tuple[PublicKey, ...]
     name_servers: tuple[Address, ...] = ()
@@ -166,6 +168,8 @@ class VmSettings:
             raise ValueError("a VM needs at least one network to be reachable")
         if reserved := RESERVED_DISKS & set(self.disks):
             raise ValueError(f"every VM has a disk {min(reserved)!r} already: choose another name")
+        if unknown := sorted(set(self.disk_pools) - set(self.disks)):
+            raise ValueError(f"disk_pools: {unknown[0]!r} is not in 'disks'{did_you_mean(unknown[0], self.disks)}")
 
     def addresses(self) -> Iterator[AddressClaim]:
         for name, address in self.networks.items():

@@ -41,13 +41,14 @@ def desired_disks(host: Host, vm: VmSettings, hypervisor: Host, image: ImageFile
         hypervisor: The host with the pools.
         image: The image of a new VM.
     """
-    pool = settings_of(hypervisor, HypervisorSettings).pools[vm.pool]
-    logical, raw = pool.volume_group is not None, pool.format == "raw"
+    pools = settings_of(hypervisor, HypervisorSettings).pools
     found = {}
     for serial, size in {"root": sizes_of(host, vm).disk, **vm.disks}.items():
+        pool = vm.disk_pools.get(serial, vm.pool)
+        logical, raw = pools[pool].volume_group is not None, pools[pool].format == "raw"
         origin = image.disk if image and serial == "root" else ""
         found[serial] = VolumeSpec(
-            pool=vm.pool,
+            pool=pool,
             name=volume_of(host.name, serial),
             size=size,
             logical=logical,

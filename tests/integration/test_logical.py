@@ -92,7 +92,8 @@ def hypervisor(group: str, digest: str) -> dict[str, Any]:
 
 def declare_vm(nr: Nornir, folder: Path, key: str) -> None:
     """Add the VM to the inventory."""
-    vm = {"cpus": 1, "memory": "64M", "disk": "64M", "disks": {"data": "32M"}, "pool": "disks", "image": "sector"}
+    vm = {"cpus": 1, "memory": "64M", "disk": "64M", "disks": {"data": "32M", "logs": "8M"}, "image": "sector"}
+    vm |= {"pool": "disks", "disk_pools": {"logs": "images"}}
     vm |= {"networks": {"inner": ADDRESS}, "authorized_keys": [key], "hypervisor": "hv1", "console": "none"}
     extras = {"known_hosts": str(folder / "known_hosts"), "config": [], "connect_timeout": 5}
     defaults = nr.inventory.defaults
@@ -145,7 +146,7 @@ def ran_from(nr: Nornir, name: str) -> bool:
 
 
 def test_disks_are_logical_volumes(nr: Nornir) -> None:
-    """The root disk is a copy of the image. Disks grow while the VM runs."""
+    """The root disk is a copy of the image. A disk can have its own pool. Disks grow while the VM runs."""
     groups = Chain("groups", Stage("groups", [volume_groups], hosts(*GROUPS)))
     assert good(groups.run(nr)).changed
     assert not good(groups.run(nr)).changed
@@ -153,6 +154,7 @@ def test_disks_are_logical_volumes(nr: Nornir) -> None:
     wait_for(lambda: ran_from(nr, "hv1"), WITHIN, "the VM's program")
     before = inside(nr, "hv1", STATE)
     assert "<source dev='/dev/vg-one/vm1-root'" in before
+    assert f"<source file='{FOLDER}/vm1-logs.qcow2'" in before
     assert not good(made().run(nr)).changed
     assert inside(nr, "hv1", STATE) == before
 
@@ -183,7 +185,8 @@ def test_logical_volumes_migrate(nr: Nornir) -> None:
     )
     assert (volumes(nr, "hv1"), volumes(nr, "hv2")) == (["vm1-data", "vm1-root"], ["vm1-data", "vm1-root"])
     assert inside(nr, "hv1", "virsh domstate vm1") == "shut off"
-    assert "<source dev='/dev/vg-two/vm1-root'" in inside(nr, "hv2", "virsh dumpxml vm1")
+    moved = inside(nr, "hv2", "virsh domblklist vm1").split()
+    assert {"/dev/vg-two/vm1-root", f"{FOLDER}/vm1-logs.qcow2"} <= set(moved)
     assert not good(made().run(nr)).changed
 
     away = Chain("away", Stage("away", [bind(delete, vm="vm1")], hosts("hv1")))

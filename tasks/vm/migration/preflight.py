@@ -21,6 +21,7 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
 )
 from nornir_stack.tasks.vm.lifecycle import extra_state, get_domain, read_domains
 from nornir_stack.tasks.vm.networks import vms_of
+from nornir_stack.tasks.vm.naming import volume_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import seed_pool, sizes_of
 from nornir_stack.tasks.vm.volumes import map_volumes
@@ -173,7 +174,10 @@ def target_path(settings: HypervisorSettings, declared: VmSettings, vm: str, pat
 
 def target_pool(settings: HypervisorSettings, declared: VmSettings, vm: str, path: str) -> str:
     """Return the pool that a disk of a VM gets on this hypervisor."""
-    return seed_pool(settings, declared) if path.endswith(f"/{vm}-seed.raw") else declared.pool
+    if path.endswith(f"/{vm}-seed.raw"):
+        return seed_pool(settings, declared)
+    volume = path.rpartition("/")[2].removesuffix(".qcow2").removesuffix(".raw")
+    return next((pool for disk, pool in declared.disk_pools.items() if volume_of(vm, disk) == volume), declared.pool)
 
 
 def space_problems(sizes: Mapping[str, int], disks: frozenset[str], lines: Sequence[str]) -> list[str]:
