@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,9 @@ from nornir_stack.lab.images import MIRROR_URL, bootstrap, cached_build
 from nornir_stack.tasks.vm.images import BASE_PACKAGES
 from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.vm_image import apt_sources
+from tests import ROOT
 from tests.integration.cloud_lab import enter
-from tests.integration.test_cloud_instance import CLOUD_INIT, NO_OFFLOAD, TAPS
+from tests.integration.test_cloud_instance import CLOUD_INIT, TAPS
 from tests.vm.image import write_disk
 
 if TYPE_CHECKING:
@@ -31,20 +33,15 @@ NICS = {
     "host1": {"to-control": "control", "to-data": "data"},
     **{name: {"eth0": "control", "eth1": "data"} for name in CONTAINERS},
 }
+IMAGE, IMAGE_SOURCE = "/srv/image", "http://127.0.0.1:8000/disk.qcow2"
+# Open vSwitch in userspace does not complete checksums, so the instance must.
+NO_OFFLOAD = "virtio_net.csum=0 virtio_net.gso=0"
+_INSTALL = f"""
+set -e
+PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels /root/checkout/scripts/install libvirt openstack
+systemd-run --quiet python3 -m http.server --bind 127.0.0.1 --directory {IMAGE}
+"""
 _MIRROR = MIRROR_URL.removeprefix("http://")
-# An emulated instance would need minutes to install them. Their services are disabled.
-_SERVERS = (
-    "mariadb-server",
-    "mariadb-backup",
-    "socat",
-    "rsync",
-    "zstd",
-    "curl",
-    "haproxy",
-    "keepalived",
-    "libapache2-mod-php",
-    "php-mysql",
-)
 # Arguments: the line for /etc/hosts, and apt's sources. In a container, QEMU can use neither control groups nor namespaces.
 _MACHINE = r"""
 set -e
@@ -85,17 +82,15 @@ systemctl restart systemd-networkd ssh
 
 def instance_image() -> Path:
     """Build a Debian 13 with cloud-init, once. Return the folder with `disk.qcow2`, `vmlinuz` and `initrd.img`."""
-    packages = (*BASE_PACKAGES, "cloud-init", "cloud-guest-utils", "netplan.io", "systemd-resolved", *_SERVERS)
+    packages = (*BASE_PACKAGES, "cloud-init", "cloud-guest-utils", "netplan.io", "systemd-resolved")
     with cached_build("instance", "trixie", *packages) as (folder, new):
         if new is not None:
             tree = new / "tree"
             new.mkdir()
             bootstrap(tree, "trixie", packages)
-            run("systemctl", f"--root={tree}", "disable", "mariadb", "haproxy", "keepalived", "apache2", "rsync")
             (tree / "etc/resolv.conf").unlink()
             (tree / "etc/resolv.conf").symlink_to("../run/systemd/resolve/stub-resolv.conf")
             (tree / "etc/cloud/cloud.cfg.d/99-trial.cfg").write_text(f"{CLOUD_INIT}ssh_genkeytypes: [ed25519]\n")
-            (tree / "etc/systemd/network/10-plain.link").write_text(NO_OFFLOAD)
             for name in ("vmlinuz", "initrd.img"):
                 shutil.copy(tree / name, new / name)
             write_disk(tree, new / "raw", free_mib=100)
@@ -117,10 +112,20 @@ def debian_mirror(lab: Lab) -> Iterator[None]:
 
 
 def prepare_machine(lab: Lab) -> None:
-    """Give the machine Debian's mirror. Its VMs and instances get the mirror's address from libvirt's name server."""
+    """Give the machine Debian's mirror, nornir-stack and the image for instances.
+
+    Its VMs and instances get the mirror's address from libvirt's name server.
+    """
     sources = "\n".join(apt_sources("trixie", f"{MIRROR_URL}/debian"))
     enter(lab, "host1", _MACHINE, f"{lab.spec.gateway} {_MIRROR}", sources)
     enter(lab, "host1", TAPS)
+    root = lab.container("host1").root
+    shutil.copytree(instance_image(), root / IMAGE[1:])
+    shutil.copytree(ROOT, root / "root/checkout", symlinks=True, ignore=shutil.ignore_patterns(".*", "__pycache__", "tests"))
+    download = (sys.executable, "-m", "pip", "download", "--quiet", "--dest", str(root / "root/wheels"))
+    run(*download, "--python-version=3.13", "--only-binary=:all:", f"{root}/root/checkout[openstack]", "setuptools", "wheel")
+    run(*download, "--no-deps", "--no-binary=libvirt-python", "libvirt-python")
+    enter(lab, "host1", _INSTALL)
 
 
 def replace_vms(lab: Lab) -> None:
