@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from nornir_stack import Node, RefusedError, sh
 from nornir_stack.text import format_diff
@@ -29,10 +29,24 @@ _MODES: dict[str, SelinuxMode] = {
 }
 
 
-def selinux_mode(task: Task) -> Result[SelinuxMode]:
-    """Show the mode of SELinux: enforcing, permissive, disabled or absent."""
+def selinux_mode(task: Task, *, to: Literal["enforcing", "permissive"] | None = None) -> Result[SelinuxMode]:
+    """Show the mode of SELinux: enforcing, permissive, disabled or absent.
+
+    Args:
+        to: Change the mode until the next boot.
+
+    Raises:
+        RefusedError: The host should enforce, but its SELinux is disabled or absent.
+    """
     node = Node(task)
-    return node.result(_read_mode(node))
+    mode = _read_mode(node)
+    is_active = mode in {"enforcing", "permissive"}
+    if to == "enforcing" and not is_active:
+        raise RefusedError(f"{node.name}: SELinux is {mode}. It needs a policy, labels on all files and a reboot.")
+    if to and is_active and to != mode:
+        node.change("setenforce", to, description=f"make SELinux {to} until the next boot", idempotent=True)
+        mode = to
+    return node.result(mode)
 
 
 def file_context(task: Task, *, path: str, type: str) -> Result[str] | Result[None]:  # noqa: A002  the word of SELinux

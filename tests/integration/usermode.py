@@ -40,7 +40,7 @@ _ALIEN = "qemu-system-*"
 _KEPT = "qemu-system-x86_64"
 _FREE_MIB = 2048
 _BOOT_SECONDS = 900.0
-_WORDS = ("root=/dev/ubda", "rw", "con=null", "con0=null,fd:1", "panic=-1", "security=apparmor")
+_WORDS = ("root=/dev/ubda", "rw", "con=null", "con0=null,fd:1", "panic=-1")
 # The VM restarts its own process. Sometimes a signal then kills it, because no process handles the signal any longer.
 _AGAIN = """
 ulimit -c 0
@@ -157,7 +157,9 @@ def _patient(path: Path, *more: str) -> None:
 
 
 @contextmanager
-def running(lab: Lab, machine: Machine, *, memory_mib: int = 4096, cards: int = 1) -> Iterator[subprocess.Popen[bytes]]:
+def running(
+    lab: Lab, machine: Machine, *, memory_mib: int = 4096, cards: int = 1, security: str = "apparmor"
+) -> Iterator[subprocess.Popen[bytes]]:
     """Boot the VM, and wait for ssh. Kill the VM at the end. A reboot inside the VM works.
 
     All NICs (`eth0`, `eth1`, ...) are on the lab's bridge. The first has the VM's address.
@@ -167,7 +169,7 @@ def running(lab: Lab, machine: Machine, *, memory_mib: int = 4096, cards: int = 
         for card in range(cards):
             tap = stack.enter_context(_plugged(f"tap{card}-{lab.spec.name}-{machine.number}", lab.spec.bridge))
             words.append(f"eth{card}=tuntap,{tap},52:54:00:77:{card:02x}:{machine.number + 1:02x}")
-        words += [f"umid={machine.name}", f"uml_dir={machine.console.parent}"]
+        words += [f"security={security}", f"umid={machine.name}", f"uml_dir={machine.console.parent}"]
         # Each process of the VM is also a process of this machine. All end with the first one.
         alone = ("setpriv", "--pdeathsig", "KILL", "unshare", "--fork", "--pid", "--kill-child", "--mount-proc")
         argv = [*alone, *on_one_processor(machine.number), "sh", "-c", _AGAIN, str(machine.console), KERNEL, *words]

@@ -1,4 +1,4 @@
-"""SELinux with stub programs in the PATH of a real shell. No host of the tests has SELinux."""
+"""SELinux with stub programs in the PATH of a real shell. tests/integration/test_selinux.py has a real host."""
 
 from __future__ import annotations
 
@@ -93,6 +93,13 @@ def test_file_context(nr: Nornir, stubs: Stubs) -> None:
     stubs.mode = "Disabled"
     assert run(nr, selinux_mode).value(selinux_mode, "db1") == "disabled"
     assert run(nr, file_context, **wanted).hosts["db1"] is Status.SKIPPED
+
+
+def test_the_mode_of_a_host_without_selinux(nr: Nornir, stubs: Stubs) -> None:
+    """It denies nothing already, and cannot enforce."""
+    stubs.mode = "Disabled"
+    assert run(nr, selinux_mode, to="permissive").hosts["db1"] is Status.OK
+    assert "SELinux is disabled" in run(nr, selinux_mode, to="enforcing").stage("it").host("db1").error
 
 
 def test_semanage_is_missing(nr: Nornir, stubs: Stubs) -> None:
