@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import os
 import socket
-import threading
 import time
 from functools import partial
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import asyncssh
 
+from nornir_stack.caching import shared_cache
 from nornir_stack.changes import PLACE
 from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
@@ -168,15 +168,12 @@ def _default_known_hosts() -> list[str]:
 def _read_known_hosts(files: Sequence[str]) -> asyncssh.SSHKnownHosts:
     """Read files with host keys, and again only if they changed. Otherwise each connection would read the keys of all hosts."""
     states = tuple((name, (now := Path(name).expanduser().stat()).st_mtime_ns, now.st_ino, now.st_size) for name in files)
-    with _known_hosts_lock:
-        if states not in _known_hosts:
-            _known_hosts.clear()
-            _known_hosts[states] = asyncssh.read_known_hosts(files)
-        return _known_hosts[states]
+    return _parse_known_hosts(states)
 
 
-_known_hosts_lock = threading.Lock()
-_known_hosts: dict[object, asyncssh.SSHKnownHosts] = {}
+@shared_cache(size=1)
+def _parse_known_hosts(states: tuple[tuple[str, int, int, int], ...]) -> asyncssh.SSHKnownHosts:
+    return asyncssh.read_known_hosts([name for name, *_ in states])
 
 
 class SshTransport:

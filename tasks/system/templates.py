@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 import re
 import traceback
-from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from jinja2 import Environment, FunctionLoader, StrictUndefined, TemplateError, TemplateSyntaxError
 
 from nornir_stack import Node, Secret, UsageError
+from nornir_stack.caching import shared_cache
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -53,7 +53,7 @@ def template(
     return node.result(node.write_file(path, content, mode=mode, owner=owner, backup=backup))
 
 
-@lru_cache(maxsize=64)
+@shared_cache(size=64)
 def _compile(name: str, text: str) -> Template:
     """Compile a template once for all hosts. This takes much longer than to render it."""
     environment = Environment(

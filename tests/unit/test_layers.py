@@ -42,6 +42,7 @@ ENGINE = (
         "commands",
         "entry_points",
         "paths",
+        "caching",
         "text",
         "secret",
         "errors",

@@ -1,0 +1,31 @@
+"""Compute a value once for all hosts."""
+
+from __future__ import annotations
+
+import threading
+from functools import lru_cache, wraps
+from typing import TYPE_CHECKING, TypeVar
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable
+
+T = TypeVar("T")
+
+
+def shared_cache(*, size: int) -> Callable[[Callable[..., T]], Callable[..., T]]:
+    """Keep the last `size` results of a function, by its arguments. A thread waits while another one computes.
+
+    With `lru_cache` alone, all hosts of a stage would miss the cache at the same moment, and each would compute the value.
+    """
+
+    def decorate(function: Callable[..., T]) -> Callable[..., T]:
+        cached, lock = lru_cache(maxsize=size)(function), threading.Lock()
+
+        @wraps(function)
+        def call(*arguments: Hashable) -> T:
+            with lock:
+                return cached(*arguments)
+
+        return call
+
+    return decorate
