@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
@@ -136,7 +135,7 @@ def _parse_mounts(text: str) -> tuple[Mount, ...]:
     """Parse the output of findmnt. File systems without a size, such as proc, are left out."""
     found = []
     for line in text.splitlines():
-        row = dict(word.partition("=")[::2] for word in shlex.split(line.replace("\\x", "\\\\x")))  # a blank is \x20
+        row = dict(re.findall(r'(\w+)="([^"]*)"', line))  # a quote is \x22
         if row.get("SIZE", "0") not in {"", "0"}:
             path = re.sub(r"\\x([0-9a-f]{2})", lambda hit: chr(int(hit[1], 16)), row["TARGET"])
             size, free = int(row["SIZE"]), int(row["AVAIL"] or 0)
