@@ -21,7 +21,7 @@ from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.mounts import require_mount
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import service, service_status
+from nornir_stack.tasks.system.services import list_running, service
 from nornir_stack.text import parse_lists
 
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ def install_packages(task: Task) -> Result[Mapping[str, str]]:
     if galera.data_mount:
         require_mount(task, unit=product.unit, path=galera.data_mount)
     # Install the backup tool together with the server, so that both have the same version. galera.backup adds it to a running one.
-    needed = galera.sst_method != "rsync" or not service_status(task, unit=product.unit).value.running
+    needed = galera.sst_method != "rsync" or not list_running(node, [product.unit])
     versions = install_without_server_upgrade(task, *product.packages, *((product.backup,) if needed else ()))
     if galera.product == "mariadb" and not node.dry_run:
         check_release(node.name, versions.value.get(product.packages[0]))
