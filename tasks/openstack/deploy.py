@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, bind, hosts, role
+from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, bind, hosts
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, initiator_name
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status

@@ -20,8 +20,8 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
     target_of,
 )
 from nornir_stack.tasks.vm.lifecycle import extra_state, get_domain, read_domains
-from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.naming import volume_of
+from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import seed_pool, sizes_of
 from nornir_stack.tasks.vm.volumes import map_volumes
