@@ -86,6 +86,7 @@ PUBLIC = (
     "nornir_stack.settings",
     "nornir_stack.inventory",
     "nornir_stack.text",
+    "nornir_stack.caching",
     "nornir_stack.remote_files.ini",
 )
 # Methods that people expect on these classes: Chain.run, also in a notebook, and Report._repr_html_.
