@@ -70,7 +70,7 @@ def _print(report: Report, kind: str) -> int:
 
 
 def _run(args: Namespace, nr: Nornir) -> Report:
-    chosen = parse_selection(args.limit, nr.inventory) if args.limit else shell_hosts
+    chosen = parse_selection(args.limit, nr.inventory) if args.limit is not None else shell_hosts
     chain = Chain("exec", Stage("command", [_task(args)], chosen))
     with show_run(args.verbose) as listener:
         # The outputs have the results, so only a terminal shows progress, and nothing of it stays. With -vv all lines stay.

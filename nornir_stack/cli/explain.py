@@ -46,7 +46,7 @@ def command(args: Namespace) -> int:
     values = arguments(entry.load(), args.words, name=entry.name)
     with open_inventory(args.inventory) as nr:
         chain = build_chain(entry, values, args.limit, nr)
-        limit = parse_selection(args.limit, nr.inventory) if args.limit else None
+        limit = parse_selection(args.limit, nr.inventory) if args.limit is not None else None
         print_line("\n".join(explain(entry, args.words, chain, nr.inventory, limit)))
     return 0
 

@@ -110,3 +110,10 @@ def test_an_unreachable_host_has_its_reason(capsys: pytest.CaptureFixture[str]) 
     stage = StageReport("command", "stage", Status.FAILED, (HostReport("db1", Status.UNREACHABLE, tasks=(task,)),))
     exec_command.print_outputs(Report("exec", "1", stages=(stage,)))
     assert capsys.readouterr().out == "db1: unreachable: the port is closed\n"
+
+
+def test_an_empty_limit_is_refused(place: Path) -> None:
+    """`--limit "$HOSTS"` with an empty variable does not select all hosts."""
+    assert main(["exec", f"touch {place}/ran", "--limit", ""]) == 2
+    assert not (place / "ran").exists()
+    assert main(["explain", "tests.unit.made_up:form", "--limit", ""]) == 2
