@@ -85,8 +85,12 @@ def _from_file(path: str) -> str:
 
 
 def _from_command(line: str) -> str:
+    # A pipe or file on stdin belongs to the caller, such as a `while read` loop. GnuPG needs a terminal to ask for a passphrase.
+    stdin = None if os.isatty(0) else subprocess.DEVNULL
     try:
-        done = subprocess.run(shlex.split(line), capture_output=True, encoding="utf-8", check=True, timeout=_COMMAND_SECONDS)
+        done = subprocess.run(
+            shlex.split(line), stdin=stdin, capture_output=True, encoding="utf-8", check=True, timeout=_COMMAND_SECONDS
+        )
     except (OSError, subprocess.SubprocessError) as error:
         raise SecretError(type(error).__name__) from None
     except (ValueError, IndexError):

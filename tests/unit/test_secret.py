@@ -201,3 +201,11 @@ def test_what_nornir_logs_of_a_task_that_failed_is_masked(caplog: pytest.LogCapt
         fleet({"db": ["one"]}).run(task=fail)
     assert f"ValueError: one: {MASK}" in caplog.text
     assert VALUE not in caplog.text
+
+
+@pytest.mark.slow
+def test_a_command_leaves_stdin_to_the_caller() -> None:
+    """A command that reads stdin, as ssh does, does not take the remaining lines of a `while read` loop."""
+    code = "from nornir_stack.secret import Secret; Secret('cmd:sh -c \"cat; echo sesame-open\"').reveal(); print(input())"
+    done = subprocess.run([sys.executable, "-c", code], input="db2\n", capture_output=True, text=True, check=False)
+    assert done.stdout == "db2\n"
