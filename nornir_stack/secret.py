@@ -77,7 +77,7 @@ def _from_env(name: str) -> str:
 
 def _from_file(path: str) -> str:
     try:
-        return Path(path).expanduser().read_text("utf-8").rstrip("\n")
+        return Path(path).expanduser().read_text("utf-8-sig").rstrip("\n")
     except OSError as error:
         raise SecretError(str(error.strerror)) from None
     except (ValueError, RuntimeError):

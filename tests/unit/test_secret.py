@@ -209,3 +209,9 @@ def test_a_command_leaves_stdin_to_the_caller() -> None:
     code = "from nornir_stack.secret import Secret; Secret('cmd:sh -c \"cat; echo sesame-open\"').reveal(); print(input())"
     done = subprocess.run([sys.executable, "-c", code], input="db2\n", capture_output=True, text=True, check=False)
     assert done.stdout == "db2\n"
+
+
+def test_a_file_from_windows(tmp_path: Path) -> None:
+    """The byte order mark and the CR of an editor are not a part of the secret."""
+    (tmp_path / "app").write_bytes(b"\xef\xbb\xbf" + VALUE.encode() + b"\r\n")
+    assert Secret(f"file:{tmp_path}/app").reveal() == VALUE
