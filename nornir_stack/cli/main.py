@@ -12,11 +12,12 @@ import sys
 import traceback
 from argparse import _SubParsersAction
 from itertools import takewhile
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.output import escape_unencodable, exit_code, ignore_broken_pipe, print_error, print_line
 from nornir_stack.cli.parser import build
-from nornir_stack.errors import Interrupted, InventoryError, NornirStackError
+from nornir_stack.errors import Interrupted, InventoryError, NornirStackError, UsageError
 from nornir_stack.execution.signals import handled_signals
 
 if TYPE_CHECKING:
@@ -80,6 +81,7 @@ def run_command(args: Namespace) -> int:
     escape_unencodable()
     before = {number: signal.signal(number, _terminated) for number in handled_signals() if number != signal.SIGINT}
     try:
+        _check_home()
         module = importlib.import_module(f"nornir_stack.cli.{_MODULES.get(args.command, args.command)}")
         code: int = module.command(args)
         sys.stdout.flush()
@@ -92,6 +94,14 @@ def run_command(args: Namespace) -> int:
         for number, handler in before.items():
             signal.signal(number, handler)
     return code
+
+
+def _check_home() -> None:
+    """Raise UsageError if this user has no home folder. Nornir cannot be imported then."""
+    try:
+        Path.home()
+    except RuntimeError:
+        raise UsageError(f"The user with the ID {os.getuid()} does not have a home folder. Set the variable HOME.") from None
 
 
 def report_error(error: BaseException) -> int:

@@ -32,7 +32,11 @@ HOST_LOCK = "/run/lock/nornir-stack"
 def lock_owner(run: str, chain: str) -> str:
     """Describe a run in one line, for others who wait for its lock."""
     since = datetime.now(timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
-    return f"{getpass.getuser()}@{socket.gethostname()} pid {os.getpid()} since {since} for run {run} ({chain})"
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # containers often run with an ID that has no name
+        user = str(os.getuid())
+    return f"{user}@{socket.gethostname()} pid {os.getpid()} since {since} for run {run} ({chain})"
 
 
 def lock_host(host: Host, config: Config, who: str) -> str:

@@ -637,3 +637,15 @@ def test_names_complete_from_the_catalogue(monkeypatch: pytest.MonkeyPatch) -> N
     """Completion offers the names that `list` shows."""
     monkeypatch.setattr(catalogue, "entries", lambda: [Entry("made.form", "chain", FORM)])
     assert complete_names() == ["made.form"]
+
+
+def test_a_user_without_a_name(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    """A container can run with an ID that is not in /etc/passwd. A run needs only HOME, and asks for it."""
+    for name in ("LOGNAME", "USER", "LNAME", "USERNAME"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setattr("pwd.getpwuid", {}.__getitem__)
+    monkeypatch.setenv("HOME", "/")
+    assert main(["run", FORM]) == 0
+    monkeypatch.delenv("HOME")
+    assert main(["run", FORM]) == 2
+    assert "does not have a home folder. Set the variable HOME." in capsys.readouterr().err
