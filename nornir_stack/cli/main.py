@@ -15,7 +15,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack.cli.output import escape_unencodable, exit_code, ignore_broken_pipe, print_error, print_line
+from nornir_stack.cli.output import escape_unencodable, exit_code, ignore_broken_pipe, print_error, print_line, wait_for_readers
 from nornir_stack.cli.parser import build
 from nornir_stack.errors import Interrupted, InventoryError, NornirStackError, UsageError
 from nornir_stack.execution.signals import handled_signals
@@ -79,6 +79,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 def run_command(args: Namespace) -> int:
     """Run the module of a command. Turn every exception into a message and an exit code."""
     escape_unencodable()
+    wait_for_readers()
     before = {number: signal.signal(number, _terminated) for number in handled_signals() if number != signal.SIGINT}
     try:
         _check_home()

@@ -42,6 +42,13 @@ def escape_unencodable() -> None:
             stream.reconfigure(errors="backslashreplace")
 
 
+def wait_for_readers() -> None:
+    """Make stdout and stderr blocking. Some CI runners pass non-blocking pipes, and Python loses what does not fit into them."""
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(AttributeError, OSError, ValueError):  # closed, or not a file
+            os.set_blocking(stream.fileno(), True)
+
+
 def ignore_broken_pipe() -> None:
     """Discard what is left in stdout's buffer after its reader has ended (`| head`). Otherwise Python reports it at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -649,3 +649,16 @@ def test_a_user_without_a_name(monkeypatch: pytest.MonkeyPatch, capsys: pytest.C
     monkeypatch.delenv("HOME")
     assert main(["run", FORM]) == 2
     assert "does not have a home folder. Set the variable HOME." in capsys.readouterr().err
+
+
+def test_a_slow_reader_of_a_non_blocking_pipe_gets_the_whole_report() -> None:
+    """The report is larger than the pipe, and the reader begins late."""
+    reader, writer = os.pipe()
+    os.set_blocking(writer, False)
+    words = program("exec", "seq 40000", "--limit", "db1", "--output", "json")
+    with subprocess.Popen(words, cwd=ROOT, stdout=writer) as process, os.fdopen(reader, "rb") as pipe:
+        os.close(writer)
+        select.select([pipe], [], [], 60)
+        time.sleep(0.3)
+        text = pipe.read()
+    assert (process.returncode, json.loads(text)["chain"]) == (0, "exec")
