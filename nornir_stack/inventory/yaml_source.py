@@ -32,6 +32,8 @@ _CORE = "tag:yaml.org,2002:"
 _TEXT = "tag:yaml.org,2002:str"
 # ruamel.yaml notices these errors only some lines after their cause. Their context begins at the cause.
 _LATE_ERRORS = ("while scanning a simple key", "while scanning a quoted scalar", "while parsing a flow")
+# YAML 1.2 reads 0660 as 660, and YAML 1.1 as 432. As text it reaches the host as written. Settings for numbers refuse it.
+_LEADING_ZERO = re.compile(r"0[0-9]+")
 _KEY = re.compile(r"[^#]*:(\s|$)")
 _MAY_BE_SECRET = re.compile(r"pass|pw|secret|token|key|auth|credential|\S{40}", re.IGNORECASE)
 
@@ -167,7 +169,7 @@ class _Reader:
             return self._mapping(node, path)
         if isinstance(node, SequenceNode):
             return [self.value(item, (*path, index)) for index, item in enumerate(node.value)]
-        return node.value if tag == _TEXT else self._scalar(node)
+        return node.value if tag == _TEXT or _LEADING_ZERO.fullmatch(node.value) else self._scalar(node)
 
     def _mapping(self, node: MappingNode, path: DataPath) -> dict[str, Any]:
         result: dict[str, Any] = {}

@@ -23,6 +23,7 @@ from nornir_stack.errors import InventoryError
 from nornir_stack.inventory import host_rows, load, networks_of, yaml_source
 from nornir_stack.inventory.roles import EVERYONE
 from nornir_stack.secret import Secret
+from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from tests import CASES_DIR, ROOT
 
 FOLDER = CASES_DIR / "inventory"
@@ -242,3 +243,11 @@ def test_no_bytes_break_the_loader(content: bytes) -> None:
 def test_open_of_the_package() -> None:
     """`nornir_stack.open(folder)` is one call, for example in a notebook."""
     assert list(nornir_stack.open(EXAMPLE).inventory.hosts) == ["db1", "db2", "db3", "lb1", "web1"]
+
+
+def test_a_number_keeps_its_leading_zero(tmp_path: Path) -> None:
+    """A mode such as 0660 reaches a configuration file as written."""
+    hosts = "a: {hostname: a, data: {config: {files: {/etc/a.conf: {unix: {mode: 0660, workers: 0}}}}}}"
+    (tmp_path / "hosts.yaml").write_text(hosts)
+    host = nornir_stack.open(tmp_path).inventory.hosts["a"]
+    assert nornir_stack.settings_of(host, ConfigSettings).files["/etc/a.conf"]["unix"] == {"mode": "0660", "workers": 0}
