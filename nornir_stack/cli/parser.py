@@ -131,8 +131,20 @@ def _add_inventory(parser: argparse.ArgumentParser) -> None:
     _complete(folder, complete_folders)
 
 
+class _OnlyOnce(argparse.Action):
+    """Refuse a second use of an option. argparse would keep only the last value."""
+
+    def __call__(self, parser: argparse.ArgumentParser, args: argparse.Namespace, value: object, _: str | None = None) -> None:
+        if (first := getattr(args, self.dest)) is not None:
+            option = self.option_strings[0]
+            parser.error(f"{option} is given twice. Write one list: {option}={first},{value}")
+        setattr(args, self.dest, value)
+
+
 def _add_limit(parser: argparse.ArgumentParser, text: str) -> None:
-    limit = parser.add_argument("--limit", metavar="HOSTS", help=f"{text}. Exclude with a minus: --limit=-db3")
+    limit = parser.add_argument(
+        "--limit", action=_OnlyOnce, metavar="HOSTS", help=f"{text}. Exclude with a minus: --limit=-db3"
+    )
     _complete(limit, complete_limit)
 
 
