@@ -91,8 +91,18 @@ def _from_command(line: str) -> str:
         done = subprocess.run(
             shlex.split(line), stdin=stdin, capture_output=True, encoding="utf-8", check=True, timeout=_COMMAND_SECONDS
         )
-    except (OSError, subprocess.SubprocessError) as error:
-        raise SecretError(type(error).__name__) from None
+    except subprocess.CalledProcessError as error:
+        raise SecretError(
+            f"the command ended with exit code {error.returncode}. Run it as this user to see its error"
+        ) from None
+    except subprocess.TimeoutExpired:
+        raise SecretError(
+            f"the command did not end within {_COMMAND_SECONDS} s. Check that it does not ask for input"
+        ) from None
+    except OSError as error:
+        raise SecretError(
+            f"cannot start the program: {error.strerror}. Use its full path, since cron has a short PATH"
+        ) from None
     except (ValueError, IndexError):
         raise SecretError("it is not a valid command line, or its output is not UTF-8 text") from None
     return done.stdout.rstrip("\n")

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
 VALUE = "correct horse battery"
+NOT_IN_PATH = "No such file or directory. Use its full path, since cron has a short PATH"
 
 
 def test_from_environment(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -54,8 +55,11 @@ def test_from_command() -> None:
     [
         ("env:STACK_NOT_SET", "secret env:STACK_NOT_SET: the environment variable is not set"),
         ("file:/nowhere/app", "secret file:/nowhere/app: No such file or directory"),
-        ("cmd:false", "secret cmd:false: CalledProcessError"),
-        ("cmd:no-such-program-here", "secret cmd:no-such-program-here: FileNotFoundError"),
+        ("cmd:false", "secret cmd:false: the command ended with exit code 1. Run it as this user to see its error"),
+        (
+            "cmd:no-such-program-here",
+            f"secret cmd:no-such-program-here: cannot start the program: {NOT_IN_PATH}",
+        ),
         ("cmd:echo 'x", "secret cmd:echo 'x: it is not a valid command line, or its output is not UTF-8 text"),
         (
             r"cmd:printf '\377secret'",
