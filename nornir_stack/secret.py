@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import shlex
 import subprocess
+import threading
+import time
 from contextvars import ContextVar
 from pathlib import Path
 
@@ -12,6 +14,8 @@ from nornir_stack.errors import SecretError
 from nornir_stack.redaction import MASK, MIN_LENGTH, remember_secret
 
 _COMMAND_SECONDS = 30
+_command_lock = threading.Lock()
+_last_results: dict[str, tuple[float, str | SecretError]] = {}  # by command line, with the time of its end
 
 
 class Secret:
@@ -85,6 +89,26 @@ def _from_file(path: str) -> str:
 
 
 def _from_command(line: str) -> str:
+    """Run one command at a time, because password stores fail or ask again in parallel calls.
+
+    Threads that waited for the same command share its result, also an error. So many hosts take no longer than one.
+    """
+    asked = time.monotonic()
+    with _command_lock:
+        if line not in _last_results or _last_results[line][0] <= asked:
+            result: str | SecretError
+            try:
+                result = _run_command(line)
+            except SecretError as error:
+                result = error
+            _last_results[line] = time.monotonic(), result
+        _, result = _last_results[line]
+    if isinstance(result, SecretError):
+        raise SecretError(str(result))
+    return result
+
+
+def _run_command(line: str) -> str:
     # A pipe or file on stdin belongs to the caller, such as a `while read` loop. GnuPG needs a terminal to ask for a passphrase.
     stdin = None if os.isatty(0) else subprocess.DEVNULL
     try:

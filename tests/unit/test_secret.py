@@ -8,6 +8,7 @@ import logging
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 import pytest
@@ -219,3 +220,16 @@ def test_a_file_from_windows(tmp_path: Path) -> None:
     """The byte order mark and the CR of an editor are not a part of the secret."""
     (tmp_path / "app").write_bytes(b"\xef\xbb\xbf" + VALUE.encode() + b"\r\n")
     assert Secret(f"file:{tmp_path}/app").reveal() == VALUE
+
+
+def test_commands_run_one_at_a_time(tmp_path: Path) -> None:
+    """A store that fails in parallel calls serves all hosts. Hosts that wait share a call, and a later use has a new call."""
+    store = f"cmd:sh -c 'cd {tmp_path} && mkdir busy && sleep 0.2 && rmdir busy && echo >> calls && cat $0' "
+    for name in ("first", "second"):
+        (tmp_path / name).write_text(name)
+    names = ["first", "second"] * 4
+    with ThreadPoolExecutor(len(names)) as threads:
+        assert list(threads.map(lambda name: Secret(store + name).reveal(), names)) == names
+    assert len((tmp_path / "calls").read_text()) < len(names)
+    (tmp_path / "first").write_text("rotated")
+    assert Secret(store + "first").reveal() == "rotated"
