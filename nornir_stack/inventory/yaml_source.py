@@ -75,7 +75,9 @@ class Source:
 def read_source(path: Path) -> Source:
     """Read a file. A missing file is empty. Errors of the file are reported in the result, not raised."""
     source = Source(str(path))
-    if not path.exists():
+    if not path.exists() and not path.is_symlink():  # a link without a target is an error
+        if (other := path.with_suffix(".yml")).exists():
+            source.problems.append(Problem(str(other), 0, f"this file is not read. Rename it to {path.name}."))
         return source
     text = ""
     try:

@@ -251,3 +251,15 @@ def test_a_number_keeps_its_leading_zero(tmp_path: Path) -> None:
     (tmp_path / "hosts.yaml").write_text(hosts)
     host = nornir_stack.open(tmp_path).inventory.hosts["a"]
     assert nornir_stack.settings_of(host, ConfigSettings).files["/etc/a.conf"]["unix"] == {"mode": "0660", "workers": 0}
+
+
+def test_a_file_is_not_left_out_silently(tmp_path: Path) -> None:
+    """Without its defaults, a run would use other settings. So `defaults.yml` and a link without a target are errors."""
+    (tmp_path / "hosts.yaml").write_text("a: {hostname: a}")
+    (tmp_path / "defaults.yml").write_text("username: ops")
+    assert list(map(str, load(tmp_path).problems)) == [
+        f"{tmp_path}/defaults.yml: this file is not read. Rename it to defaults.yaml."
+    ]
+    (tmp_path / "defaults.yaml").symlink_to("gone")
+    (problem,) = load(tmp_path).problems
+    assert str(problem).startswith(f"{tmp_path}/defaults.yaml: cannot read the file:")
