@@ -238,7 +238,7 @@ class Chain:
 
         Args:
             nr: The whole inventory. Filtered copies are refused.
-            dry_run: Read the hosts and report the changes, but do not make them.
+            dry_run: Read the hosts and report the changes, but do not make them. Nornir's own `dry_run` also counts.
             limit: Change only these hosts, such as `db,lb1`. All hosts are still read.
             wait: Seconds to wait for the lock of another run.
             timeout: End each task on a host after this time in seconds. Shorter limits of the chain stay.

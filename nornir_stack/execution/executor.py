@@ -43,6 +43,7 @@ def execute(
     command: str = "",
 ) -> Report:
     """Run a chain, as `Chain.run` describes."""
+    dry_run = dry_run or nr.data.dry_run
     wanted = selected_hosts(chain, nr)
     require_installed(chain, nr.inventory)
     only = parse_selection(limit, nr.inventory) if isinstance(limit, str) else limit

@@ -942,3 +942,16 @@ def test_a_run_that_found_a_lock_is_on_record(nr: Nornir, monkeypatch: pytest.Mo
     with pytest.raises(LockedError):
         Chain("c", Stage("a", [look], DB)).run(nr, wait=0)
     assert "is locked by ops@desk" in read_report(list_runs()[-1]).error
+
+
+def test_the_dry_run_of_nornir_holds_for_a_chain(nr: Nornir) -> None:
+    """After `InitNornir(dry_run=True)`, a chain changes no host."""
+    made: list[str] = []
+
+    def change(task: Task) -> Result[None]:
+        ChangeGate(task).change("paint", lambda: made.append(task.host.name))
+        return Result(task.host, None, changed=True)
+
+    nr.data.dry_run = True
+    report = Chain("c", Stage("a", [change], DB)).run(nr)
+    assert (made, report.dry_run) == ([], True)
