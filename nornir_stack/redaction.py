@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import difflib
+import json
 import re
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
+from urllib.parse import quote, quote_plus
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -49,9 +51,16 @@ def find_secrets(data: bytes) -> list[str]:
 
 @lru_cache(maxsize=1)
 def _secret_lines(secrets: frozenset[str]) -> tuple[str, ...]:
-    """List secrets and their lines, the longest first."""
-    lines = {line for value in secrets for line in (value, *value.splitlines()) if len(line) >= MIN_LENGTH}
+    """List secrets, their lines and their escaped forms, the longest first."""
+    lines = {line for value in secrets for line in (value, *value.splitlines(), *_escaped(value)) if len(line) >= MIN_LENGTH}
     return tuple(sorted(lines, key=len, reverse=True))
+
+
+def _escaped(value: str) -> tuple[str, ...]:
+    """List the forms of a value in a URL, in JSON and in an error of Python."""
+    data = value.encode("utf-8", "replace")
+    quoted = (json.dumps(value), json.dumps(value, ensure_ascii=False), repr(value))
+    return (quote(data), quote(data, safe=""), quote_plus(data), *(text[1:-1] for text in quoted))
 
 
 def escape_controls(text: str) -> str:

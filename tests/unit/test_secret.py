@@ -233,3 +233,13 @@ def test_commands_run_one_at_a_time(tmp_path: Path) -> None:
     assert len((tmp_path / "calls").read_text()) < len(names)
     (tmp_path / "first").write_text("rotated")
     assert Secret(store + "first").reveal() == "rotated"
+
+
+@pytest.mark.parametrize(
+    "shown",
+    ["Zq7%2Fk%20%22%C3%BC%5Cx", "Zq7/k%20%22%C3%BC%5Cx", "Zq7%2Fk+%22%C3%BC%5Cx", r"Zq7/k \"\u00fc\\x", r'Zq7/k "ü\\x'],
+)
+def test_an_escaped_secret_is_hidden(shown: str) -> None:
+    """Programs print a password with special characters as a part of a URL, of JSON or of an error of Python."""
+    Secret(literal='Zq7/k "ü\\x').reveal()
+    assert redact(f"cannot use {shown} here") == f"cannot use {MASK} here"
