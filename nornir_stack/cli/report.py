@@ -89,7 +89,9 @@ def resolve_run(name: str | None, known: list[str]) -> str:
 
 def _has_report(run: str) -> bool:
     try:
-        return (state_folder() / "runs" / run / "report.json").exists()
+        return (state_folder() / "runs" / run / "report.json").stat().st_size > 0  # empty after a power cut
+    except (FileNotFoundError, NotADirectoryError):
+        return False
     except PermissionError:  # the run of another user: loading the report explains it
         return True
 

@@ -662,3 +662,12 @@ def test_a_slow_reader_of_a_non_blocking_pipe_gets_the_whole_report() -> None:
         time.sleep(0.3)
         text = pipe.read()
     assert (process.returncode, json.loads(text)["chain"]) == (0, "exec")
+
+
+def test_an_empty_report_counts_as_missing(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """A power cut can leave an empty file. The run counts as killed, and the pages of the history are still written."""
+    main(["run", FORM])
+    next((place / "state").rglob("report.json")).write_text("")
+    assert main(["report", "--site", str(place / "pages")]) == 0
+    assert main(["report"]) == 1
+    assert "it is still running, or was killed" in capsys.readouterr().out
