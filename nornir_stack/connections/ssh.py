@@ -173,7 +173,13 @@ def _read_known_hosts(files: Sequence[str]) -> asyncssh.SSHKnownHosts:
 
 @shared_cache(size=1)
 def _parse_known_hosts(states: tuple[tuple[str, int, int, int], ...]) -> asyncssh.SSHKnownHosts:
-    return asyncssh.read_known_hosts([name for name, *_ in states])
+    """Parse the files. Skip damaged lines, as OpenSSH does: asyncssh would refuse all hosts."""
+    known = asyncssh.SSHKnownHosts()
+    for name, *_ in states:
+        for line in Path(name).expanduser().read_text("utf-8", "replace").splitlines():
+            with contextlib.suppress(ValueError):
+                known.load(line)
+    return known
 
 
 class SshTransport:

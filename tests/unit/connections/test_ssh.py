@@ -123,6 +123,15 @@ def test_a_changed_file_of_host_keys_is_read_again(server: SshServer) -> None:
     opened(server).close()
 
 
+def test_a_damaged_line_of_known_hosts_is_skipped(server: SshServer) -> None:
+    """The other lines still count, as for OpenSSH. A comment need not be UTF-8."""
+    file = Path(server.known_hosts)
+    keys = file.read_bytes()
+    file.write_bytes(b"=\n# M\xfcller\n" + keys)
+    opened(server).close()
+    file.write_bytes(keys)
+
+
 @pytest.mark.parametrize(("setting", "cipher"), [("", "aes128-gcm@openssh.com"), ("Ciphers aes256-ctr\n", "aes256-ctr")])
 def test_the_cipher(server: SshServer, tmp_path: Path, setting: str, cipher: str) -> None:
     """The cipher is the one that costs least, unless ssh_config has another."""
