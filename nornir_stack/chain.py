@@ -26,6 +26,7 @@ Serial: TypeAlias = "int | str | Sequence[int | str] | None"
 
 # Nornir's `run()` has these parameters, so they never reach a task.
 _RESERVED_PARAMETERS = frozenset({"name", "severity_level", "raise_on_error", "on_good", "on_failed"})
+_LISTS_OF_TEXT = frozenset({"Sequence[str]", "Collection[str]", "list[str]", "tuple[str, ...]"})
 
 
 @dataclass(frozen=True)
@@ -49,7 +50,7 @@ def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask:
     """Bind arguments to a task.
 
     Raises:
-        UsageError: The arguments do not fit the function, or a size has a typing error.
+        UsageError: The arguments do not fit the function, or text is given for a flag, for a list or as a wrong size.
     """
     if isinstance(function, partial):
         if function.args:
@@ -62,17 +63,31 @@ def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask:
         signature.bind(None, **arguments)
     except TypeError as error:
         raise UsageError(f"{function_name(function)}: {error}") from None
-    for name, value in arguments.items():
-        if isinstance(value, str) and value and name in signature.parameters and _is_size(signature.parameters[name]):
-            _require_size(f"{function_name(function)}: {name}", value)
+    _check_texts(function, arguments)
     return BoundTask(function, arguments)
 
 
-def _is_size(parameter: inspect.Parameter) -> bool:
-    """Check whether a parameter takes only sizes. The annotation is not evaluated: its names may exist only for type checkers."""
+def _check_texts(function: Callable[..., Any], arguments: Mapping[str, Any]) -> None:
+    """Raise UsageError for text that a parameter would misread: 'False' is true, and a name is a list of its letters."""
+    texts = {name: value for name, value in arguments.items() if isinstance(value, str) and value}
+    parameters = inspect.signature(function).parameters if texts else {}
+    for name in texts.keys() & parameters.keys():
+        where, text, kinds = f"{function_name(function)}: {name}", texts[name], _kinds(parameters[name])
+        if kinds - {"str"} == {"Size"}:
+            _require_size(where, text)
+        elif kinds == {"bool"}:
+            raise UsageError(f"{where}: expected True or False, found the text {text!r}.")
+        elif kinds and kinds <= _LISTS_OF_TEXT:
+            raise UsageError(f"{where}: expected a list, found text. Write [{text!r}].")
+
+
+def _kinds(parameter: inspect.Parameter) -> set[str]:
+    """List the types of a parameter, except None. The annotation is not evaluated: its names may exist only for type checkers."""
     annotation = parameter.annotation
     text = annotation if isinstance(annotation, str) else inspect.formatannotation(annotation)
-    return {kind.strip().removeprefix("nornir_stack.settings.") for kind in text.split("|")} - {"str", "None"} == {"Size"}
+    return {
+        kind.strip().removeprefix("nornir_stack.settings.").removeprefix("collections.abc.") for kind in text.split("|")
+    } - {"None"}
 
 
 def _require_size(where: str, text: str) -> None:
@@ -185,6 +200,8 @@ class Plan(Generic[T]):
 
     def __post_init__(self) -> None:
         require_selector(f"Plan '{self.name}'", self.hosts)
+        if isinstance(self.decide, partial):  # chains pass their parameters on in this way
+            _check_texts(self.decide.func, self.decide.keywords)
 
 
 class Chain:

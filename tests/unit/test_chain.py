@@ -41,6 +41,9 @@ from nornir_stack.results import Report, Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts, hosts, role
 from nornir_stack.settings import Size
+from nornir_stack.tasks.maintenance.power import shutdown
+from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.services import service
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -955,3 +958,13 @@ def test_the_dry_run_of_nornir_holds_for_a_chain(nr: Nornir) -> None:
     nr.data.dry_run = True
     report = Chain("c", Stage("a", [change], DB)).run(nr)
     assert (made, report.dry_run) == ([], True)
+
+
+def test_text_is_neither_a_flag_nor_a_list() -> None:
+    """Notebooks get parameters as text. 'False' would switch hosts off, and 'curl' would be four packages."""
+    with pytest.raises(UsageError, match="masked: expected True or False, found the text 'False'"):
+        bind(service, unit="cron.service", masked="False")
+    with pytest.raises(UsageError, match=r"present: expected a list, found text\. Write \['curl'\]"):
+        bind(packages, present="curl")
+    with pytest.raises(UsageError, match="off: expected True or False"):
+        shutdown(off="False")  # type: ignore[arg-type]
