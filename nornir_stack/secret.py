@@ -113,7 +113,13 @@ def _run_command(line: str) -> str:
     stdin = None if os.isatty(0) else subprocess.DEVNULL
     try:
         done = subprocess.run(
-            shlex.split(line), stdin=stdin, capture_output=True, encoding="utf-8", check=True, timeout=_COMMAND_SECONDS
+            shlex.split(line),
+            stdin=stdin,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,  # an agent that the command starts can keep a pipe open
+            encoding="utf-8",
+            check=True,
+            timeout=_COMMAND_SECONDS,
         )
     except subprocess.CalledProcessError as error:
         raise SecretError(

@@ -243,3 +243,9 @@ def test_an_escaped_secret_is_hidden(shown: str) -> None:
     """Programs print a password with special characters as a part of a URL, of JSON or of an error of Python."""
     Secret(literal='Zq7/k "ü\\x').reveal()
     assert redact(f"cannot use {shown} here") == f"cannot use {MASK} here"
+
+
+def test_an_agent_of_a_command_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Password stores start an agent at their first call, and some agents keep stderr open."""
+    monkeypatch.setattr("nornir_stack.secret._COMMAND_SECONDS", 4)
+    assert Secret("cmd:sh -c 'sleep 5 >/dev/null & echo sesame-open'").reveal() == "sesame-open"
