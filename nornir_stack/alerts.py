@@ -94,6 +94,7 @@ def report_problems(nr: Nornir, job: str, found: Report | Iterable[str], *, comm
 
 def deliver(settings: ScheduleData, message: str) -> None:
     """Print a message, and send it through the channels of the inventory. Raise NornirStackError if no channel works."""
+    message = message.encode("utf-8", "backslashreplace").decode()  # files of hosts can have bytes that are not UTF-8
     sys.stdout.write(f"{message}\n")
     sys.stdout.flush()
     for error in notify(settings, message):

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack.alerts import deliver
 from nornir_stack.errors import NornirStackError
 from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.notifications import notify, ping, send_mail, send_to_chat
@@ -146,6 +147,16 @@ def test_sendmail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     mail = message_from_bytes((tmp_path / "mail").read_bytes(), policy=policy.default)
     assert (mail["To"], mail["Subject"]) == ("ops@example.net, root", TITLE)
     assert (tmp_path / "words").read_text() == "-t\n-i\n"
+
+
+def test_a_message_with_bytes_that_are_not_utf8(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`Node.read_file` keeps such bytes as surrogates. The mail has them escaped."""
+    program = tmp_path / "sendmail"
+    program.write_text(f"#!/bin/sh\ncat > {tmp_path}/mail\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    deliver(ScheduleData(mail_to=("root",)), "problem\n  db1: M\udcfcller")
+    assert "db1: M\\udcfcller" in (tmp_path / "mail").read_text()
 
 
 @pytest.fixture
