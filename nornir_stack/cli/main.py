@@ -15,7 +15,15 @@ from itertools import takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack.cli.output import escape_unencodable, exit_code, ignore_broken_pipe, print_error, print_line, wait_for_readers
+from nornir_stack.cli.output import (
+    escape_unencodable,
+    exit_code,
+    ignore_broken_pipe,
+    print_error,
+    print_line,
+    replace_closed_streams,
+    wait_for_readers,
+)
 from nornir_stack.cli.parser import build
 from nornir_stack.errors import Interrupted, InventoryError, NornirStackError, UsageError
 from nornir_stack.execution.signals import handled_signals
@@ -46,6 +54,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """
     if argv is None:  # the process is ours
         gc.set_threshold(_NEW_OBJECTS)
+        replace_closed_streams()
     parser = build()
     if "_ARGCOMPLETE" in os.environ:
         import argcomplete  # noqa: PLC0415  only while completing

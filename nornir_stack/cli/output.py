@@ -42,6 +42,13 @@ def escape_unencodable() -> None:
             stream.reconfigure(errors="backslashreplace")
 
 
+def replace_closed_streams() -> None:
+    """Open /dev/null for stdin, stdout and stderr if the caller closed them. Otherwise a lock or a socket would get their numbers."""
+    for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
+        if getattr(sys, name) is None:
+            setattr(sys, name, Path(os.devnull).open(mode, encoding="utf-8"))  # noqa: SIM115  open until the process ends
+
+
 def wait_for_readers() -> None:
     """Make stdout and stderr blocking. Some CI runners pass non-blocking pipes, and Python loses what does not fit into them."""
     for stream in (sys.stdout, sys.stderr):

@@ -671,3 +671,9 @@ def test_an_empty_report_counts_as_missing(place: Path, capsys: pytest.CaptureFi
     assert main(["report", "--site", str(place / "pages")]) == 0
     assert main(["report"]) == 1
     assert "it is still running, or was killed" in capsys.readouterr().out
+
+
+def test_a_run_with_closed_streams(place: Path) -> None:
+    """A daemon can start the command without stdin, stdout and stderr. The run works and has its report."""
+    done = subprocess.run(["/bin/sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *program("run", FORM)], cwd=ROOT, check=False)
+    assert (done.returncode, last_report(place).ok) == (0, True)
