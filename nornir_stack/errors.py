@@ -20,6 +20,16 @@ class NornirStackError(Exception):
     def __init__(self, message: str = "") -> None:
         super().__init__(redact(message))
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """Pickle the message and the fields. Python would call `__init__` with the message, but subclasses have other parameters."""
+        return _restore, (type(self), self.args), self.__dict__
+
+
+def _restore(kind: type[NornirStackError], args: tuple[object, ...]) -> NornirStackError:
+    error = kind.__new__(kind)
+    error.args = args
+    return error
+
 
 class UsageError(NornirStackError):
     """The caller asked for something that does not exist, or gave wrong arguments (exit code 2)."""

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import pickle
 import sys
 
 import pytest
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
 import nornir_stack
-from nornir_stack.errors import UsageError
+from nornir_stack.errors import ApiError, InventoryError, LockedError, TimedOutError, UsageError
 from nornir_stack.results import (
     Attempt,
     HostReport,
@@ -185,3 +186,14 @@ def test_the_package_offers_its_public_names() -> None:
     starred = vars(nornir_stack)["__all__"]
     assert set(dir(nornir_stack)) == {*starred, "open"}
     assert "open" not in starred
+
+
+@pytest.mark.parametrize(
+    "error",
+    [LockedError("db1", "ops", host="db1"), InventoryError(["a", "b"]), ApiError("nova", 409, "busy"), TimedOutError("late")],
+    ids=lambda error: type(error).__name__,
+)
+def test_an_error_can_be_pickled(error: Exception) -> None:
+    """A pool of processes pickles the error of a worker. It hangs if the parent cannot load the error."""
+    loaded = pickle.loads(pickle.dumps(error))  # noqa: S301  our own data
+    assert (type(loaded), str(loaded), vars(loaded)) == (type(error), str(error), vars(error))
