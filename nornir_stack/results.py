@@ -312,7 +312,9 @@ class Report:
             replace(
                 stage,
                 hosts=tuple(
-                    replace(host, tasks=tuple(replace(task, value=to_plain_data(task.value)) for task in host.tasks))
+                    replace(
+                        host, tasks=tuple(replace(task, value=to_plain_data(task.value, strict=True)) for task in host.tasks)
+                    )
                     for host in stage.hosts
                 ),
             )
@@ -339,10 +341,13 @@ class Report:
         return report
 
 
-def to_plain_data(value: Any) -> Any:
-    """Convert any value to data of JSON's types, without secrets. If that is impossible, return its `repr`."""
+def to_plain_data(value: Any, *, strict: bool = False) -> Any:
+    """Convert any value to data of JSON's types, without secrets. If that is impossible, return its `repr`.
+
+    With `strict`, NaN and infinity become None, because JSON does not have them (RFC 8259).
+    """
     try:
-        return redact_data(to_jsonable_python(value, fallback=repr, inf_nan_mode="constants"))
+        return redact_data(to_jsonable_python(value, fallback=repr, inf_nan_mode="null" if strict else "constants"))
     except Exception:  # noqa: BLE001  a task may return anything, and its result must not be lost
         return redact(_safe_repr(value))
 
