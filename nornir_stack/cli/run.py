@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import nullcontext, redirect_stdout
 from textwrap import fill
 from typing import TYPE_CHECKING
 
@@ -101,7 +102,8 @@ def build_chain(entry: Entry, given: dict[str, object], limit: str | None, nr: N
 
 
 def _run(chain: Chain, args: Namespace, nr: Nornir, *, dry_run: bool) -> Report:
-    with show_run(args.verbose) as listener:
+    has_data = args.json == "-" or args.output != "table"  # then a `print` in a task would spoil the report
+    with redirect_stdout(sys.stderr) if has_data else nullcontext(), show_run(args.verbose) as listener:
         return chain.run(
             nr,
             dry_run=dry_run,

@@ -677,3 +677,14 @@ def test_a_run_with_closed_streams(place: Path) -> None:
     """A daemon can start the command without stdin, stdout and stderr. The run works and has its report."""
     done = subprocess.run(["/bin/sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *program("run", FORM)], cwd=ROOT, check=False)
     assert (done.returncode, last_report(place).ok) == (0, True)
+
+
+def test_a_print_of_a_task_does_not_spoil_the_json(
+    place: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """If stdout has a report for programs, the output of tasks goes to stderr."""
+    (place / "loud_tasks.py").write_text("def greet(task):\n    print('hello')\n")
+    monkeypatch.syspath_prepend(place)
+    main(["run", "loud_tasks:greet", "--limit", "db1", "--output", "json"])
+    out, err = capsys.readouterr()
+    assert (json.loads(out)["chain"], "hello" in err) == ("loud_tasks:greet", True)
