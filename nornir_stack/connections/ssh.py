@@ -133,6 +133,8 @@ def _client_options(
         "password": login.password.reveal() if isinstance(login.password, Secret) else login.password,
         "known_hosts": b"" if is_missing else known_hosts,
         "client_keys": client_keys,
+        # asyncssh would first offer all keys of the agent, and sshd allows only six attempts (MaxAuthTries).
+        "agent_path": "" if client_keys else None,
     }
     options = asyncssh.SSHClientConnectionOptions(
         host=login.hostname or "",

@@ -72,6 +72,22 @@ def test_key_login(server: SshServer) -> None:
     assert not shell.alive
 
 
+def test_named_keys_are_offered_without_the_agent(server: SshServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The keys of an agent would use up the attempts that sshd allows. Without named keys the agent is asked."""
+    monkeypatch.setenv("SSH_AUTH_SOCK", "/run/agent")
+    asked: list[str] = []
+
+    async def open_agent(path: str) -> None:
+        asked.append(path)
+        raise FileNotFoundError(path)
+
+    monkeypatch.setattr("asyncssh.agent.open_agent", open_agent)
+    opened(server).close()
+    assert "/run/agent" not in asked
+    opened(server, PASSWORD, client_keys=None).close()
+    assert "/run/agent" in asked
+
+
 def test_an_rsa_key_is_not_validated(server: SshServer, tmp_path: Path) -> None:
     """The validation takes longer than ten logins. A second key with a wrong number shows that it is left out."""
     key: Any = asyncssh.generate_private_key("ssh-rsa", key_size=1024)
