@@ -35,6 +35,8 @@ _JUMP = "ssh for other hosts"  # a second connection of the plugin `ssh`
 class _State:
     """What we remember of one kind of connection. It is stored next to the connections, which all copies of a host share."""
 
+    key: str
+    connections: dict[str, Any] = field(repr=False)  # of the host. They have this state under `key`
     turn: threading.Lock = field(default_factory=threading.Lock)
     lock: tuple[str, str] = ("", "")  # path and owner of the lock file that a new connection acquires before anyone can use it
     extras: Mapping[str, Any] = field(default_factory=dict)  # with which the connection was opened
@@ -47,7 +49,9 @@ class _State:
         return all(key in self.extras and self.extras[key] == value for key, value in wanted.items())
 
     def close(self) -> None:
-        """Do nothing. Nornir calls this for all that is stored with a host's connections."""
+        """Stay with the host while a run has its lock. Nornir removes and closes all that is stored with a host's connections."""
+        if self.lock[0]:
+            self.connections[self.key] = self
 
 
 def get_connection(host: Host, name: str, config: Config, **extras: Any) -> Any:
@@ -205,7 +209,8 @@ def login_parameters(host: Host, name: str) -> dict[str, Any]:
 
 
 def _state(host: Host, name: str) -> _State:
-    return cast("_State", host.connections.setdefault(f"{name} state", cast("Any", _State())))
+    key = f"{name} state"
+    return cast("_State", host.connections.setdefault(key, cast("Any", _State(key, host.connections))))
 
 
 def _shell_name(host: Host) -> str:

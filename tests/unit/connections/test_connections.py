@@ -85,6 +85,17 @@ def test_a_lost_connection_does_not_return_without_its_lock(nr: Nornir, other: S
     assert get_shell(host, nr.config).locks == {path: "ann"}
 
 
+def test_a_closed_connection_returns_with_its_lock(nr: Nornir, tmp_path: Path) -> None:
+    """A processor or a task can call Nornir's `close_connections` during a run."""
+    host, path = nr.inventory.hosts["db1"], str(tmp_path / "lock")
+    acquire_lock(host, nr.config, path, "ann")
+    host.close_connections()
+    assert get_shell(host, nr.config).locks == {path: "ann"}
+    release_lock(host, path, "ann")
+    host.close_connections()
+    assert not host.connections
+
+
 def test_a_lock_of_an_unreachable_host_is_acquired_with_the_connection(
     nr: Nornir, other: ShellConnection, tmp_path: Path
 ) -> None:
