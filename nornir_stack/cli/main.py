@@ -19,6 +19,7 @@ from nornir_stack.cli.output import (
     escape_unencodable,
     exit_code,
     ignore_broken_pipe,
+    ignore_zero_width,
     print_error,
     print_line,
     replace_closed_streams,
@@ -88,6 +89,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 def run_command(args: Namespace) -> int:
     """Run the module of a command. Turn every exception into a message and an exit code."""
     escape_unencodable()
+    ignore_zero_width()
     wait_for_readers()
     before = {number: signal.signal(number, _terminated) for number in handled_signals() if number != signal.SIGINT}
     try:

@@ -49,6 +49,12 @@ def replace_closed_streams() -> None:
             setattr(sys, name, Path(os.devnull).open(mode, encoding="utf-8"))  # noqa: SIM115  open until the process ends
 
 
+def ignore_zero_width() -> None:
+    """Remove `COLUMNS=0`, which some CI runners set. Rich would print nothing on such a terminal."""
+    if not os.environ.get("COLUMNS", "1").strip("0"):
+        del os.environ["COLUMNS"]
+
+
 def wait_for_readers() -> None:
     """Make stdout and stderr blocking. Some CI runners pass non-blocking pipes, and Python loses what does not fit into them."""
     for stream in (sys.stdout, sys.stderr):

@@ -688,3 +688,12 @@ def test_a_print_of_a_task_does_not_spoil_the_json(
     main(["run", "loud_tasks:greet", "--limit", "db1", "--output", "json"])
     out, err = capsys.readouterr()
     assert (json.loads(out)["chain"], "hello" in err) == ("loud_tasks:greet", True)
+
+
+def test_a_width_of_zero_is_ignored(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    """With `COLUMNS=0`, a terminal still gets the report."""
+    monkeypatch.setenv("COLUMNS", "0")
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    monkeypatch.setenv("TERM", "xterm")
+    main(["run", FORM])
+    assert "prepare" in capsys.readouterr().out
