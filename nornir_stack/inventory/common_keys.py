@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal
 
 from nornir.core.inventory import Inventory
+from pydantic import AfterValidator
 
 from nornir_stack import validation as schema
 from nornir_stack.inventory.problems import ProblemList
@@ -22,6 +23,15 @@ InterfaceName = Annotated[
     ),
 ]
 SiteName = Annotated[str, matching(r"[\w.-]+", "the name of a site (letters, digits and _ . -)")]
+
+
+def _refuse_no(reason: str) -> str:
+    if reason.lower() in {"no", "off", "false"}:  # false for Ansible, but text in YAML 1.2
+        raise ValueError(f"{reason!r} would be a reason to skip the host. To use the host, remove the key or write null")
+    return reason
+
+
+Reason = Annotated[Text, AfterValidator(_refuse_no)]
 MailAddress = Annotated[str, matching(r"[^\s@,<>]+(@[^\s@,<>]+)?", "a mail address")]
 
 
@@ -29,7 +39,7 @@ MailAddress = Annotated[str, matching(r"[^\s@,<>]+(@[^\s@,<>]+)?", "a mail addre
 class CommonData:
     """Keys of hosts, groups and defaults."""
 
-    skip: Text | None = None  # the reason why no run changes or reads this host
+    skip: Reason | None = None  # the reason why no run changes or reads this host
     # `local` is this machine. `openstack` and `netmiko` hosts cannot run commands.
     connection: Literal["ssh", "local", "openstack", "netmiko"] | None = None
     site: SiteName | None = None  # with `dask:`, the workers of this site run the tasks of the host
