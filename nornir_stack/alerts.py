@@ -6,6 +6,7 @@ The state is a file for each job, in the folder of the run history.
 from __future__ import annotations
 
 import fcntl
+import hashlib
 import json
 import re
 import sys
@@ -13,6 +14,7 @@ import time
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import LockedError, NornirStackError
@@ -25,7 +27,6 @@ from nornir_stack.results import Report, Status
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-    from pathlib import Path
 
     from nornir.core import Nornir
 
@@ -75,7 +76,7 @@ def report_problems(nr: Nornir, job: str, found: Report | Iterable[str], *, comm
 
     Args:
         nr: The inventory. Its `schedule` settings say who gets the message. It is also printed.
-        job: A name for the program. Problems with the same name are compared.
+        job: A name for the program. Problems with the same name and the same inventory folder are compared.
         found: The report of a chain, or a sentence for each problem. No sentences mean that all is well.
         commands: What to do, as complete command lines.
 
@@ -87,8 +88,10 @@ def report_problems(nr: Nornir, job: str, found: Report | Iterable[str], *, comm
         NornirStackError: No channel delivered the message.
     """
     lines = report_lines(found) if isinstance(found, Report) else tuple(found)
-    with job_lock(job):
-        alert(job, {job: Problems(lines, tuple(commands))}, partial(deliver, schedule_settings(nr.inventory)))
+    inventory = str(nr.config.inventory.options.get("path", ""))
+    key = f"{job}-{hashlib.sha256(bytes(Path(inventory).expanduser().resolve())).hexdigest()[:6]}" if inventory else job
+    with job_lock(key):
+        alert(key, {job: Problems(lines, tuple(commands))}, partial(deliver, schedule_settings(nr.inventory)))
     return found.exit_code if isinstance(found, Report) else int(bool(lines))
 
 

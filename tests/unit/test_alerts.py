@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+import nornir_stack
 from nornir_stack.alerts import MAX_LINES, Incident, Problems, alert, describe_change, job_lock, open_incidents, report_lines
 from nornir_stack.errors import LockedError
 from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
@@ -128,3 +129,12 @@ def report(status: Status, *, dry_run: bool = False, **task: object) -> Report:
 def test_lines_of_a_report(seen: Report, lines: tuple[str, ...]) -> None:
     """A successful run has no lines, also if it changed something. A dry run with pending changes has them."""
     assert report_lines(seen) == lines
+
+
+def test_each_inventory_has_its_own_problems(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """The same program runs for production and for staging. A healthy staging does not solve the problem of production."""
+    for name, problems in (("production", ["db1 is down"]), ("staging", []), ("production", ["db1 is down"])):
+        (tmp_path / name).mkdir(exist_ok=True)
+        (tmp_path / name / "hosts.yaml").write_text("db1: {hostname: db1}")
+        nornir_stack.report_problems(nornir_stack.open(tmp_path / name), "cluster", problems)
+    assert capsys.readouterr().out.count("db1 is down") == 1
