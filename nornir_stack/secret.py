@@ -14,6 +14,8 @@ from nornir_stack.errors import SecretError
 from nornir_stack.redaction import MASK, MIN_LENGTH, remember_secret
 
 _COMMAND_SECONDS = 30
+_pipe_lock = threading.Lock()
+_pipes: dict[Path, str] = {}
 _command_lock = threading.Lock()
 _last_results: dict[str, tuple[float, str | SecretError]] = {}  # by command line, with the time of its end
 
@@ -81,11 +83,20 @@ def _from_env(name: str) -> str:
 
 def _from_file(path: str) -> str:
     try:
-        return Path(path).expanduser().read_text("utf-8-sig").rstrip("\n")
+        file = Path(path).expanduser()
+        return (_read_pipe(file) if file.is_fifo() else file.read_text("utf-8-sig")).rstrip("\n")
     except OSError as error:
         raise SecretError(str(error.strerror)) from None
     except (ValueError, RuntimeError):
         raise SecretError("it is not the path of a UTF-8 text file") from None
+
+
+def _read_pipe(file: Path) -> str:
+    """Read a pipe, such as `<(pass show db)`. It has its content only once, but each host needs the secret."""
+    with _pipe_lock:
+        if file not in _pipes:
+            _pipes[file] = file.read_text("utf-8-sig")
+        return _pipes[file]
 
 
 def _from_command(line: str) -> str:

@@ -249,3 +249,13 @@ def test_an_agent_of_a_command_is_not_waited_for(monkeypatch: pytest.MonkeyPatch
     """Password stores start an agent at their first call, and some agents keep stderr open."""
     monkeypatch.setattr("nornir_stack.secret._COMMAND_SECONDS", 4)
     assert Secret("cmd:sh -c 'sleep 5 >/dev/null & echo sesame-open'").reveal() == "sesame-open"
+
+
+def test_a_pipe_serves_all_hosts() -> None:
+    """The shell's `file:<(pass show db)` is a pipe, which is empty at the second read."""
+    reader, writer = os.pipe()
+    os.write(writer, f"{VALUE}\n".encode())
+    os.close(writer)
+    secret = Secret(f"file:/dev/fd/{reader}")
+    assert [secret.reveal(), secret.reveal()] == [VALUE, VALUE]
+    os.close(reader)
