@@ -225,4 +225,4 @@ def _job_file(job: str, suffix: str) -> Path:
         folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     except OSError as error:
         raise NornirStackError(f"Cannot create {folder}: {error.strerror}.") from None
-    return folder / f"{job}.{suffix}"
+    return folder / f"{job}.{suffix}".replace("/", "-")

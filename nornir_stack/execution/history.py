@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from nornir_stack.execution.events import Event
 
 MAX_RUNS = 500  # and as many dry runs, and as many runs of each scheduled job
+_CHAIN_BYTES = 100  # the name of a folder has at most 255 bytes, with the time and the job
 _INVENTORY = "inventory"  # the file with the folder of the inventory
 _KIND = re.compile(r"-[0-9a-f]{4}((?:-dry)?(?:@[^@]*)?)$")  # the end of a run's name, after its token
 
@@ -89,7 +90,8 @@ def new_run(chain: str, *, dry_run: bool = False, job: str = "", inventory: str 
     now = time.time()
     stamp = f"{time.strftime('%Y%m%dT%H%M%S', time.gmtime(now))}.{int(now * 1000) % 1000:03d}"
     kind = ("-dry" if dry_run else "") + (f"@{job}" if job else "")
-    name = f"{stamp}-{chain}-{secrets.token_hex(2)}{kind}".replace("/", "-")
+    short = chain.encode("utf-8", "replace")[:_CHAIN_BYTES].decode("utf-8", "ignore")
+    name = f"{stamp}-{short}-{secrets.token_hex(2)}{kind}".replace("/", "-")
     record = RunRecord(name, state_folder() / "runs" / name)
     with record.tolerate_disk_errors("the record"):
         record.folder.mkdir(parents=True, mode=0o700)

@@ -10,6 +10,7 @@ import pytest
 import nornir_stack
 from nornir_stack.alerts import MAX_LINES, Incident, Problems, alert, describe_change, job_lock, open_incidents, report_lines
 from nornir_stack.errors import LockedError
+from nornir_stack.execution.history import new_run
 from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
 
 if TYPE_CHECKING:
@@ -138,3 +139,11 @@ def test_each_inventory_has_its_own_problems(tmp_path: Path, capsys: pytest.Capt
         (tmp_path / name / "hosts.yaml").write_text("db1: {hostname: db1}")
         nornir_stack.report_problems(nornir_stack.open(tmp_path / name), "cluster", problems)
     assert capsys.readouterr().out.count("db1 is down") == 1
+
+
+def test_names_need_not_be_file_names() -> None:
+    """Scripts build the names of jobs and chains from paths and from lists of hosts."""
+    with job_lock("disk /var/lib"):
+        alert("disk /var/lib", {"disk": Problems(("full",), ())}, lambda _: None)
+    assert list(open_incidents("disk /var/lib")) == ["disk"]
+    assert not new_run("patch " + "db1, " * 60).problems
