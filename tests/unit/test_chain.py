@@ -968,3 +968,13 @@ def test_text_is_neither_a_flag_nor_a_list() -> None:
         bind(packages, present="curl")
     with pytest.raises(UsageError, match="off: expected True or False"):
         shutdown(off="False")  # type: ignore[arg-type]
+
+
+def test_an_async_task_is_refused() -> None:
+    """Its body would never run, and its hosts would be reported as ok."""
+
+    async def restart(task: Task) -> None:
+        del task
+
+    with pytest.raises(UsageError, match="restart: a task cannot be 'async def'"):
+        Stage("a", [restart], DB)  # type: ignore[list-item]
