@@ -136,12 +136,19 @@ def _client_options(
         # asyncssh would first offer all keys of the agent, and sshd allows only six attempts (MaxAuthTries).
         "agent_path": "" if client_keys else None,
     }
-    options = asyncssh.SSHClientConnectionOptions(
+    create = partial(
+        asyncssh.SSHClientConnectionOptions,
         host=login.hostname or "",
         config=config,
         keepalive_interval=0,  # `SshTransport.start` enables it
         **{name: value for name, value in given.items() if value is not None},
     )
+    try:
+        options = create()
+    except asyncssh.KeyImportError:
+        if not (agent := os.environ.get("SSH_AUTH_SOCK")):
+            raise
+        options = create(ignore_encrypted=True, agent_path=agent)  # only the agent can use a key with a passphrase
     if options.known_hosts is None:
         raise UsageError(f"{login.hostname}: ssh_config disables the check of the host key. Set the option 'known_hosts'.")
     return options

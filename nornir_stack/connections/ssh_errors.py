@@ -66,6 +66,7 @@ def to_connection_error(error: Exception, attempt: LoginAttempt) -> ConnectError
         return HostKeyError(f"{where}: {_explain_host_key(error, attempt)}")
     if isinstance(error, asyncssh.PermissionDenied) and not attempt.has_credentials:
         text = "this machine has no SSH key to log in with. Create one with ssh-keygen and copy it with ssh-copy-id, or set 'client_keys'."
+        text += " A key with a passphrase works only after ssh-add."
         return AuthenticationError(f"{where}: {text}", ConnectReason.NO_KEY)
     if isinstance(error, asyncssh.PermissionDenied):
         user = f" of '{attempt.user}'" if attempt.user else ""

@@ -88,6 +88,24 @@ def test_named_keys_are_offered_without_the_agent(server: SshServer, monkeypatch
     assert "/run/agent" in asked
 
 
+def test_a_named_key_with_a_passphrase_needs_the_agent(
+    server: SshServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The agent has the key. Without an agent, the error names the passphrase."""
+    key = asyncssh.read_private_key(server.client_key)
+    key.write_private_key(tmp_path / "locked", "pkcs8-pem", passphrase=PASSWORD)
+    monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
+    with pytest.raises(AuthenticationError, match="Passphrase"):
+        opened(server, client_keys=[str(tmp_path / "locked")])
+
+    async def get_keys(*_: object) -> object:
+        return asyncssh.load_keypairs([key])
+
+    monkeypatch.setenv("SSH_AUTH_SOCK", "/run/agent")
+    monkeypatch.setattr(asyncssh.SSHAgentClient, "get_keys", get_keys)
+    opened(server, client_keys=[str(tmp_path / "locked")]).close()
+
+
 def test_an_rsa_key_is_not_validated(server: SshServer, tmp_path: Path) -> None:
     """The validation takes longer than ten logins. A second key with a wrong number shows that it is left out."""
     key: Any = asyncssh.generate_private_key("ssh-rsa", key_size=1024)
