@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 MAX_RUNS = 500  # and as many dry runs, and as many runs of each scheduled job
 _CHAIN_BYTES = 100  # the name of a folder has at most 255 bytes, with the time and the job
 _INVENTORY = "inventory"  # the file with the folder of the inventory
+_STAMP = re.compile(r"\d{8}T\d{6}")  # the start of a run's name
 _KIND = re.compile(r"-[0-9a-f]{4}((?:-dry)?(?:@[^@]*)?)$")  # the end of a run's name, after its token
 
 
@@ -119,7 +120,7 @@ def list_runs(inventory: str = "") -> list[str]:
         inventory: Only runs of the inventory in this folder, and those without a known inventory.
     """
     folder = state_folder() / "runs"
-    found = sorted(path for path in folder.iterdir()) if folder.is_dir() else []
+    found = sorted(path for path in folder.iterdir() if _STAMP.match(path.name)) if folder.is_dir() else []
     wanted = str(Path(inventory).expanduser().resolve()) if inventory else ""
     return [path.name for path in found if not wanted or _inventory_of(path) in {wanted, ""}]
 

@@ -131,3 +131,11 @@ def test_each_job_has_a_history_of_its_own(monkeypatch: pytest.MonkeyPatch) -> N
     status = {new_run("c", dry_run=True, job="status").run for _ in range(4)}
     assert others < set(list_runs()) < others | status
     assert len(list_runs()) == len(others) + journal.MAX_RUNS
+
+
+def test_files_of_others_are_not_runs(place: Path) -> None:
+    """They are not shown as the last run, and they do not count when old runs are deleted."""
+    name = new_run("c").run
+    (place / "lost+found").mkdir()
+    (place / ".DS_Store").touch()
+    assert list_runs() == [name]
