@@ -24,6 +24,8 @@ def _unmistakable(value: str) -> str:
     # The resolver reads 10.0.0.010 as octal (10.0.0.8), and 10.1 as 10.0.0.1. Both are other hosts.
     if not value.strip("0123456789."):
         ip_address(value)
+    if any(map(str.isspace, value)):  # also a no-break space from a web page
+        raise ValueError(f"{value!r} has a space")
     return value
 
 
