@@ -7,6 +7,7 @@ import shlex
 import subprocess
 import threading
 import time
+from contextlib import suppress
 from contextvars import ContextVar
 from pathlib import Path
 
@@ -120,6 +121,9 @@ def _from_command(line: str) -> str:
 
 
 def _run_command(line: str) -> str:
+    with suppress(ValueError):  # the call below reports wrong quotes
+        if {"|", "||", "&&"} & set(shlex.split(line)) & set(shlex.split(line, posix=False)):  # the second list keeps quotes
+            raise SecretError("the command does not run in a shell. For a pipe, write cmd:sh -c '...'")
     # A pipe or file on stdin belongs to the caller, such as a `while read` loop. GnuPG needs a terminal to ask for a passphrase.
     stdin = None if os.isatty(0) else subprocess.DEVNULL
     try:

@@ -259,3 +259,11 @@ def test_a_pipe_serves_all_hosts() -> None:
     secret = Secret(f"file:/dev/fd/{reader}")
     assert [secret.reveal(), secret.reveal()] == [VALUE, VALUE]
     os.close(reader)
+
+
+def test_a_pipe_without_a_shell_is_refused() -> None:
+    """The program would get `| head -1` as arguments, and its whole output would be the password. In quotes, `|` is a word."""
+    with pytest.raises(SecretError, match="does not run in a shell"):
+        Secret("cmd:echo sesame-open | head -1").reveal()
+    assert Secret("cmd:echo open '|' shut").reveal() == "open | shut"
+    assert Secret("cmd:sh -c 'echo sesame-open | head -1'").reveal() == "sesame-open"
