@@ -125,6 +125,7 @@ def _add_inventory(parser: argparse.ArgumentParser) -> None:
         "-i",
         "--inventory",
         metavar="DIR",
+        type=os.path.expanduser,  # no shell does this for `--inventory=~/a`, or for a variable of a crontab
         default=os.environ.get("NORNIR_STACK_INVENTORY", "inventory"),
         help="inventory folder (default: $NORNIR_STACK_INVENTORY or ./inventory)",
     )

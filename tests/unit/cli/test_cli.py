@@ -697,3 +697,10 @@ def test_a_width_of_zero_is_ignored(monkeypatch: pytest.MonkeyPatch, capsys: pyt
     monkeypatch.setenv("TERM", "xterm")
     main(["run", FORM])
     assert "prepare" in capsys.readouterr().out
+
+
+def test_a_tilde_in_the_path_of_the_inventory(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Cron and systemd do not expand `~` in a variable."""
+    monkeypatch.setenv("HOME", str(place))
+    monkeypatch.setenv("NORNIR_STACK_INVENTORY", "~/inventory")
+    assert main(["run", FORM]) == 0
