@@ -27,7 +27,7 @@ def open_inventory(folder: str, forks: int | None = None) -> Iterator[Nornir]:
         UsageError: The folder does not exist.
         InventoryError: The files have errors.
     """
-    if not Path(folder).is_dir():
+    if not Path(folder).exists():
         raise UsageError(f"Inventory folder '{folder}' does not exist. Name a folder with -i DIR or $NORNIR_STACK_INVENTORY.")
     from nornir_stack.inventory import load  # noqa: PLC0415  slow
 

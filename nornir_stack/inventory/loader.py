@@ -61,7 +61,9 @@ def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
     early = [Problem(str(folder), 0, text) for text in broken]
     sources = Sources(*(read_source(folder / f"{name}.yaml") for name in ("hosts", "groups", "defaults")))
     files = (sources.hosts, sources.groups, sources.defaults)
-    if not (folder / "hosts.yaml").exists():
+    if folder.is_file():
+        early.append(Problem(str(folder), 0, f"this is a file. Name the folder of the inventory: {folder.parent}"))
+    elif not (folder / "hosts.yaml").exists():
         early.append(Problem(str(folder), 0, "the folder has no hosts.yaml"))
     elif not sources.hosts.data and not sources.hosts.unreadable:
         early.append(Problem(sources.hosts.file, 0, "the file has no hosts"))

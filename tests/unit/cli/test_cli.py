@@ -704,3 +704,10 @@ def test_a_tilde_in_the_path_of_the_inventory(place: Path, monkeypatch: pytest.M
     monkeypatch.setenv("HOME", str(place))
     monkeypatch.setenv("NORNIR_STACK_INVENTORY", "~/inventory")
     assert main(["run", FORM]) == 0
+
+
+@pytest.mark.parametrize("words", [("inventory", "check"), ("run", FORM)])
+def test_a_file_as_the_inventory(place: Path, capsys: pytest.CaptureFixture[str], words: tuple[str, ...]) -> None:
+    """Ansible takes a file after `-i`. The error names the folder to use."""
+    assert main([*words, "-i", str(place / "inventory" / "hosts.yaml")]) == 2
+    assert f"this is a file. Name the folder of the inventory: {place}/inventory" in capsys.readouterr().err
