@@ -58,6 +58,8 @@ def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask:
         return bind(function.func, **{**function.keywords, **arguments})
     if inspect.iscoroutinefunction(function):  # a call would succeed without running the body
         raise UsageError(f"{function_name(function)}: a task cannot be 'async def'. Write it with 'def'.")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):  # likewise
+        raise UsageError(f"{function_name(function)}: a task cannot have 'yield'. Return its result.")
     signature = inspect.signature(function)
     if taken := _RESERVED_PARAMETERS.intersection(signature.parameters):
         raise UsageError(f"{function_name(function)}: Nornir reserves the parameter name '{min(taken)}'. Choose another name.")

@@ -978,3 +978,13 @@ def test_an_async_task_is_refused() -> None:
 
     with pytest.raises(UsageError, match="restart: a task cannot be 'async def'"):
         Stage("a", [restart], DB)  # type: ignore[list-item]
+
+
+def test_a_task_with_yield_is_refused() -> None:
+    """Its body would never run, and its hosts would be reported as ok."""
+
+    def restart(task: Task) -> Iterator[str]:
+        yield task.host.name
+
+    with pytest.raises(UsageError, match="restart: a task cannot have 'yield'"):
+        Stage("a", [restart], DB)  # type: ignore[list-item]
