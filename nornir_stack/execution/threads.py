@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from nornir.core import Nornir
 from nornir.core.task import AggregatedResult, MultiResult
 from nornir.core.task import Result as NornirResult
+from nornir.plugins.runners import SerialRunner
 
 from nornir_stack.chain import to_bound_task
 from nornir_stack.changes import PLACE, Deadline, Place, RunState, set_deadline
@@ -61,7 +62,8 @@ class HostRunner:
         """Run a Nornir task on hosts, also on those that failed before. Every host gets a result."""
         wanted = set(hosts)
         self.state.reset_failed_hosts()
-        workers = self.nr.config.runner.options.get("num_workers", MAX_WORKERS)
+        is_serial = isinstance(self.nr._runner, SerialRunner)  # noqa: SLF001  `runner` raises if Nornir has none
+        workers = 1 if is_serial else self.nr.config.runner.options.get("num_workers", MAX_WORKERS)
         runner = StackRunner(workers, start_deadline, self.state.aborted, wanted, self.state.turns)
         return Nornir(self.nr.inventory, self.nr.config, self.state, processors, runner).run(task=task, raise_on_error=False)
 

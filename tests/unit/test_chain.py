@@ -14,6 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.plugins.runners import SerialRunner
 
 from nornir_stack.chain import Chain, Check, Plan, Stage, batches, bind, interrupts_host
 from nornir_stack.changes import ChangeGate, RunState
@@ -988,3 +989,17 @@ def test_a_task_with_yield_is_refused() -> None:
 
     with pytest.raises(UsageError, match="restart: a task cannot have 'yield'"):
         Stage("a", [restart], DB)  # type: ignore[list-item]
+
+
+def test_the_serial_runner_of_nornir_holds_for_a_chain(nr: Nornir) -> None:
+    """A script chooses this runner so that its hosts do not overlap."""
+    steps: list[str] = []
+
+    def work(task: Task) -> Result[None]:
+        steps.append("start")
+        time.sleep(0.02)
+        steps.append("end")
+        return Result(task.host, None)
+
+    Chain("c", Stage("a", [work], hosts("db1", "db2"))).run(nr.with_runner(SerialRunner()))
+    assert steps == ["start", "end"] * 2
