@@ -10,6 +10,7 @@ from nornir_stack.errors import CommandError, SecretError, UsageError
 from nornir_stack.redaction import MASK, redact, redacted_end
 from nornir_stack.secret import Secret
 
+_MAX_LINE = 2000  # of a command in an error. The cause follows it
 _MAX_SUMMARY = 2000
 
 
@@ -116,9 +117,10 @@ class Output:
     def summary(self) -> str:
         """Describe a failure, without secrets: the command, the exit code, and the end of stderr or else of stdout."""
         end = redacted_end((self.err or self.out).decode("utf-8", "replace"), _MAX_SUMMARY)
-        return f"`{redact(self.command.line)}` ended with exit code {self.exit_code}" + (
-            f": {end}" if end else " and no output"
-        )
+        line = redact(self.command.line)
+        if len(line) > _MAX_LINE:
+            line = f"{line[:_MAX_LINE]} ..."
+        return f"`{line}` ended with exit code {self.exit_code}" + (f": {end}" if end else " and no output")
 
     def check(self, *allowed: int) -> Output:
         """Return the output if the exit code is allowed (by default only 0). Otherwise raise CommandError."""

@@ -490,3 +490,9 @@ def test_a_file_is_restored_after_a_change_by_another_node(run: Run, tmp_path: P
 
     assert run(task).value
     assert path.read_text() == "old"
+
+
+def test_a_long_command_is_shortened_in_its_error(run: Run) -> None:
+    """The cause stays readable in a report and in a mail."""
+    error = run(lambda task: Node(task).read("/bin/echo", "x" * 200_000)).error
+    assert (len(error) < 3000, error.endswith("Argument list too long")) == (True, True)
