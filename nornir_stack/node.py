@@ -486,8 +486,8 @@ def _to_command(argv: tuple[str | Command, ...], stdin: str | bytes | Secret | N
     if len(argv) == 1 and isinstance(argv[0], Command):
         return argv[0] if stdin is None else replace(argv[0], stdin=stdin)
     words = [word for word in argv if isinstance(word, str)]
-    if len(words) != len(argv):
-        raise TypeError("pass either one Command or the words of a command")
+    if others := [type(word).__name__ for word in argv if not isinstance(word, str)]:
+        raise TypeError(f"pass either one Command or the words of a command as str, not {others[0]}")
     return command(*words, stdin=stdin)
 
 
