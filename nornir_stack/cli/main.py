@@ -56,6 +56,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     if argv is None:  # the process is ours
         gc.set_threshold(_NEW_OBJECTS)
         replace_closed_streams()
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if the parent ignores it, every program seems to end with 0
     parser = build()
     if "_ARGCOMPLETE" in os.environ:
         import argcomplete  # noqa: PLC0415  only while completing

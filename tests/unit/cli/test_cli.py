@@ -711,3 +711,13 @@ def test_a_file_as_the_inventory(place: Path, capsys: pytest.CaptureFixture[str]
     """Ansible takes a file after `-i`. The error names the folder to use."""
     assert main([*words, "-i", str(place / "inventory" / "hosts.yaml")]) == 2
     assert f"this is a file. Name the folder of the inventory: {place}/inventory" in capsys.readouterr().err
+
+
+def test_a_parent_that_ignores_sigchld(place: Path) -> None:
+    """The setting is inherited. The output of a failed command would become a secret."""
+    (place / "inventory" / "hosts.yaml").write_text(
+        "db1: {hostname: 127.0.0.1, port: 1, password: !secret 'cmd:sh -c \"echo locked; exit 7\"', data: {connection: ssh}}"
+    )
+    words = ["/usr/bin/env", "--ignore-signal=CHLD", *program("exec", "true", "--read-only")]
+    done = subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert "the command ended with exit code 7" in done.stdout
