@@ -9,7 +9,15 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from nornir_stack import DatabaseError, MySqlClient
-from nornir_stack.tasks.galera.setup.privileges import ALL, OPTION, parse_privileges, raw_targets, read_grants, split_privileges
+from nornir_stack.tasks.galera.setup.privileges import (
+    ALL,
+    OPTION,
+    parse_privileges,
+    raw_targets,
+    read_grants,
+    split_privileges,
+    unquote,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -55,7 +63,7 @@ class Removal:
     def description(self) -> str:
         """What the removal does, such as `revoke INSERT on shop.* from app@%`."""
         label = f"{self.user}@{self.host}"
-        shown = self.target.replace("`", "")
+        shown = unquote(self.target)
         return f"revoke {', '.join(self.privileges)} on {shown} from {label}" if self.privileges else f"drop the user {label}"
 
     @property

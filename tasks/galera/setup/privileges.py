@@ -34,6 +34,11 @@ def parse_shown_grant(line: str) -> str:
     return re.sub(r"^GRANT (.*?) TO .*?( WITH GRANT OPTION)?$", r"\1\2", line)
 
 
+def unquote(text: str) -> str:
+    """Remove the quotes of names. With the `sql_mode` ANSI_QUOTES the server prints double quotes instead of backticks."""
+    return re.sub('[`"]', "", text)
+
+
 def has_grant(grant: str, have: frozenset[tuple[str, str]]) -> bool:
     """Return whether the privileges of a user include a grant."""
     return all(one in have or ((ALL, one[1]) in have and one[0] != OPTION) for one in parse_privileges(grant))
@@ -57,7 +62,7 @@ def parse_privileges(grant: str) -> frozenset[tuple[str, str]]:
     >>> sorted(parse_privileges("SELECT (id, name) ON shop.users"))
     [('SELECT (id)', 'shop.users'), ('SELECT (name)', 'shop.users')]
     """
-    plain = re.sub(r"\s+", " ", grant.replace("`", "").replace(chr(92), "")).strip()
+    plain = re.sub(r"\s+", " ", unquote(grant).replace(chr(92), "")).strip()
     found = _GRANT.fullmatch(plain)
     what, target, option = found.groups() if found else (plain, "", None)
     words = {

@@ -118,6 +118,7 @@ def test_statements_of_removals() -> None:
     ("wanted", "shown", "there"),
     [
         ("ALL ON shop.*", "ALL PRIVILEGES ON `shop`.*", True),
+        ("ALL ON shop.*", 'ALL PRIVILEGES ON "shop".*', True),  # sql_mode ANSI
         ("all on shop.*", "ALL PRIVILEGES ON `shop`.*", True),
         ("SELECT, INSERT ON shop.*", "INSERT, SELECT ON `shop`.*", True),
         ("SELECT ON my_test_db.*", r"SELECT ON `my\_test\_db`.*", True),
