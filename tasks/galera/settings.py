@@ -96,6 +96,7 @@ class User:
     require_ssl: bool | None = None  # True: the user must log in by TLS. None: the server decides
 
     def __post_init__(self) -> None:
+        object.__setattr__(self, "host", self.host.lower())  # as the server stores it
         for grant in self.grants:
             if not _GRANT.fullmatch(grant):
                 raise ValueError(f"unknown grant {grant!r}. Write it as 'SELECT, INSERT ON shop.*'")

@@ -1,4 +1,4 @@
-"""`galera.remove_accounts` on a real MariaDB server."""
+"""Create and remove accounts on a real MariaDB server."""
 
 from __future__ import annotations
 
@@ -38,9 +38,9 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     running.stop()
 
 
-def declared(server: Server, grant: str) -> Nornir:
+def declared(server: Server, grant: str, **more: str) -> Nornir:
     """Return an inventory with one user who has this grant."""
-    user = {"name": "app", "password": Secret(literal="long enough"), "grants": [grant]}
+    user = {"name": "app", "password": Secret(literal="long enough"), "grants": [grant], **more}
     galera = {"cluster_name": "t", "address": "10.0.0.1", "sst_method": "rsync", "users": [user]}
     nornir = fleet({"db": ["db1"]}, {"db1": {"connection": "local", "galera": galera}})
     nornir.inventory.hosts["db1"].connection_options["mysql"] = ConnectionOptions(extras={"socket": str(server.socket)})
@@ -65,3 +65,10 @@ def test_declared_columns_stay(server: Server, before: str) -> None:
     assert split_privileges(map(parse_shown_grant, ask(server, "SHOW GRANTS FOR app@'%'"))) == split_privileges([COLUMNS])
     for task in (bind(sync_accounts), bind(drop_former_accounts, confirm="")):
         assert run(now, task) == ("", False)
+
+
+def test_a_host_with_capital_letters(server: Server) -> None:
+    """The server stores the host of an account in lowercase. A second run finds the account."""
+    nornir = declared(server, "SELECT ON shop.*", name="far", host="FD00::A")
+    assert run(nornir, bind(sync_accounts)) == ("", True)
+    assert run(nornir, bind(sync_accounts)) == ("", False)
