@@ -31,7 +31,9 @@ Setting = Annotated[str, matching(r"[A-Za-z0-9_-]+", "the name of a server setti
 ProviderOption = Annotated[str, matching(r"[a-z_]+(\.[a-z_]+)?", "the name of a provider option, such as pc.weight")]
 ProviderValue = Annotated[str, matching(r"[^;=\s]+", "a value without blanks, ; and =")]
 _CLUSTER = r"(?=.{1,32}$)[\w.-]+( +[\w.-]+)*"  # Debian's own default is "MariaDB Galera Cluster"
-_GRANT = re.compile(r"[A-Z][A-Z ,]*(\([\w, ]+\))? ON (\*|[\w$`%]+)\.(\*|[\w$`]+)( WITH GRANT OPTION)?")
+_GRANT = re.compile(
+    r"[A-Z][A-Z ,]*(\([\w, ]+\))? ON (\*|[\w$`%]+|`([\w$%-]|\\[_%])+`)\.(\*|[\w$`]+|`[\w$-]+`)( WITH GRANT OPTION)?"
+)
 _LOG_FILE_SIZE = Size(96 << 20)
 _GCACHE_SIZE = Size(128 << 20)
 _IPV4 = 4

@@ -16,6 +16,7 @@ from nornir_stack.tasks.galera.setup.privileges import (
     raw_targets,
     read_grants,
     split_privileges,
+    unescaped,
     unquote,
 )
 
@@ -154,7 +155,8 @@ def former_privileges(record: Privileges, declared: Privileges, have: Privileges
         single: All privileges one by one. They replace a former ALL PRIVILEGES, so that the declared ones stay without a gap.
     """
     everything = {target for what, target in declared if what == ALL}
-    gone = {one for one in (record - declared) & have if one[1] not in everything or one[0] == OPTION}
+    left = {one for one in have - declared if {one, unescaped(one)} & (record - declared)}
+    gone = {one for one in left if one[1] not in everything or one[0] == OPTION}
     former = {target for what, target in gone if what == ALL}
     return frozenset({one for one in gone if one[0] != ALL} | {one for one in single - declared if one[1] in former})
 

@@ -39,14 +39,21 @@ def unquote(text: str) -> str:
     return re.sub('[`"]', "", text)
 
 
+def unescaped(privilege: tuple[str, str]) -> tuple[str, str]:
+    """Return a privilege without the backslashes that escape wildcards. A declaration without them accepts both forms."""
+    return privilege[0], privilege[1].replace("\\", "")
+
+
 def has_grant(grant: str, have: frozenset[tuple[str, str]]) -> bool:
     """Return whether the privileges of a user include a grant."""
+    have |= set(map(unescaped, have))
     return all(one in have or ((ALL, one[1]) in have and one[0] != OPTION) for one in parse_privileges(grant))
 
 
 def undeclared_grants(declared: Sequence[str], have: frozenset[tuple[str, str]]) -> list[str]:
     """List the privileges of a user that the inventory does not declare, such as `DELETE ON shop.*`."""
     wanted = {one for grant in declared for one in parse_privileges(grant)}
+    wanted |= {(what, one[1]) for what, target in wanted for one in have if unescaped(one)[1] == target}
     return sorted(
         f"{what} ON {target}"
         for what, target in have - wanted
@@ -62,7 +69,7 @@ def parse_privileges(grant: str) -> frozenset[tuple[str, str]]:
     >>> sorted(parse_privileges("SELECT (id, name) ON shop.users"))
     [('SELECT (id)', 'shop.users'), ('SELECT (name)', 'shop.users')]
     """
-    plain = re.sub(r"\s+", " ", unquote(grant).replace(chr(92), "")).strip()
+    plain = re.sub(r"\s+", " ", unquote(grant)).strip()
     found = _GRANT.fullmatch(plain)
     what, target, option = found.groups() if found else (plain, "", None)
     words = {

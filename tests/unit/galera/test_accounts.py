@@ -86,6 +86,7 @@ def test_required_tls(require_ssl: bool | None, present: str, clause: str) -> No
         (["SELECT ON shop.*"], ["SELECT ON shop.*"], ["SELECT, DELETE ON shop.*"], []),  # others granted DELETE
         (["SELECT ON shop.*"], ["ALL ON shop.*"], ["SELECT ON shop.*"], []),
         (["SELECT ON shop.*"], [], ["ALL PRIVILEGES ON shop.*"], []),  # others replaced the grant
+        (["SELECT ON a_b.*"], [], [r"SELECT ON `a\_b`.*"], [r"SELECT ON `a\_b`.*"]),
         (["INSERT ON shop.*"], [], ["SELECT ON shop.*"], []),  # others revoked it
         (["ALL ON shop.*"], ["SELECT ON shop.*"], ["ALL PRIVILEGES ON shop.*"], ["DROP, INSERT ON shop.*"]),
         (["ALL ON shop.*"], [], ["ALL PRIVILEGES ON shop.*"], ["DROP, INSERT, SELECT ON shop.*"]),
@@ -109,7 +110,7 @@ def test_statements_of_removals() -> None:
     assert Removal("old", "%").statement == "DROP USER IF EXISTS %s@%s"
     assert Removal("old", "%").description == "drop the user old@%"
     (target,) = raw_targets([r"SELECT ON `my\_%`.*"]).items()
-    assert target == ("my_%.*", r"`my\_%`.*")
+    assert target == (r"my\_%.*", r"`my\_%`.*")
     revoke = Removal("app", "%", ("INSERT", "SELECT"), target[1])
     assert revoke.statement % ("'app'", "'%'") == r"REVOKE INSERT, SELECT ON `my\_%`.* FROM 'app'@'%'"
 
@@ -152,3 +153,4 @@ def test_grants_that_are_not_in_the_inventory() -> None:
     have = frozenset({("USAGE", "*.*"), ("SELECT", "shop.*"), ("DELETE", "shop.*"), ("GRANT OPTION", "shop.*")})
     assert undeclared_grants(["SELECT ON shop.*"], have) == ["DELETE ON shop.*", "GRANT OPTION ON shop.*"]
     assert undeclared_grants(["ALL ON shop.*"], have) == ["GRANT OPTION ON shop.*"]
+    assert undeclared_grants(["ALL ON a_b.*"], split_privileges([r"SELECT ON `a\_b`.*"])) == []

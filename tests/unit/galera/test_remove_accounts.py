@@ -72,3 +72,17 @@ def test_a_host_with_capital_letters(server: Server) -> None:
     nornir = declared(server, "SELECT ON shop.*", name="far", host="FD00::A")
     assert run(nornir, bind(sync_accounts)) == ("", True)
     assert run(nornir, bind(sync_accounts)) == ("", False)
+
+
+@pytest.mark.parametrize("privilege", ["SELECT", "ALL"])
+def test_an_escaped_wildcard(server: Server, privilege: str) -> None:
+    """A grant with an escaped underscore replaces the one that also matches other databases."""
+    exact = rf"{privilege} ON `my-a\_b`.*"
+    now = declared(server, exact, name=privilege)
+    for nornir in (declared(server, f"{privilege} ON `my-a_b`.*", name=privilege), now):
+        assert run(nornir, bind(sync_accounts)) == ("", True)
+    token = run(now, bind(drop_former_accounts, confirm=""))[0].rpartition("confirm=")[2]
+    assert run(now, bind(drop_former_accounts, confirm=token)) == ("", True)
+    rows = ask(server, f"SELECT HEX(Db) FROM mysql.db WHERE User = '{privilege}'")  # noqa: S608
+    assert [bytes.fromhex(name) for name in rows] == [rb"my-a\_b"]
+    assert run(now, bind(sync_accounts)) == ("", False)
