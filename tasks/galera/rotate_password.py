@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack import Chain, MySqlClient, Node, Plan, RefusedError, bind
 from nornir_stack.tasks.galera.checks import on_first_synced
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
+from nornir_stack.tasks.galera.setup.accounts import require_hashes_accepted
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.galera.vendors import DB
 
@@ -71,6 +72,7 @@ def set_password(task: Task, *, user: str, drop_old_password: bool) -> Result[di
         hashes = target_hashes(privileges, new, account, drop_old_password=drop_old_password)
         result[account] = _NEW if len(hashes or password_hashes(privileges, account)) == 1 else _BOTH
         if hashes:
+            require_hashes_accepted(sql)
             via = " OR ".join([f"{_NATIVE} USING %s"] * len(hashes))
             description = f"set the new password of {account}{'' if drop_old_password else ' and keep the old one'}"
             sql.change(

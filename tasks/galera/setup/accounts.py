@@ -28,6 +28,10 @@ _WITH_OPTION = " WITH GRANT OPTION"
 _NATIVE = "mysql_native_password"
 _LIBRARIES = {"ed25519": "auth_ed25519", "parsec": "auth_parsec"}
 _SST_GRANTS = "RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR, REPLICA MONITOR ON *.*"  # mariabackup's manual
+_VALIDATORS = (
+    "SELECT PLUGIN_NAME AS name FROM information_schema.PLUGINS"
+    " WHERE PLUGIN_TYPE = 'PASSWORD VALIDATION' AND PLUGIN_STATUS = 'ACTIVE' AND @@strict_password_validation"
+)
 _LOCK_WAIT_TIMEOUT = 1205  # also of a causal read, after repl.causal_read_timeout (30 s)
 _PROBE = f"SET STATEMENT wsrep_sync_wait = 1 FOR SELECT mark FROM {PROBE_SCHEMA}.probe"  # noqa: S608  a constant
 
@@ -101,6 +105,16 @@ def quote_identifier(name: str) -> str:
     return "`" + name.replace("`", "``") + "`"
 
 
+def require_hashes_accepted(sql: MySqlClient) -> None:
+    """Refuse to set a password if the server accepts only clear text. The library sends hashes, so that no log has a password."""
+    if rows := sql.read(_VALIDATORS, ignore_pending=True):
+        raise RefusedError(
+            f"The plugin {rows[0]['name']} validates passwords, so the server refuses their hashes. Set"
+            " 'strict_password_validation: 0' in galera.server_options, and run 'SET GLOBAL strict_password_validation = 0' on each"
+            " member. The plugin still validates passwords in clear text."
+        )
+
+
 def _sync_root(sql: MySqlClient, galera: Galera, password: Secret) -> None:
     """Let root@localhost log in without a password by the socket, and with the password by TCP to 127.0.0.1."""
     if galera.product != "mariadb":
@@ -109,6 +123,7 @@ def _sync_root(sql: MySqlClient, galera: Galera, password: Secret) -> None:
     rows = sql.read("SELECT Priv FROM mysql.global_priv WHERE User = 'root' AND Host = 'localhost'", ignore_pending=True)
     ways = json.loads(rows[0]["Priv"]) if rows else {}
     if wanted not in json.dumps(ways):
+        require_hashes_accepted(sql)
         sql.change(
             "ALTER USER 'root'@'localhost' IDENTIFIED VIA unix_socket OR mysql_native_password USING %s",
             wanted,
@@ -145,6 +160,8 @@ def _sync_user(sql: MySqlClient, galera: Galera, user: User) -> None:
     if galera.product == "mariadb":
         plugin, stored = login_change(user, row) or ("", "")
         login, secret = (f" IDENTIFIED VIA {plugin} USING %s", [stored]) if plugin else ("", [])
+        if plugin:
+            require_hashes_accepted(sql)
     else:  # Percona 8 salts its hashes, so passwords cannot be compared. Set them only once.
         login, secret = ("", []) if rows else (" IDENTIFIED BY %s", [user.password.reveal()])
     require = tls_clause(user, str(row.get("ssl_type", "")))

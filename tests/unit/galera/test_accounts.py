@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
-from nornir_stack import Secret
+from nornir_stack import RefusedError, Secret
 from nornir_stack.tasks.galera.settings import User
 from nornir_stack.tasks.galera.setup.account_record import Removal, former_privileges
-from nornir_stack.tasks.galera.setup.accounts import login_change, tls_clause
+from nornir_stack.tasks.galera.setup.accounts import login_change, require_hashes_accepted, tls_clause
 from nornir_stack.tasks.galera.setup.password_hashes import ed25519_hash, native_hash, parsec_hash
 from nornir_stack.tasks.galera.setup.privileges import (
     has_grant,
@@ -51,6 +53,13 @@ def test_the_login_of_a_user(plugin: str | None) -> None:
     assert login_change(user(plugin), row) is None
     row["way"] = {"parsec": PARSEC}.get(change[0], "other")
     assert login_change(user(plugin), row) is not None
+
+
+def test_a_server_that_validates_passwords() -> None:
+    """Such a server refuses hashes with error 1290. The refusal names the plugin and the remedy."""
+    require_hashes_accepted(Mock(read=Mock(return_value=[])))
+    with pytest.raises(RefusedError, match=r"simple_password_check validates .* 'strict_password_validation: 0'"):
+        require_hashes_accepted(Mock(read=Mock(return_value=[{"name": "simple_password_check"}])))
 
 
 def test_an_undeclared_plugin_stays() -> None:
