@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2154
 # Start and stop a private server on the prepared data. It has a socket in its folder, but no network, no Galera and no binary log.
 # The caller sets $run, the folder of this run, and $stage, the staging folder.
+# mariadb-admin and mariadb-binlog read no option files: they reject options under [client] that only `mariadb` accepts (MySQL bug 68313).
 start_server() {
     data=$stage/data socket=$stage/data/private.sock
     chmod 0711 -- "$stage" && chown -R mysql:mysql -- "$data" && chmod 0750 -- "$data" || return
@@ -10,7 +11,7 @@ start_server() {
         --max-allowed-packet=1G --log-error="$data/private.err" >/dev/null 2>&1 &
     pid=$!
     try=0
-    until mariadb-admin --user=root --socket="$socket" ping >/dev/null 2>&1; do
+    until mariadb-admin --no-defaults --user=root --socket="$socket" ping >/dev/null 2>&1; do
         try=$((try + 1))
         if ! kill -0 "$pid" 2>/dev/null || [ "$try" -ge 3000 ]; then
             tail -n 8 "$data/private.err" >"$run/server.log"
@@ -23,13 +24,14 @@ start_server() {
 replay() {
     first=$1 end=$2; shift 2
     {
-        mariadb-binlog --start-position="$first" ${end:+"$end"} --verify-binlog-checksum -- "$@" 2>"$run/logs.log" || : >"$run/failed"
+        mariadb-binlog --no-defaults --start-position="$first" ${end:+"$end"} --verify-binlog-checksum -- "$@" 2>"$run/logs.log" ||
+            : >"$run/failed"
     } |
         mariadb --user=root --socket="$socket" --binary-mode --max-allowed-packet=1G 2>"$run/replay.log" || : >"$run/failed"
 }
 # Fail if this or an earlier step failed.
 stop_server() {
-    mariadb-admin --user=root --socket="$socket" shutdown 2>"$run/down.log" || : >"$run/failed"
+    mariadb --user=root --socket="$socket" -e SHUTDOWN 2>"$run/down.log" || : >"$run/failed"
     wait "$pid" || : >"$run/failed"
     rm -f -- "$data/private.err" "$data/private.pid" "$socket"
     [ ! -e "$run/failed" ]

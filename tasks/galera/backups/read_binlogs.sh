@@ -4,14 +4,16 @@
 export LC_ALL=C TZ=UTC0
 cd -- "$1" || exit
 ending="--stop-position=$2"; shift 2
+# It would reject options under [client] that only other clients accept.
+events() { mariadb-binlog --no-defaults "$@" 2>/dev/null; }
 for name; do
     echo "log $name"
-    mariadb-binlog -- "$name" 2>/dev/null | sed -n '/	Gtid list \[/,/\]/{p;/\]/q;}' | tr -d '\n'
+    events -- "$name" | sed -n '/	Gtid list \[/,/\]/{p;/\]/q;}' | tr -d '\n'
     echo
     if [ -n "$ending" ]; then
-        echo "before $(mariadb-binlog "$ending" -- "$name" 2>/dev/null | grep -a '	GTID ' | tail -n 100 | tr '\n' ' ')"
+        echo "before $(events "$ending" -- "$name" | grep -a '	GTID ' | tail -n 100 | tr '\n' ' ')"
         ending=
     fi
-    echo "after $(mariadb-binlog -- "$name" 2>/dev/null | grep -a '	GTID ' | tail -n 100 | tr '\n' ' ')"
-    mariadb-binlog -- "$name" 2>/dev/null | grep -a '^#[0-9]\{6\} .* end_log_pos ' | tail -n 1
+    echo "after $(events -- "$name" | grep -a '	GTID ' | tail -n 100 | tr '\n' ' ')"
+    events -- "$name" | grep -a '^#[0-9]\{6\} .* end_log_pos ' | tail -n 1
 done
