@@ -24,7 +24,8 @@ END
 load() {
     { mariadb-dump --user=root --socket="$socket" --single-transaction --skip-add-locks --skip-disable-keys --skip-triggers \
         --skip-no-autocommit --max-allowed-packet=1G -- "$database" ${table:+"$table"} 2>"$run/dump.log" || : >"$run/failed"; } |
-        mariadb --user=root --max-allowed-packet=1G "$target" 2>"$run/load.log" && [ ! -e "$run/failed" ]
+        mariadb --user=root --max-allowed-packet=1G --init-command='SET max_statement_time = 0' "$target" 2>"$run/load.log" &&
+        [ ! -e "$run/failed" ]
 }
 # An interrupted run left a database with this comment. Any other database of this name stays, and CREATE fails.
 state=$(sql "SELECT schema_comment FROM information_schema.schemata WHERE schema_name = '$target'")

@@ -8,7 +8,7 @@ start_server() {
     server=$(command -v mariadbd || command -v mysqld) || return
     runuser -u mysql -- "$server" --datadir="$data" --wsrep-on=OFF --wsrep-provider=none --skip-networking --socket="$socket" \
         --pid-file="$data/private.pid" --skip-log-bin --event-scheduler=OFF --skip-slave-start --innodb-buffer-pool-size=128M \
-        --max-allowed-packet=1G --log-error="$data/private.err" >/dev/null 2>&1 &
+        --max-allowed-packet=1G --max-statement-time=0 --log-error="$data/private.err" >/dev/null 2>&1 &
     pid=$!
     try=0
     until mariadb-admin --no-defaults --user=root --socket="$socket" ping >/dev/null 2>&1; do

@@ -5,6 +5,7 @@
 record_tables() {
     mkdir -p -- "$1" || return
     "$client" --user=root --default-character-set=utf8mb4 -N -B --raw >"$1/queries.sql" 2>"$run/tables.log" <<'END' || return
+SET max_statement_time = 1800;
 SELECT CONCAT('SELECT ', QUOTE(name), ', COUNT(*) FROM ', name, ';', IF(size <= 67108864, CONCAT(' CHECKSUM TABLE ', name, ';'), ''))
 FROM (
     SELECT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') AS name, data_length AS size

@@ -51,6 +51,30 @@ def test_the_server_selects_what_stops_clients(server: Server) -> None:
     assert "read_only" not in ask(server, f"SHOW GLOBAL VARIABLES WHERE {blocks_clients(['Read-Only'])}")
 
 
+def health_script(folder: Path, client: str, full_disk: int = 0) -> str:
+    """Return the script of the health endpoint, with this shell code as the database client."""
+    (program := folder / "client").write_text(f"#!/bin/sh\n{client}")
+    program.chmod(0o755)
+    values = {
+        "client": program, "socket": "/s", "drain_flag": folder / "flag", "blocks_clients": blocks_clients(),
+        "datadir": folder, "full_disk": full_disk, "clients": "10.0.0.1 10.0.0.9",
+    }  # fmt: skip
+    return render("galera-health.j2", TEMPLATE.read_text(), values)
+
+
+@pytest.mark.parametrize(("refusals", "answer"), [(3, HealthAnswer(200, "Synced")), (99, HealthAnswer(503, "too many connections"))])
+def test_the_health_endpoint_of_a_full_server(tmp_path: Path, refusals: int, answer: HealthAnswer) -> None:
+    """The check waits for the one connection that is reserved for administrators. A warning of the client is not a problem."""
+    client = f"""echo >>{tmp_path}/calls
+[ "$(wc -l <{tmp_path}/calls)" -gt {refusals} ] || {{ echo 'ERROR 1040 (08004): Too many connections' >&2; exit 1; }}
+echo 'WARNING: option --ssl-verify-server-cert is disabled' >&2
+printf '{SYNCED}'
+"""
+    words = ["dash", "-c", "sleep() { :; }\n" + health_script(tmp_path, client)]
+    done = subprocess.run(words, input=b"GET /\r\n\r\n", env={"REMOTE_ADDR": "10.0.0.9"}, capture_output=True, check=True)
+    assert parse_answer(done.stdout) == answer
+
+
 @pytest.mark.parametrize("shell", ["dash", "bash"])
 @pytest.mark.parametrize(
     ("rows", "full_disk", "answer"),
@@ -63,13 +87,7 @@ def test_the_server_selects_what_stops_clients(server: Server) -> None:
 )
 def test_the_health_endpoint(tmp_path: Path, shell: str, rows: str, full_disk: int, answer: HealthAnswer) -> None:
     """Load balancers send no clients to a member that refuses them. The answer has the reason."""
-    (client := tmp_path / "client").write_text(f"#!/bin/sh\ncat <<'END'\n{SYNCED}{rows}END\n")
-    client.chmod(0o755)
-    values = {
-        "client": client, "socket": "/s", "drain_flag": tmp_path / "flag", "blocks_clients": blocks_clients(),
-        "datadir": tmp_path, "full_disk": full_disk, "clients": "10.0.0.1 10.0.0.9",
-    }  # fmt: skip
-    script = render("galera-health.j2", TEMPLATE.read_text(), values)
+    script = health_script(tmp_path, f"cat <<'END'\n{SYNCED}{rows}END\n", full_disk)
 
     def ask(client: str) -> HealthAnswer:
         request = b"GET / HTTP/1.0\r\n\r\n"

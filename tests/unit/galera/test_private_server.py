@@ -16,19 +16,29 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 pytestmark = [needs("mariadbd", "mariadb", "mariadb-admin"), pytest.mark.slow]
-# The server runs as the user of the test, with the options of no installation.
+# The server runs as the user of the test, with a time limit for statements as its only option.
 SCRIPT = """
 chown() { :; }
-runuser() { server=$4; shift 4; exec "$server" --no-defaults --user=root "$@"; }
+runuser() { server=$4; shift 4; exec "$server" --no-defaults --user=root --max-statement-time=0.01 "$@"; }
 sleep() { [ "$try" -lt 150 ] || try=3000; command sleep "$@"; }
 run=$1 stage=$1
 """ + (ROOT / "tasks/galera/backups/private_server.sh").read_text()
 
 
-def test_options_of_other_clients(tmp_path_factory: pytest.TempPathFactory) -> None:
-    """The server starts and stops although [client] has an option that mariadb-admin rejects."""
-    folder: Path = tmp_path_factory.mktemp("stage")
+def ask(folder: Path, sql: str) -> str:
+    """Start a private server on new data, run a statement, and stop the server."""
     Server(folder)
-    (folder / ".my.cnf").write_text("[client]\nmax_allowed_packet=256M\n")
-    words = ["sh", "-c", SCRIPT + 'start_server && stop_server || { kill "$pid"; exit 1; }', "sh", str(folder)]
-    assert subprocess.run(words, env={**os.environ, "HOME": str(folder)}, check=False).returncode == 0
+    steps = 'start_server && mariadb --user=root --socket="$socket" -Ne "$2" && stop_server || { kill "$pid"; exit 1; }'
+    words = ["sh", "-c", SCRIPT + steps, "sh", str(folder), sql]
+    return subprocess.run(words, env={**os.environ, "HOME": str(folder)}, check=True, capture_output=True, text=True).stdout
+
+
+def test_options_of_other_clients(tmp_path: Path) -> None:
+    """The server starts and stops although [client] has an option that mariadb-admin rejects."""
+    (tmp_path / ".my.cnf").write_text("[client]\nmax_allowed_packet=256M\n")
+    assert ask(tmp_path, "SELECT 1") == "1\n"
+
+
+def test_statements_have_no_time_limit(tmp_path: Path) -> None:
+    """The limit for the applications of the cluster does not end the count of a large table."""
+    assert ask(tmp_path, "SELECT @@max_statement_time = 0") == "1\n"
