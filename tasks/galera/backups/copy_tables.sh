@@ -21,9 +21,19 @@ END
 }
 # Triggers and routines can bring an ALTER DATABASE with the old name, which would change the present database. MariaDB 11.8 writes each
 # table as one transaction unless --skip-no-autocommit is set (MDEV-32250). Galera refuses transactions above 2 GiB.
+# mariadb-dump refuses --dump-history for tables whose history has transaction IDs instead of times.
 load() {
+    history=$(mariadb --user=root --socket="$socket" -N -B 2>"$run/dump.log" <<END
+SELECT '--dump-history' FROM information_schema.tables
+WHERE table_schema = '$database' AND '$table' IN ('', table_name) AND table_type = 'SYSTEM VERSIONED' AND NOT EXISTS (
+    SELECT 1 FROM information_schema.columns
+    WHERE table_schema = '$database' AND '$table' IN ('', table_name) AND generation_expression = 'ROW START' AND data_type = 'bigint'
+) LIMIT 1;
+END
+    ) || return
     { mariadb-dump --user=root --socket="$socket" --single-transaction --skip-add-locks --skip-disable-keys --skip-triggers \
-        --skip-no-autocommit --max-allowed-packet=1G -- "$database" ${table:+"$table"} 2>"$run/dump.log" || : >"$run/failed"; } |
+        --skip-no-autocommit --max-allowed-packet=1G ${history:+"$history"} -- "$database" ${table:+"$table"} 2>"$run/dump.log" ||
+        : >"$run/failed"; } |
         mariadb --user=root --max-allowed-packet=1G --init-command='SET max_statement_time = 0' "$target" 2>"$run/load.log" &&
         [ ! -e "$run/failed" ]
 }

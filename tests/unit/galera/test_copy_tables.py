@@ -82,3 +82,16 @@ def test_a_copy_must_fit_on_each_member(servers: tuple[Server, Server], tmp_path
     said = (tmp_path / "run/size.log").read_text()
     assert said == "db2: only 0 MiB are free, but the copy needs 1 MiB on each member. Delete files or extend the disk.\n"
     assert "large" not in ask(servers[1], "SHOW DATABASES")
+
+
+@pytest.mark.parametrize(("by_transaction", "rows"), [(False, "1\n2\n"), (True, "2\n")])
+def test_the_history_of_a_table(servers: tuple[Server, Server], tmp_path: Path, by_transaction: bool, rows: str) -> None:
+    """A system-versioned table keeps its history. With transaction IDs instead of times, only its present rows can be copied."""
+    period = ", s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END, PERIOD FOR SYSTEM_TIME(s, e)" * by_transaction
+    ask(servers[0], f"CREATE TABLE shop.prices (n INT{period}) WITH SYSTEM VERSIONING")
+    ask(servers[0], "INSERT INTO shop.prices (n) VALUES (1); UPDATE shop.prices SET n = 2")
+    target = f"history_{by_transaction}"
+    done = copy(servers, tmp_path, "prices", target)
+    ask(servers[0], "DROP TABLE shop.prices")
+    assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
+    assert ask(servers[1], f"SELECT n FROM {target}.prices FOR SYSTEM_TIME ALL ORDER BY n") == rows  # noqa: S608
