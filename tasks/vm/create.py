@@ -281,11 +281,12 @@ def _update_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
     domain = state.domains[host.name]
     if key := host_key_of(domain.config):
         hostkeys.add_known_host(node, host, key)
-    disks = desired_disks(host, vm, node.host)
-    existing = {serial: state.volumes.get(disk.pool, {}).get(disk.volume_name) for serial, disk in disks.items()}
-    for serial, disk in disks.items():
-        if volume := existing[serial]:
-            volumes.enlarge(node, disk, volume, host.name)
+    disks = [
+        hotplug.DesiredDisk(serial, disk, state.volumes.get(disk.pool, {}).get(disk.volume_name), _path(node, disk))
+        for serial, disk in desired_disks(host, vm, node.host).items()
+    ]
+    for disk in disks:
+        hotplug.enlarge_disk(node, domain, disk)
     sizes = sizes_of(host, vm)
     _, lines = resize_xml(domain.config, sizes, vm.console)
     if lines:
@@ -294,8 +295,8 @@ def _update_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
         virt.change(f"change the definition of {host.name}{when}", _resize(host.name, sizes, vm.console), diff=diff)
     for network in vm.networks:
         hotplug.ensure_nic(virt, domain, network)
-    for serial, disk in disks.items():
-        hotplug.ensure_disk(virt, domain, hotplug.DesiredDisk(serial, disk, existing[serial], _path(node, disk)))
+    for disk in disks:
+        hotplug.ensure_disk(virt, domain, disk)
 
 
 def _resize(name: str, sizes: capacity.Sizes, console: str) -> Callable[[virConnect], None]:

@@ -140,9 +140,9 @@ def attach_disk(task: Task, *, vm: str, disk: str, size: Size | str, pool: str =
     volume = virt.read("the volumes", volumes.list_volumes).get(pool, {}).get(spec.volume_name)
     path = f"{declared[pool].folder}/{spec.volume_name}"
     check_disks_unused(vm, [path], virt.read("the VMs", read_domains))
-    if volume:
-        volumes.enlarge(node, spec, volume, vm)
-    ensure_disk(virt, domain, DesiredDisk(disk, spec, volume, path))
+    desired = DesiredDisk(disk, spec, volume, path)
+    enlarge_disk(node, domain, desired)
+    ensure_disk(virt, domain, desired)
     return node.result(f"/dev/disk/by-id/virtio-{disk}")
 
 
@@ -187,6 +187,20 @@ def ensure_nic(virt: LibvirtClient, domain: DomainState, network: str) -> None:
     missing = [bool(xml) and mac not in macs_of(xml) for xml in domain.definitions]
     if any(missing):
         _change_device(virt, domain, nic_xml(domain.name, network), DeviceChange(f"NIC on {network}", missing[0], missing[1]))
+
+
+def enlarge_disk(node: Node, domain: DomainState, disk: DesiredDisk) -> None:
+    """Enlarge the volume of a disk, if it exists. Raises RefusedError if the VM writes to another file now."""
+    if disk.volume is None:
+        return
+    disks = parse_xml(domain.live or domain.config).iterfind("devices/disk")
+    source = next((source_of(each) for each in disks if each.findtext("serial") == disk.serial), "")
+    if disk.spec.size > disk.volume.capacity and source not in {"", disk.path, disk.volume.path}:
+        raise RefusedError(
+            f"{domain.name}: disk {disk.serial} was not enlarged, because the VM writes to {source}, not to {disk.path}. "
+            "Merge its external snapshots (virsh blockcommit), or correct the inventory."
+        )
+    volumes.enlarge(node, disk.spec, disk.volume, domain.name)
 
 
 def ensure_disk(virt: LibvirtClient, domain: DomainState, disk: DesiredDisk) -> None:

@@ -235,3 +235,17 @@ def test_snapshots_are_shown_before_a_deletion(link: virConnect) -> None:
     link.defineXML(vm_xml("vm1", disk_xml("vm1-root", "vda")))
     link.lookupByName("vm1").snapshotCreateXML("<domainsnapshot><name>before</name></domainsnapshot>")
     assert extra_state(link, "vm1") == ["snapshot before"]
+
+
+_OVERLAY = _OFF.replace(
+    "<source file='/p/vm1-root.qcow2'/>",
+    "<source file='/p/vm1-root.backup'/>"
+    "<backingStore type='file'><format type='qcow2'/><source file='/p/vm1-root.qcow2'/></backingStore>",
+)
+
+
+def test_backing_file_of_a_snapshot_is_not_enlarged(tmp_path: Path) -> None:
+    """After an external snapshot the VM writes to an overlay. A larger backing file does not give it more space."""
+    report = dry_run(tmp_path, "hv1", create, {"hv1": _OVERLAY + _POOL})
+    assert report.changed == ()
+    assert "disk root was not enlarged, because the VM writes to /p/vm1-root.backup" in report.stages[0].hosts[0].error
