@@ -218,10 +218,24 @@ def delete(task: Task, *, vm: str, confirm: str = "") -> Result[tuple[str, ...]]
     if not domain.running:
         check_disks_not_open(node, vm, disks)
     extra = virt.read(f"the snapshots and saved state of {vm}", lambda link: extra_state(link, vm))
-    kept = [f"{path} stays: other VMs or volumes use it" for path in disk_paths(domain.config) if path not in disks]
+    volumes = virt.read("the volumes", lambda link: map_volumes(link, lambda each: each.path()))
+    kept = kept_files(domain.config, disks, volumes)
     require_confirmation(confirm, f"{node.name}: this deletes {vm} and all data on its disks:", [*disks, *extra, *kept])
     delete_domain(virt, domain, disks)
     return node.result(tuple(disks))
+
+
+def kept_files(config: str, deleted: Sequence[str], volumes: Sequence[str]) -> list[str]:
+    """List the disks and backing files of a VM that its deletion keeps, each with the reason."""
+
+    def reason(path: str) -> str:
+        if path not in disk_paths(config):
+            return "it is a backing file"
+        if path not in volumes:
+            return "no running pool lists it (virsh pool-start, virsh pool-refresh)"
+        return "other VMs or volumes use it"
+
+    return [f"{path} stays: {reason(path)}" for path in image_paths(config) if path not in deleted]
 
 
 def check_disks_not_open(node: Node, vm: str, disks: Sequence[str]) -> None:

@@ -93,7 +93,7 @@ def dry_run(folder: Path, host: str, task: Callable[..., Any], state: dict[str, 
         ("hv1", stop, {"hv1": _PAUSED}, {"vm": "vm1"}, "or switch it off (vm.stop vm=vm1 force=yes)"),
         ("hv1", detach_nic, {"hv1": _VM}, {"vm": "vm1", "network": "control"}, "has the management address 10.0.0.11"),
         ("hv1", attach_disk, {"hv1": _VM}, {"vm": "vm1", "disk": "Data", "size": "1G"}, "disk=Data: use a lowercase letter"),
-        ("hv1", delete, {"hv1": _VM + _POOL}, {"vm": "vm1"}, "/p/alone stays: other VMs or volumes use it"),
+        ("hv1", delete, {"hv1": _VM + _POOL}, {"vm": "vm1"}, "/p/alone stays: no running pool lists it"),
         (
             "hv1",
             delete,
@@ -249,3 +249,13 @@ def test_backing_file_of_a_snapshot_is_not_enlarged(tmp_path: Path) -> None:
     report = dry_run(tmp_path, "hv1", create, {"hv1": _OVERLAY + _POOL})
     assert report.changed == ()
     assert "disk root was not enlarged, because the VM writes to /p/vm1-root.backup" in report.stages[0].hosts[0].error
+
+
+def test_deletion_says_why_a_file_stays(tmp_path: Path) -> None:
+    """libvirt lists the overlay of a new snapshot only after a refresh of its pool, and no volumes of a stopped pool."""
+    refusal = dry_run(tmp_path, "hv1", delete, {"hv1": _OVERLAY + _POOL}, vm="vm1").stages[0].hosts[0].error
+    assert "/p/vm1-root.backup stays: no running pool lists it" in refusal
+    assert "/p/vm1-root.qcow2 stays: it is a backing file" in refusal
+    shared = _OFF + _POOL + _off("web", disk_xml("vm1-root.qcow2", "vda").replace(POOL, "/p"))
+    refusal = dry_run(tmp_path, "hv1", delete, {"hv1": shared}, vm="vm1").stages[0].hosts[0].error
+    assert "/p/vm1-root.qcow2 stays: other VMs or volumes use it" in refusal
