@@ -290,7 +290,7 @@ def _update_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
     sizes = sizes_of(host, vm)
     _, lines = resize_xml(domain.config, sizes, vm.console)
     if lines:
-        when = " (from its next start)" if domain.running else ""
+        when = " (from its next start)" if domain.running else hotplug.AFTER_SAVED if domain.saved else ""
         diff = "\n".join([f"--- {host.name}", f"+++ {host.name}", *lines, ""])
         virt.change(f"change the definition of {host.name}{when}", _resize(host.name, sizes, vm.console), diff=diff)
     for network in vm.networks:

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
 
 _DETACH_SECONDS = 15
+AFTER_SAVED = " (only after its next shutdown: it starts from saved memory)"
 
 
 @dataclass(frozen=True)
@@ -296,5 +297,5 @@ def _change_device(virt: LibvirtClient, domain: DomainState, xml: str, change: D
             found.attachDeviceFlags(xml, flags)
 
     verb, sign = ("detach", "-") if change.detach else ("attach", "+")
-    when = " while it runs" if change.live else ""
+    when = " while it runs" if change.live else AFTER_SAVED if domain.saved else ""
     virt.change(f"{domain.name}: {verb} {change.device}{when}", act, diff=f"{sign}{domain.name}: {change.device}\n")

@@ -72,6 +72,7 @@ def _read_domain(link: virConnect, domain: virDomain) -> DomainState:
         cpus=info[3],
         memory=info[1] << 10,
         paused=info[0] == libvirt.VIR_DOMAIN_PAUSED,
+        saved=not live and bool(domain.hasManagedSaveImage()),
     )
 
 

@@ -77,6 +77,7 @@ class DomainState:
     """A VM in libvirt. `config` is its definition, `live` its running XML or ''. `memory` is in bytes.
 
     A `paused` VM counts as running: it keeps its memory, its disks and its addresses, but it does not answer.
+    A `saved` VM is off, and its next start restores its memory with its old devices and sizes (virsh(1), managedsave).
     """
 
     name: str
@@ -86,6 +87,7 @@ class DomainState:
     cpus: int = 0
     memory: int = 0
     paused: bool = False
+    saved: bool = False
 
     @property
     def running(self) -> bool:

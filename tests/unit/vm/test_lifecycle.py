@@ -259,3 +259,16 @@ def test_deletion_says_why_a_file_stays(tmp_path: Path) -> None:
     shared = _OFF + _POOL + _off("web", disk_xml("vm1-root.qcow2", "vda").replace(POOL, "/p"))
     refusal = dry_run(tmp_path, "hv1", delete, {"hv1": shared}, vm="vm1").stages[0].hosts[0].error
     assert "/p/vm1-root.qcow2 stays: other VMs or volumes use it" in refusal
+
+
+def test_changes_of_a_saved_vm_say_when_they_apply(tmp_path: Path) -> None:
+    """libvirt-guests saves VMs at a shutdown of the hypervisor. They start with their old devices and sizes."""
+    saved = _OFF.replace(
+        "<name>",
+        "<test:hasmanagedsave xmlns:test='http://libvirt.org/schemas/domain/test/1.0'>1</test:hasmanagedsave><name>",
+        1,
+    )
+    when = " (only after its next shutdown: it starts from saved memory)"
+    assert f"change the definition of vm1{when}" in str(dry_run(tmp_path, "hv1", create, {"hv1": saved}).changed)
+    report = dry_run(tmp_path, "hv1", attach_disk, {"hv1": saved}, vm="vm1", disk="data", size="1G")
+    assert f"attach disk data{when}" in str(report.changed)
