@@ -8,7 +8,7 @@ from nornir_stack import ConnectError, DryRunUnknownError, OpenStackClient, Refu
 from nornir_stack.settings import Settings
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from nornir.core.inventory import Inventory
 
@@ -63,3 +63,12 @@ def project_id(cloud: Any, name: str) -> str:
     if project is None:
         raise RefusedError(f"The cloud does not have the project {name}.", run="neutron.deploy_projects")
     return str(project.id)
+
+
+def only_one(found: Iterable[Any], description: str) -> Any:
+    """Return the only object, or None. Raises RefusedError for several: the APIs list objects of one name in any order."""
+    objects = list(found)
+    if len(objects) > 1:
+        ids = ", ".join(sorted(each.id for each in objects))
+        raise RefusedError(f"The cloud has {len(objects)} {description}: {ids}. Rename all but one.")
+    return objects[0] if objects else None

@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node, OpenStackClient, RefusedError, UsageError
-from nornir_stack.tasks.openstack.cloud import cloud_settings, find_project
+from nornir_stack.tasks.openstack.cloud import cloud_settings, find_project, only_one
 from nornir_stack.tasks.openstack.neutron.security_rules import missing_rules, parse_ingress_rules
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.services.old_releases import MEMBER_ROLE
@@ -244,7 +244,7 @@ def _create_ingress_rule(cloud: Any, *, project: str, protocol: str, port: int |
 
 def _find_owned(cloud: Any, kind: str, project_id: str, name: str) -> Any:
     """Return the object of this name that the project owns, or None. Other projects may use the same name."""
-    return next(iter(getattr(cloud.network, kind)(project_id=project_id, name=name)), None)
+    return only_one(getattr(cloud.network, kind)(project_id=project_id, name=name), f"{kind} {name} in one project")
 
 
 def read_project_state(cloud: Any, name: str, desired: Project) -> ProjectState:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.openstack.cloud import project_id
+from nornir_stack.tasks.openstack.cloud import only_one, project_id
 from nornir_stack.tasks.openstack.neutron.projects import MEMBER_ROLES
 from nornir_stack.tasks.openstack.nova.instance_plan import (
     HostKey,
@@ -135,7 +135,9 @@ def boot_instance(cloud: Any, name: str, desired: Instance) -> None:
 def find_network(cloud: Any, desired: Instance) -> Any:
     """Return the network of an instance. Raises RefusedError if its project does not have the network."""
     project, name = desired.network_name
-    network = next(iter(cloud.network.networks(project_id=project_id(cloud, project), name=name)), None)
+    network = only_one(
+        cloud.network.networks(project_id=project_id(cloud, project), name=name), f"networks {name} in one project"
+    )
     if network is None:
         raise RefusedError(f"The project {project} does not have the network {name}.")
     return network

@@ -6,7 +6,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Chain, Node, OpenStackClient, Plan, RefusedError, Stage, TimedOutError, UsageError, bind
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, project_id
+from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, only_one, project_id
 from nornir_stack.tasks.openstack.octavia.plan import LoadBalancerState, ovn_blocker, plan_calls, status_blocker
 from nornir_stack.tasks.openstack.octavia.settings import OctaviaSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
@@ -106,7 +106,7 @@ def _missing_network(cloud: Any, desired: LoadBalancer, created: set[str]) -> st
 
 def _find_subnet(cloud: Any, desired: LoadBalancer) -> Any:
     name, project = desired.subnet or desired.project, project_id(cloud, desired.project)
-    return next(iter(cloud.network.subnets(name=name, project_id=project)), None)
+    return only_one(cloud.network.subnets(name=name, project_id=project), f"subnets {name} in one project")
 
 
 def _send(cloud: Any, name: str, desired: LoadBalancer, call: ApiCall) -> None:

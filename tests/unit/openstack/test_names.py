@@ -12,7 +12,7 @@ from nornir_stack.errors import RefusedError
 from nornir_stack.selection import role
 from nornir_stack.tasks.openstack.cloud import project_id
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import compute_sha256, image
-from nornir_stack.tasks.openstack.nova.instance_api import list_volumes
+from nornir_stack.tasks.openstack.nova.instance_api import find_network, list_volumes
 from nornir_stack.tasks.openstack.nova.settings import Instance
 from tests.unit.fleets import fleet
 
@@ -79,3 +79,13 @@ def test_an_interrupted_upload_of_an_image(tmp_path: Path, monkeypatch: pytest.M
     assert "openstack image delete g" in report.stage("s").host("cloud1").error
     found.status = "active"
     assert run(image, cloud, monkeypatch, data, image="debian").changed == ()
+
+
+def test_two_networks_of_one_name_in_a_project() -> None:
+    """An instance does not start in the network that Neutron happens to list first."""
+    networks = [row(id="b"), row(id="a")]
+    cloud = row(identity=row(find_project=lambda *_, **__: row(id="p")), network=row(networks=lambda **_: networks))
+    with pytest.raises(RefusedError, match=r"2 networks test in one project: a, b\. Rename all but one"):
+        find_network(cloud, WEB)
+    networks.pop()
+    assert find_network(cloud, WEB).id == "b"
