@@ -72,3 +72,26 @@ def only_one(found: Iterable[Any], description: str) -> Any:
         ids = ", ".join(sorted(each.id for each in objects))
         raise RefusedError(f"The cloud has {len(objects)} {description}: {ids}. Rename all but one.")
     return objects[0] if objects else None
+
+
+def find_provider_network(cloud: Any, name: str | None) -> Any:
+    """Return a provider network, or None. Any user can give a network this name, but only an admin can make it external."""
+    from openstack.exceptions import DuplicateResource  # noqa: PLC0415  an extra
+
+    try:
+        return cloud.network.find_network(name)
+    except DuplicateResource:
+        found = list(cloud.network.networks(name=name))
+        return only_one([each for each in found if each.is_router_external] or found, f"networks {name}")
+
+
+def find_image(cloud: Any, name: str, project: str = "") -> Any:
+    """Return an image, or None. Of several with this name, only public images count, and those of the project with this ID."""
+    from openstack.exceptions import DuplicateResource  # noqa: PLC0415  an extra
+
+    try:
+        return cloud.image.find_image(name)
+    except DuplicateResource:
+        found = list(cloud.image.images(name=name))
+        usable = [each for each in found if each.visibility == "public" or each.owner == project]
+        return only_one(usable or found, f"images {name}")

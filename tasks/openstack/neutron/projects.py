@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node, OpenStackClient, RefusedError, UsageError
-from nornir_stack.tasks.openstack.cloud import cloud_settings, find_project, only_one
+from nornir_stack.tasks.openstack.cloud import cloud_settings, find_project, find_provider_network, only_one
 from nornir_stack.tasks.openstack.neutron.security_rules import missing_rules, parse_ingress_rules
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.services.old_releases import MEMBER_ROLE
@@ -122,7 +122,7 @@ def require_possible(cloud: OpenStackClient, project: str, desired: Project, cur
     external = desired.provider_network
     if not external or current.external_network == external:
         return
-    if cloud.read(f"the network {external}", lambda c: c.network.find_network(external)) is None:
+    if cloud.read(f"the network {external}", lambda c: find_provider_network(c, external)) is None:
         raise RefusedError(f"The cloud does not have the network {external}.", run="neutron.deploy_networks")
 
 
@@ -214,7 +214,7 @@ def _create_subnet(cloud: Any, project: str, desired: Project) -> None:
 
 def _set_gateway(cloud: Any, project: str, external: str) -> None:
     router = _find_owned(cloud, "routers", find_project(cloud, project).id, project)
-    cloud.network.update_router(router, external_gateway_info={"network_id": cloud.network.find_network(external).id})
+    cloud.network.update_router(router, external_gateway_info={"network_id": find_provider_network(cloud, external).id})
 
 
 def _attach_router(cloud: Any, project: str) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack import Node, OpenStackClient, RefusedError, UsageError
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
-from nornir_stack.tasks.openstack.cloud import cloud_settings
+from nornir_stack.tasks.openstack.cloud import cloud_settings, find_provider_network
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.neutron.agents import list_physical_networks
@@ -140,7 +140,7 @@ def provider_network(task: Task, *, network: str) -> Result[NetworkState]:
             " Run neutron.bridges on the network nodes first.",
             run="neutron.bridges --limit network",
         )
-    current = cloud.read(f"the network {network}", lambda c: c.network.find_network(network))
+    current = cloud.read(f"the network {network}", lambda c: find_provider_network(c, network))
     if current is None:
         attributes = _network_attributes(desired)
         cloud.change(f"create the network {network}", lambda c: c.network.create_network(name=network, **attributes))
@@ -158,7 +158,7 @@ def _change_subnet(cloud: OpenStackClient, network: str, network_id: str | None,
         cloud.change(
             f"create the subnet {desired.cidr} of {network}",
             lambda c: c.network.create_subnet(
-                network_id=c.network.find_network(network).id,
+                network_id=find_provider_network(c, network).id,
                 name=f"{network}-subnet",
                 ip_version=4,
                 cidr=str(desired.cidr),
@@ -217,7 +217,7 @@ def _find_subnet(cloud: Any, network_id: str, desired: ProviderNetwork) -> Any:
 
 
 def _read_network_state(cloud: Any, name: str, desired: ProviderNetwork) -> NetworkState:
-    network = cloud.network.find_network(name)
+    network = find_provider_network(cloud, name)
     subnet = _find_subnet(cloud, network.id, desired)
     pool = subnet.allocation_pools[0]
     return NetworkState(network.id, subnet.id, network.provider_physical_network, (pool["start"], pool["end"]))

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.error import HTTPError
 
 from nornir_stack import DryRunUnknownError, Node, NornirStackError, OpenStackClient, RefusedError, UsageError
-from nornir_stack.tasks.openstack.cloud import cloud_settings
+from nornir_stack.tasks.openstack.cloud import cloud_settings, find_image
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.text import did_you_mean
@@ -229,7 +229,7 @@ def keypair(task: Task, *, keypair: str) -> Result[None]:
 
 def _find_image(cloud: Any, name: str) -> tuple[str, str, str]:
     """Return an image's ID, its checksum and its status in Glance; empty strings if the image does not exist."""
-    found = cloud.image.find_image(name)
+    found = find_image(cloud, name)
     if found is None:
         return "", "", ""
     return found.id, str((found.properties or {}).get(_SHA256) or ""), found.status

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.openstack.cloud import only_one, project_id
+from nornir_stack.tasks.openstack.cloud import find_image, find_provider_network, only_one, project_id
 from nornir_stack.tasks.openstack.neutron.projects import MEMBER_ROLES
 from nornir_stack.tasks.openstack.nova.instance_plan import (
     HostKey,
@@ -126,7 +126,7 @@ def boot_instance(cloud: Any, name: str, desired: Instance) -> None:
             }
         ]
     else:
-        arguments["image_id"] = _find_image_id(cloud, desired.image)
+        arguments["image_id"] = _find_image_id(cloud, desired)
     _connect_to_project(cloud, desired.project).compute.create_server(
         name=name, flavor_id=flavor.id, networks=[nic], config_drive=desired.config_drive, metadata=CREATED_BY, **arguments
     )
@@ -143,10 +143,10 @@ def find_network(cloud: Any, desired: Instance) -> Any:
     return network
 
 
-def _find_image_id(cloud: Any, name: str) -> str:
-    image = cloud.image.find_image(name)
+def _find_image_id(cloud: Any, desired: Instance) -> str:
+    image = find_image(cloud, desired.image, project_id(cloud, desired.project))
     if image is None:
-        raise RefusedError(f"The cloud does not have the image {name}. Declare it in nova.images.")
+        raise RefusedError(f"The cloud does not have the image {desired.image}. Declare it in nova.images.")
     return str(image.id)
 
 
@@ -162,7 +162,7 @@ def _connect_to_project(cloud: Any, name: str) -> Any:
 
 def add_floating_ip(cloud: Any, name: str, desired: Instance) -> None:
     """Create a floating IP for an instance."""
-    network = cloud.network.find_network(desired.floating_ip_network)
+    network = find_provider_network(cloud, desired.floating_ip_network)
     if network is None:
         raise RefusedError(f"The cloud does not have the network {desired.floating_ip_network}.", run="neutron.deploy_networks")
     port, project = read_instance(cloud, name, desired).port, project_id(cloud, desired.project)
@@ -183,7 +183,7 @@ def attach_floating_ip(cloud: Any, *, network: str, port: str, project: str, add
 
 def create_volume(cloud: Any, instance: str, desired: Instance, volume: str) -> None:
     """Create a volume. The boot volume is a copy of the image."""
-    image = {"image_id": _find_image_id(cloud, desired.image)} if volume == BOOT_VOLUME else {}
+    image = {"image_id": _find_image_id(cloud, desired)} if volume == BOOT_VOLUME else {}
     storage = _connect_to_project(cloud, desired.project).block_storage
     storage.create_volume(name=f"{instance}-{volume}", size=desired.volume_sizes[volume], **image)
 

@@ -6,7 +6,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Chain, Node, OpenStackClient, Plan, RefusedError, Stage, TimedOutError, UsageError, bind
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, only_one, project_id
+from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, find_provider_network, only_one, project_id
 from nornir_stack.tasks.openstack.octavia.plan import LoadBalancerState, ovn_blocker, plan_calls, status_blocker
 from nornir_stack.tasks.openstack.octavia.settings import OctaviaSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
@@ -99,7 +99,7 @@ def _missing_network(cloud: Any, desired: LoadBalancer, created: set[str]) -> st
     if "load balancer" in created and _find_subnet(cloud, desired) is None:
         return f"The project {desired.project} does not have the subnet {desired.subnet or desired.project}."
     network = desired.floating_ip_network
-    if "floating IP" in created and cloud.network.find_network(network) is None:
+    if "floating IP" in created and find_provider_network(cloud, network) is None:
         return f"The cloud does not have the network {network}. Run neutron.deploy_networks."
     return ""
 
@@ -118,7 +118,7 @@ def _send(cloud: Any, name: str, desired: LoadBalancer, call: ApiCall) -> None:
             subnet, project = _find_subnet(cloud, desired), project_id(cloud, desired.project)
             api.create_load_balancer(name=name, vip_subnet_id=subnet.id, project_id=project, **address)
         case "create", "floating IP":
-            network, project = cloud.network.find_network(desired.floating_ip_network), project_id(cloud, desired.project)
+            network, project = find_provider_network(cloud, desired.floating_ip_network), project_id(cloud, desired.project)
             cloud.network.create_ip(floating_network_id=network.id, port_id=current.vip_port, project_id=project)
         case "create", "listener":
             api.create_listener(name=name, load_balancer_id=current.id, **call.arguments)

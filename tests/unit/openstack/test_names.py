@@ -10,7 +10,7 @@ import pytest
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import RefusedError
 from nornir_stack.selection import role
-from nornir_stack.tasks.openstack.cloud import project_id
+from nornir_stack.tasks.openstack.cloud import find_image, find_provider_network, project_id
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import compute_sha256, image
 from nornir_stack.tasks.openstack.nova.instance_api import find_network, list_volumes
 from nornir_stack.tasks.openstack.nova.settings import Instance
@@ -89,3 +89,23 @@ def test_two_networks_of_one_name_in_a_project() -> None:
         find_network(cloud, WEB)
     networks.pop()
     assert find_network(cloud, WEB).id == "b"
+
+
+def duplicate(name: str) -> None:
+    raise pytest.importorskip("openstack.exceptions").DuplicateResource(name)
+
+
+def test_a_user_names_a_network_like_the_provider_network() -> None:
+    """An admin sees the networks of all projects. The external network counts."""
+    networks = [row(id="theirs", is_router_external=False), row(id="ours", is_router_external=True)]
+    cloud = row(network=row(find_network=duplicate, networks=lambda **_: networks))
+    assert find_provider_network(cloud, "public").id == "ours"
+
+
+def test_a_user_names_an_image_like_a_public_image() -> None:
+    """A private image counts only for instances of its own project."""
+    images = [row(id="theirs", visibility="private", owner="other"), row(id="ours", visibility="public", owner="admin")]
+    cloud = row(image=row(find_image=duplicate, images=lambda **_: images))
+    assert find_image(cloud, "debian").id == find_image(cloud, "debian", "test").id == "ours"
+    with pytest.raises(RefusedError, match="2 images debian: ours, theirs"):
+        find_image(cloud, "debian", "other")
