@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import RefusedError
@@ -34,7 +35,8 @@ def read_instance(cloud: Any, name: str, desired: Instance) -> InstanceState:
         RefusedError: The project has several instances or volumes of this name.
     """
     project = project_id(cloud, desired.project)
-    servers = cloud.compute.servers(all_projects=True, project_id=project, name=f"^{name}$")
+    # The filter is a regular expression of Nova's database, and a dot is the same in all of them.
+    servers = cloud.compute.servers(all_projects=True, project_id=project, name=f"^{re.sub(r'[^A-Za-z0-9_-]', '.', name)}$")
     found = [server for server in servers if server.name == name]
     if len(found) > 1:
         raise RefusedError(f"The project {desired.project} has {len(found)} instances {name}. Delete all but one.")

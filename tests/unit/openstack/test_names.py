@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +13,7 @@ from nornir_stack.errors import RefusedError
 from nornir_stack.selection import role
 from nornir_stack.tasks.openstack.cloud import find_image, find_provider_network, project_id
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import compute_sha256, image
-from nornir_stack.tasks.openstack.nova.instance_api import find_network, list_volumes
+from nornir_stack.tasks.openstack.nova.instance_api import find_network, list_volumes, read_instance
 from nornir_stack.tasks.openstack.nova.settings import Instance
 from tests.unit.fleets import fleet
 
@@ -109,3 +110,20 @@ def test_a_user_names_an_image_like_a_public_image() -> None:
     assert find_image(cloud, "debian").id == find_image(cloud, "debian", "test").id == "ours"
     with pytest.raises(RefusedError, match="2 images debian: ours, theirs"):
         find_image(cloud, "debian", "other")
+
+
+def instances(*servers: tuple[str, str], ports: tuple[SimpleNamespace, ...] = ()) -> Any:
+    """Return a cloud with instances: name and status. Its filter works like that of Nova."""
+    found = [row(id=name, name=name, status=status, task_state=None, image=None, flavor={}) for name, status in servers]
+    return row(
+        identity=row(find_project=lambda *_, **__: row(id="p")),
+        compute=row(servers=lambda name, **_: [one for one in found if re.search(name, one.name)]),
+        network=row(ports=lambda **_: ports, ips=lambda **_: [], networks=lambda **_: [row(id="test")]),
+        block_storage=row(volumes=lambda **_: []),
+    )
+
+
+@pytest.mark.parametrize("name", ["web (old)", "a+b", "web[1]", "a.b"])
+def test_a_name_is_not_a_regular_expression(name: str) -> None:
+    """Otherwise each run would create the instance again."""
+    assert read_instance(instances(("axb", "ACTIVE"), (name, "ACTIVE")), name, WEB).id == name
