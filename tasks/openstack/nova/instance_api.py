@@ -37,7 +37,7 @@ def read_instance(cloud: Any, name: str, desired: Instance) -> InstanceState:
     project = project_id(cloud, desired.project)
     # The filter is a regular expression of Nova's database, and a dot is the same in all of them.
     servers = cloud.compute.servers(all_projects=True, project_id=project, name=f"^{re.sub(r'[^A-Za-z0-9_-]', '.', name)}$")
-    found = [server for server in servers if server.name == name]
+    found = [server for server in servers if server.name == name and server.status != "DELETED"]
     if len(found) > 1:
         raise RefusedError(f"The project {desired.project} has {len(found)} instances {name}. Delete all but one.")
     if not found:

@@ -127,3 +127,8 @@ def instances(*servers: tuple[str, str], ports: tuple[SimpleNamespace, ...] = ()
 def test_a_name_is_not_a_regular_expression(name: str) -> None:
     """Otherwise each run would create the instance again."""
     assert read_instance(instances(("axb", "ACTIVE"), (name, "ACTIVE")), name, WEB).id == name
+
+
+def test_a_deleted_instance_does_not_exist() -> None:
+    """Nova lists an instance for a moment after its deletion."""
+    assert not read_instance(instances(("web", "DELETED")), "web", WEB).id
