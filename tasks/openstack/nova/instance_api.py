@@ -43,7 +43,7 @@ def read_instance(cloud: Any, name: str, desired: Instance) -> InstanceState:
     if not found:
         return InstanceState(volumes=list_volumes(cloud, project, name, desired))
     server = found[0]
-    port = next(iter(cloud.network.ports(device_id=server.id)), None)
+    port = _declared_port(cloud, server.id, project, desired)
     floating_ip = next(iter(cloud.network.ips(port_id=port.id)), None) if port else None
     image = cloud.image.find_image(server.image["id"]) if server.image and server.image.get("id") else None
     return InstanceState(
@@ -59,6 +59,15 @@ def read_instance(cloud: Any, name: str, desired: Instance) -> InstanceState:
         floating_ip_network=cloud.network.get_network(floating_ip.floating_network_id).name if floating_ip else "",
         volumes=list_volumes(cloud, project, name, desired, server.id),
     )
+
+
+def _declared_port(cloud: Any, instance_id: str, project: str, desired: Instance) -> Any:
+    """Return the oldest port of an instance in its declared network, or else in another. Neutron lists ports in any order."""
+    ports = list(cloud.network.ports(device_id=instance_id))
+    if len(ports) > 1:
+        declared = {each.id for each in cloud.network.networks(project_id=project, name=desired.network_name[1])}
+        ports.sort(key=lambda port: (port.network_id not in declared, port.created_at))
+    return next(iter(ports), None)
 
 
 def list_volumes(cloud: Any, project: str, instance: str, desired: Instance, instance_id: str = "") -> dict[str, VolumeState]:

@@ -51,7 +51,7 @@ class InstanceState:
         fault: Nova's explanation of the status ERROR.
         image: The image's name.
         flavor: The flavor's name.
-        port: The ID of its first port in Neutron.
+        port: The ID of its port in the declared network.
         address: The port's address.
         floating_ip: The port's floating IP.
         floating_ip_network: The name of the floating IP's network.

@@ -132,3 +132,10 @@ def test_a_name_is_not_a_regular_expression(name: str) -> None:
 def test_a_deleted_instance_does_not_exist() -> None:
     """Nova lists an instance for a moment after its deletion."""
     assert not read_instance(instances(("web", "DELETED")), "web", WEB).id
+
+
+def test_an_instance_with_more_ports() -> None:
+    """The address and the floating IP belong to the oldest port in the declared network."""
+    rows = (("storage", "back", "2026-01-01"), ("added", "test", "2026-03-01"), ("own", "test", "2026-02-01"))
+    ports = tuple(row(id=name, network_id=network, created_at=day, fixed_ips=[]) for name, network, day in rows)
+    assert read_instance(instances(("web", "ACTIVE"), ports=ports), "web", WEB).port == "own"
