@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 _CHUNK = 1 << 20
 _SILENT_SECONDS = 30.0
+_QCOW2 = b"QFI\xfb"  # the first bytes (QEMU's docs/interop/qcow2.txt)
 # openstacksdk sets this property of each image that it uploads.
 _SHA256 = "owner_specified.openstack.sha256"
 # An image in these states does not have all its content (Glance's manual, "Image statuses").
@@ -123,12 +124,25 @@ def image(task: Task, *, image: str) -> Result[str]:
                 f"The image {name} is {status} in Glance: its upload was interrupted or still runs. If it does not run, delete"
                 f" the image with `openstack image delete {image_id}`, and run this again."
             )
+        if name == image and not image_id:
+            check_format(path, declared.format)
         properties: dict[str, Any] = {"disk_format": "raw"}
         if name == image:
             properties = {"disk_format": declared.format, **declared.properties}
             properties |= _kernel_properties(declared.kernel_cmdline, ids, image)
         ids[name] = image_id or _upload(cloud, name, path, checksum, properties)
     return node.result(lambda: cloud.read(f"image {image}", lambda c: _find_image(c, image)[0]))
+
+
+def check_format(path: str, declared: str) -> None:
+    """Raise RefusedError if a file does not have its declared format. Glance accepts qcow2 as raw, and no instance boots from it."""
+    with Path(path).open("rb") as file:
+        is_qcow2 = file.read(len(_QCOW2)) == _QCOW2
+    if is_qcow2 != (declared == "qcow2"):
+        found = "a qcow2 image" if is_qcow2 else "not a qcow2 image"
+        raise RefusedError(
+            f"{path}: the file is {found}, but its format is '{declared}'. Correct 'format', or convert the file."
+        )
 
 
 def _upload(cloud: OpenStackClient, name: str, path: str, checksum: str, properties: dict[str, Any]) -> str:

@@ -139,3 +139,14 @@ def test_an_instance_with_more_ports() -> None:
     rows = (("storage", "back", "2026-01-01"), ("added", "test", "2026-03-01"), ("own", "test", "2026-02-01"))
     ports = tuple(row(id=name, network_id=network, created_at=day, fixed_ips=[]) for name, network, day in rows)
     assert read_instance(instances(("web", "ACTIVE"), ports=ports), "web", WEB).port == "own"
+
+
+@pytest.mark.parametrize(("content", "declared", "found"), [(b"QFI\xfb", "raw", "a"), (b"abc", "qcow2", "not a")])
+def test_an_image_has_its_declared_format(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, content: bytes, declared: str, found: str
+) -> None:
+    """Glance accepts qcow2 as raw. In the other case its error names only the media type."""
+    (tmp_path / "disk").write_bytes(content)
+    data = {"nova": {"images": {"debian": {"file": str(tmp_path / "disk"), "format": declared}}}}
+    report = run(image, row(image=row(find_image=lambda _: None)), monkeypatch, data, image="debian")
+    assert f"the file is {found} qcow2 image, but its format is '{declared}'" in report.stage("s").host("cloud1").error
