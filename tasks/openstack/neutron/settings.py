@@ -8,11 +8,12 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field, Strict
 
 from nornir_stack import Secret
-from nornir_stack.settings import Device, Port, PositiveInt, Text
+from nornir_stack.settings import Device, Port, Text
 from nornir_stack.tasks.openstack.settings import PhysicalNetwork
 from nornir_stack.text import did_you_mean
 
 Vlan = Annotated[int, Strict(), Field(ge=1, le=4094)]
+QuotaLimit = Annotated[int, Strict(), Field(ge=-1)]
 Quota = Literal["instances", "cores", "ram", "networks", "routers", "floating_ips"]
 
 
@@ -70,7 +71,7 @@ class Project:
     provider_network: Text | None = None  # the external gateway of the project's router
     dns: tuple[IPv4Address, ...] = ()
     users: Mapping[Text, Secret] = field(default_factory=dict)  # name to password; members of the project
-    quotas: Mapping[Quota, PositiveInt] = field(default_factory=dict)
+    quotas: Mapping[Quota, QuotaLimit] = field(default_factory=dict)  # -1: unlimited
     allow_ssh_and_icmp: bool = True  # ingress rules of the default security group
     allow_tcp: tuple[Port, ...] = ()  # further TCP ports of the default security group, such as 3306
 

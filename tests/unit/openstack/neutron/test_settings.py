@@ -47,3 +47,10 @@ def test_a_bridge_has_one_physical_network() -> None:
     """The agent would mix two physical networks on one bridge."""
     data = {"provider_networks": {"public": PUBLIC, "other": {**SECOND, "bridge": "br-ex"}}}
     assert "br-ex is already the bridge of physnet1" in first_problem(data)
+
+
+def test_a_quota_may_be_zero_or_unlimited() -> None:
+    """Nova and Neutron write -1 for no limit."""
+    project = {"cidr": "10.1.0.0/24", "quotas": {"cores": -1, "floating_ips": 0}}
+    assert not validation.validate(NeutronSettings, {"projects": {"test": project}})[1]
+    assert "expected -1 or more" in first_problem({"projects": {"test": {**project, "quotas": {"cores": -2}}}})
