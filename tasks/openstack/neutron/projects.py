@@ -37,6 +37,7 @@ class ProjectState:
         network: The network's ID.
         subnet: The subnet's ID.
         cidr: The subnet's addresses.
+        dns: The subnet's name servers.
         router: The router's ID.
         external_network: The network of the router's external gateway.
         attached: The router has an interface on the subnet.
@@ -51,6 +52,7 @@ class ProjectState:
     network: str = ""
     subnet: str = ""
     cidr: str = ""
+    dns: tuple[str, ...] = ()
     router: str = ""
     external_network: str = ""
     attached: bool = False
@@ -181,6 +183,13 @@ def _change_network(cloud: OpenStackClient, project: str, desired: Project, curr
         )
     if not current.subnet:
         cloud.change(f"create the subnet {desired.cidr} of {project}", lambda c: _create_subnet(c, project, desired))
+    elif (dns := [str(address) for address in desired.dns]) and dns != list(current.dns):  # without `dns`, those of others stay
+        cloud.change(
+            f"set the name servers of the subnet of {project}",
+            lambda c: c.network.update_subnet(current.subnet, dns_nameservers=dns),
+            diff=f"-{', '.join(current.dns) or '(none)'}\n+{', '.join(dns)}\n",
+            idempotent=True,
+        )
     if not current.router:
         cloud.change(
             f"create the router {project}",
@@ -269,6 +278,7 @@ def read_project_state(cloud: Any, name: str, desired: Project) -> ProjectState:
         network=own_network.id if own_network else "",
         subnet=subnet.id if subnet else "",
         cidr=subnet.cidr if subnet else "",
+        dns=tuple(subnet.dns_nameservers) if subnet else (),
         router=router.id if router else "",
         external_network=network.get_network(external_id).name if external_id else "",
         attached=bool(subnet) and any(ip["subnet_id"] == subnet.id for port in ports for ip in port.fixed_ips),

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from ipaddress import IPv4Address
 from types import SimpleNamespace
 from typing import Any
 
-from nornir_stack.tasks.openstack.neutron.projects import read_project_state
+from nornir_stack.tasks.openstack.neutron.projects import ProjectState, _change_network, read_project_state
 from nornir_stack.tasks.openstack.neutron.settings import Project
 
 DESIRED = Project(cidr=None)  # type: ignore[arg-type]  # reading the state does not need the addresses
@@ -30,3 +32,14 @@ def test_projects_of_an_ldap_domain_are_ignored() -> None:
     identity = row(find_project=find_project, find_role=lambda _: row(id="r"), users=list)
     cloud: Any = row(identity=identity, network=None)
     assert read_project_state(cloud, "test", DESIRED).project == ""
+
+
+def test_an_existing_subnet_gets_the_declared_name_servers() -> None:
+    """If the inventory declares none, the subnet keeps its name servers."""
+    sent = []
+    api = row(network=row(update_subnet=lambda subnet, dns_nameservers: sent.append((subnet, dns_nameservers))))
+    cloud: Any = row(change=lambda _description, send, **_: send(api))
+    current = ProjectState(network="n", subnet="s", dns=("10.0.0.53",), router="r", attached=True)
+    for dns in ((), ("10.0.0.53",), ("10.0.0.54",)):
+        _change_network(cloud, "test", replace(DESIRED, dns=tuple(map(IPv4Address, dns))), current)
+    assert sent == [("s", ["10.0.0.54"])]
