@@ -43,6 +43,8 @@ def read_instance(cloud: Any, name: str, desired: Instance) -> InstanceState:
     if not found:
         return InstanceState(volumes=list_volumes(cloud, project, name, desired))
     server = found[0]
+    if server.status == "ERROR":  # the list omits the fault of an instance that no compute node accepted
+        server = cloud.compute.get_server(server.id)
     port = _declared_port(cloud, server.id, project, desired)
     floating_ip = next(iter(cloud.network.ips(port_id=port.id)), None) if port else None
     image = cloud.image.find_image(server.image["id"]) if server.image and server.image.get("id") else None

@@ -150,3 +150,11 @@ def test_an_image_has_its_declared_format(
     data = {"nova": {"images": {"debian": {"file": str(tmp_path / "disk"), "format": declared}}}}
     report = run(image, row(image=row(find_image=lambda _: None)), monkeypatch, data, image="debian")
     assert f"the file is {found} qcow2 image, but its format is '{declared}'" in report.stage("s").host("cloud1").error
+
+
+def test_an_instance_without_a_compute_node_has_a_reason() -> None:
+    """Nova shows this fault only for the single instance, not in the list."""
+    cloud = instances(("web", "ERROR"))
+    (listed,) = cloud.compute.servers(name="web")
+    cloud.compute.get_server = lambda _: row(**vars(listed), fault={"code": 500, "message": "No valid host was found. "})
+    assert "No valid host" in read_instance(cloud, "web", WEB).fault
