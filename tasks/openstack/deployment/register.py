@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node, OpenStackClient
+from nornir_stack.errors import AuthenticationError
 from nornir_stack.tasks.openstack.cloud import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.endpoint_check import INTERFACES
 from nornir_stack.tasks.openstack.services.swift import SWIFT
@@ -87,7 +88,13 @@ def register_services(task: Task) -> Result[tuple[str, ...]]:
     topology = get_topology(task.nornir.inventory)
     # Keystone's own entry comes from its bootstrap.
     entries = tuple(entry for entry in service_entries(task.nornir.inventory) if entry.name != "keystone")
-    state = read_cloud(node, "services, users and endpoints", lambda c: _read_state(c, topology, entries))
+    try:
+        state = read_cloud(node, "services, users and endpoints", lambda c: _read_state(c, topology, entries))
+    except AuthenticationError as error:
+        raise AuthenticationError(
+            f"{error}. Keystone gets 'admin_password' only at its first start. To change it, log in with the old password and run"
+            " `openstack user password set`."
+        ) from None
     if not state.project:
         cloud.change(f"create the project {PROJECT}", lambda c: c.identity.create_project(name=PROJECT, domain_id="default"))
     for entry in entries:
