@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -29,6 +30,7 @@ _URI = re.compile(URL)
 _PACKAGE = re.compile(r"[\w.+:*?-]+", re.ASCII)
 _KEYRING = re.compile(r"/[\w./+:@~-]*", re.ASCII)
 _ARMOR = "-----BEGIN PGP"
+_CHECK = Path(__file__).with_name("repository_check.sh").read_text()
 _LIST_SOURCES = """
 for path in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources /etc/apt/mirrors/*.list \
     /etc/yum.repos.d/*.repo; do
@@ -68,10 +70,7 @@ def repository(
     node = Node(task)
     family = get_family(node)
     keyring = f"{family.path('keyrings')}/{label}.asc" if is_armored else key
-    if is_armored:
-        node.make_directory(family.path("keyrings"))
-        node.write_file(keyring, key.strip() + "\n")
-    elif node.file_state(keyring) is None:
+    if not is_armored and node.file_state(keyring) is None:
         raise RefusedError(
             f"{node.name}: the keyring {keyring} does not exist. Install its package, or set key to the key itself."
         )
@@ -81,10 +80,27 @@ def repository(
         if not suite:
             raise UsageError(f"repository {label}: apt needs a suite, such as bookworm")
         path, text = f"{family.path('repositories')}/{label}.sources", render_sources_file(uri, suite, components, keyring)
+        _check_apt_reads(node, path, text, uri)
+    if is_armored:
+        node.make_directory(family.path("keyrings"))
+        node.write_file(keyring, key.strip() + "\n")
+    if family.manager == "apt":
         pin = f'{_HEAD}Package: *\nPin: origin "{urlsplit(uri).hostname or ""}"\nPin-Priority: {_APT_PRIORITY}\n'
         _write_or_remove(node, _preference_file(label), pin if preferred else "")
     node.write_file(path, text)
     return node.result(path)
+
+
+def _check_apt_reads(node: Node, path: str, text: str, uri: str) -> None:
+    """Refuse a file that would stop apt. apt reads no source at all if two files give one repository different keys."""
+    check = sh(_CHECK, path, uri.partition("://")[2].rstrip("/") or uri, stdin=text, label=f"let apt check {path}")
+    done = node.read(check, exit_codes=None, ignore_pending=True)
+    if not done.ok:
+        error = done.stderr.strip().partition("\n")[0]
+        raise RefusedError(
+            f"{node.name}: with {path}, apt could not read its sources ({error}). "
+            f"Remove the repository from {' and '.join(done.lines) or 'the other file'}, or use the same key."
+        )
 
 
 def remove_repository(task: Task, *, names: Sequence[str]) -> Result[None]:

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -102,3 +103,19 @@ def test_apt_reads_the_repository(uri: str, suite: str, tmp_path: Path) -> None:
     options = ["-o", f"Dir::Etc::SourceParts={tmp_path}", "-o", "Dir::Etc::SourceList=/dev/null"]
     found = read("apt-get", "indextargets", "--no-release-info", *options, "--format", "$(REPO_URI) $(RELEASE)")
     assert set(found.splitlines()) == {f"{uri} {suite}"}
+
+
+@needs("apt-get")
+@pytest.mark.parametrize(("other", "refused"), [("vendor.sources", True), ("x.sources", False)])
+def test_a_repository_must_not_stop_apt(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, other: str, *, refused: bool) -> None:
+    """apt reads no source if another file has the repository with another key. Our own file can get a new key."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    family = replace(DEBIAN, paths={**DEBIAN.paths, "repositories": str(tmp_path)})
+    monkeypatch.setattr(repositories, "get_family", lambda _: family)
+    (tmp_path / other).write_text(render_sources_file("http://m/deb/", "bookworm", ["main"], "/old.asc"))
+    register_connections()
+    add = bind(repository, label="x", uri="http://m/deb", suite="bookworm", key=str(tmp_path))
+    with fleet({"node": ["n1"]}, {"n1": {"connection": "local"}}) as nr:
+        report = Chain("trial", Stage("one", [add], hosts("n1"))).run(nr, dry_run=True)
+    assert (f"Remove the repository from {tmp_path / other}," in report.stage("one").host("n1").error) == refused
+    assert bool(report.changed) != refused
