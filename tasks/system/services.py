@@ -57,7 +57,7 @@ class UnitState:
 
     @property
     def enabled(self) -> bool:
-        return self.file_state in {"enabled", "enabled-runtime"}
+        return self.file_state in {"enabled", "enabled-runtime", "enabled-sysv", "enabled-partly"}
 
     @property
     def masked(self) -> bool:
@@ -155,7 +155,7 @@ def systemctl_verbs(
     if masked and (not unit.masked or unit.file_state == "masked-runtime"):
         verbs.append("mask")
     # systemd does not show whether a masked unit is enabled, and cannot disable it. A static unit cannot be enabled.
-    if enabled and unit.file_state not in {"enabled", "static", "indirect", "generated", "alias"}:
+    if enabled and unit.file_state not in {"enabled", "enabled-sysv", "static", "indirect", "generated", "alias"}:
         verbs.append("enable")
     if enabled is False and not stays_masked and (unit.enabled or unit.masked):
         verbs.append("disable --runtime" if unit.file_state == "enabled-runtime" else "disable")
@@ -204,7 +204,8 @@ def _run_systemctl(node: Node, verb: str, unit: UnitState) -> None:
         node.wait_for_turn(active_since=unit.active_since / 1_000_000)
     words = ("systemctl", *verb.split(), "--", unit.name)
     # For a unit that also has an init script, Debian updates the links of sysvinit, and systemd reads all units three times.
-    change = Command(("env", "SYSTEMCTL_SKIP_SYSV=1", *words), label=shlex.join(words))
+    skip = () if unit.file_state.endswith("-sysv") else ("env", "SYSTEMCTL_SKIP_SYSV=1")
+    change = Command((*skip, *words), label=shlex.join(words))
     done = node.change(change, exit_codes=None, timeout=_START_SECONDS, idempotent=verb != "restart")
     if not node.dry_run and not done.ok:
         raise _unit_error(node, unit.name, done)

@@ -15,3 +15,18 @@ while :; do
     sleep 0.2
 done
 printf '%s\n' "$now"
+# For two kinds of units, UnitFileState does not show whether a boot starts them. A second line replaces it.
+case $now in
+*UnitFileState=generated*) # the links of an init script decide, systemd-sysv-generator(8)
+    case $(systemctl show -p SourcePath -- "$1") in
+    */init.d/*) if systemctl is-enabled -q -- "$1" 2>/dev/null; then echo UnitFileState=enabled-sysv; else echo UnitFileState=disabled-sysv; fi ;;
+    esac
+    ;;
+*UnitFileState=indirect*) # the units in Also= decide, such as the socket of a service
+    case $(systemctl cat -- "$1" | sed -n 's/^Also *= *//p' | xargs -r systemctl is-enabled -- 2>/dev/null | sort -u | xargs) in
+    enabled) echo UnitFileState=enabled ;;
+    disabled) echo UnitFileState=disabled ;;
+    'disabled enabled') echo UnitFileState=enabled-partly ;;
+    esac
+    ;;
+esac

@@ -10,9 +10,12 @@ import pytest
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.selection import all_hosts
-from nornir_stack.tasks.system.services import UnitState, parse_unit_state, restart_service, systemctl_verbs
+from nornir_stack.tasks.system import services
+from nornir_stack.tasks.system.services import UnitState, parse_unit_state, restart_service, service, systemctl_verbs
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from nornir.core import Nornir
 
 DOWN = UnitState("x.service", "loaded", "inactive", "dead", "disabled")
@@ -90,3 +93,36 @@ def test_a_host_without_systemd(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr("nornir_stack.tasks.system.services._STATE", "echo 'Failed to connect to bus' >&2")
     report = Chain("trial", Stage("restart", [bind(restart_service, unit="x")], all_hosts)).run(nr, dry_run=True)
     assert "(Failed to connect to bus). Check that the host runs" in report.stage("restart").host("one").error
+
+
+# The answers of systemd 252. $STATE is the UnitFileState, $ANSWER what `is-enabled` prints for the script or the sockets.
+SYSTEMCTL = r"""#!/bin/sh
+case $* in
+*SourcePath*) echo SourcePath=/etc/init.d/x ;;
+show*) printf 'Id=x.service\nLoadState=loaded\nActiveState=inactive\nSubState=dead\nUnitFileState=%s\n' "$STATE" ;;
+cat*) printf '[Install]\nAlso=x.socket y.socket\n' ;;
+'is-enabled -q'*) [ "$ANSWER" = enabled ] ;;
+is-enabled*) printf '%s\n' $ANSWER ;;
+esac
+"""
+
+
+@pytest.mark.parametrize(
+    ("state", "answer", "changes"),
+    [
+        ("generated", "disabled", [True, False]),
+        ("generated", "enabled", [False, True]),
+        ("indirect", "disabled disabled", [True, False]),
+        ("indirect", "enabled enabled", [False, True]),
+        ("indirect", "enabled disabled", [True, True]),
+    ],
+)
+def test_a_script_or_a_socket_decides_about_the_boot(
+    nr: Nornir, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, state: str, answer: str, changes: list[bool]
+) -> None:
+    """`systemctl show` does not say if such a service is enabled. `changes` is for enabled=yes and for enabled=no."""
+    (tmp_path / "systemctl").write_text(SYSTEMCTL.replace("$STATE", state).replace("$ANSWER", answer))
+    (tmp_path / "systemctl").chmod(0o755)
+    monkeypatch.setattr(services, "_STATE", f"PATH={tmp_path}:$PATH\n{services._STATE}")
+    stages = [Stage("boot", [bind(service, unit="x", enabled=enabled)], all_hosts) for enabled in (True, False)]
+    assert [bool(Chain("trial", stage).run(nr, dry_run=True).changed) for stage in stages] == changes
