@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack import Node, RefusedError, UsageError, settings_of, sh
+from nornir_stack.tasks.system.firewall_backends.rules import format_ports, merge_ranges
 from nornir_stack.tasks.system.settings import SYSCTL_KEY, System
 from nornir_stack.text import format_diff
 
@@ -42,7 +43,7 @@ def sysctl(task: Task, *, values: Mapping[str, str | int] | None = None, label: 
     current, overrides = parse_sysctl(node.read(read_values).stdout, path)
     check_settings(desired, current, overrides, node.name)
     node.write_file(path, render_sysctl(desired))
-    changed = {key: value for key, value in desired.items() if current[key] != value}
+    changed = {key: value for key, value in desired.items() if current[key] != as_printed(key, value)}
     if not changed:
         return node.result(current)
     new = [f"{key} = {value}" for key, value in changed.items()]
@@ -53,7 +54,7 @@ def sysctl(task: Task, *, values: Mapping[str, str | int] | None = None, label: 
     def verify() -> Mapping[str, str]:
         result, _ = parse_sysctl(node.read(read_values).stdout, "")
         for key, value in desired.items():
-            if result.get(key) != value:
+            if result.get(key) != as_printed(key, value):
                 raise RefusedError(f"{node.name}: the kernel did not accept {key} = {value}. The value is {result.get(key)}.")
         return result
 
@@ -68,6 +69,16 @@ def render_sysctl(desired: Mapping[str, str]) -> str:
 def join_blanks(value: str) -> str:
     """Replace blanks and tabs by one blank. The kernel prints several numbers with tabs."""
     return re.sub("[ \t\n]+", " ", value).strip(" ")
+
+
+def as_printed(path: str, value: str) -> str:
+    """Return a value as the kernel prints it. It prints numbers in decimal, and it sorts and merges lists of ports and CPUs."""
+    if re.fullmatch("0x[0-9a-fA-F]+", value):
+        return str(int(value, 16))
+    if not (path.endswith(("_ports", "_cpumask")) and re.fullmatch(r"\d+(-\d+)?(,\d+(-\d+)?)*", value)):
+        return value
+    ranges = merge_ranges([(int(part.partition("-")[0]), int(part.rpartition("-")[2])) for part in value.split(",")])
+    return ",".join(format_ports(ranges))
 
 
 def sysctl_path(key: str) -> str:
@@ -122,5 +133,5 @@ def check_settings(
         )
     for path, value in desired.items():
         file, other = overrides.get(path, ("", value))
-        if other != value:
+        if as_printed(path, other) != as_printed(path, value):
             raise RefusedError(f"{host}: {file} sets {path} to {other} at boot, after our file. Remove that line.")

@@ -5,7 +5,7 @@ from hypothesis import given
 
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.settings import Line
-from nornir_stack.tasks.system.sysctl import check_settings, join_blanks, parse_sysctl, render_sysctl, sysctl_path
+from nornir_stack.tasks.system.sysctl import as_printed, check_settings, join_blanks, parse_sysctl, render_sysctl, sysctl_path
 from tests.unit.readers import accepted, needs, read
 
 
@@ -64,3 +64,17 @@ def test_procps_reads_the_values(tmp_path_factory: pytest.TempPathFactory, value
     path = tmp_path_factory.getbasetemp() / "sysctl.conf"
     path.write_text(render_sysctl({"kernel/core_pattern": join_blanks(value)}))
     assert read("sysctl", "--dry-run", f"--load={path}") == f"kernel.core_pattern = {join_blanks(value)}\n"
+
+
+@pytest.mark.parametrize(
+    ("path", "written", "printed"),
+    [
+        ("net/ipv4/ip_local_reserved_ports", "35357,35358,11211", "11211,35357-35358"),
+        ("net/ipv4/ip_local_reserved_ports", "10-10,1-5,3-7", "1-7,10"),
+        ("net/ipv4/tcp_fastopen", "0x403", "1027"),
+        ("net/core/flow_limit_cpu_bitmap", "10,00000001", "10,00000001"),
+    ],
+)
+def test_the_kernel_prints_a_value_in_its_own_form(path: str, written: str, printed: str) -> None:
+    """The kernel accepted such a value, although it reads back differently."""
+    assert as_printed(path, written) == printed
