@@ -20,12 +20,11 @@ elif [ -e /sys/fs/selinux/enforce ] && command -v restorecon >/dev/null; then
     fresh=yes
 fi
 if [ -n "$3" ]; then chown -- "$3" "$new"; fi
-if [ -n "$2" ]; then
-    chmod -- "$2" "$new"
-elif [ -e "$path" ]; then
-    chmod --reference="$path" -- "$new"
+if [ -e "$path" ] && { [ -z "$2" ] || [ "${2#0}" = "$(stat -c %a -- "$path")" ]; }; then
+    # cp also copies the ACL. chmod would drop it, and give the rights of its mask to the group (acl(5)).
+    cp --attributes-only --preserve=mode -- "$path" "$new"
 else
-    chmod 0644 -- "$new"
+    chmod -- "${2:-0644}" "$new"
 fi
 sync -- "$new"
 keep_copy "$path" "$4"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import stat
+import struct
 import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -171,3 +172,18 @@ def test_new_content_is_never_readable_by_more_than_may_read_the_file(tmp_path: 
     subprocess.run(command.argv, input=b"secret", check=True, env=with_spies)
     assert set(seen.read_text().split()) == {"600"}
     assert (path.read_text(), stat.S_IMODE(path.stat().st_mode)) == ("secret", 0o600)
+
+
+@pytest.mark.parametrize("mode", ["", "0640"])
+def test_a_file_keeps_its_acl(tmp_path: Path, mode: str) -> None:
+    """User 33 can still read the file, and the group still cannot."""
+    path, name = tmp_path / "app.conf", "system.posix_acl_access"
+    path.write_text("old")
+    entries = [(1, 6, -1), (2, 4, 33), (4, 0, -1), (16, 4, -1), (32, 0, -1)]  # owner, user 33, group, mask, others
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    try:
+        os.setxattr(path, name, acl)
+    except OSError:
+        pytest.skip("the file system does not have ACLs")
+    assert write(path, b"new", mode=mode).returncode == 0
+    assert (path.read_text(), os.getxattr(path, name)) == ("new", acl)
