@@ -75,16 +75,21 @@ def parse_public_key(line: str) -> tuple[str, str]:
 
 
 def merge_keys(current: Sequence[str], keys: Sequence[str], *, exclusive: bool) -> list[str]:
-    """Return the lines of authorized_keys with each of `keys` once. A known key keeps its place."""
-    desired = {parse_public_key(key): key.strip() for key in keys}
+    """Return the lines of authorized_keys with each of `keys` once. A known key keeps its place.
+
+    One key can have several lines with different options. sshd uses the first line whose options allow the login.
+    """
+    desired: dict[tuple[str, str], list[str]] = {}
+    for line in dict.fromkeys(key.strip() for key in keys):
+        desired.setdefault(parse_public_key(line), []).append(line)
     result, placed = [], set()
     for line in current:
         is_comment = line.lstrip().startswith("#")
         key = None if is_comment else find_public_key(line)
         if key in desired:
             if key not in placed:
-                result.append(desired[key])
+                result += desired[key]
                 placed.add(key)
         elif not exclusive or is_comment or not line.strip():
             result.append(line)
-    return result + [line for key, line in desired.items() if key not in placed]
+    return result + [line for key, lines in desired.items() if key not in placed for line in lines]

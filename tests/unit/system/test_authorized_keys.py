@@ -60,3 +60,10 @@ def test_sshd_reads_the_keys_that_are_accepted(
     path.write_text(f"{line}\n")
     done = subprocess.run(["ssh-keygen", "-l", "-f", str(path)], capture_output=True, check=False)
     assert (done.returncode == 0) == (find_public_key(line) is not None)
+
+
+def test_one_key_with_different_options() -> None:
+    """Each line allows another login, so both are written."""
+    keys = [f'from="10.0.0.1" {ONE}', f'from="10.0.0.2",no-pty {ONE}']
+    assert merge_keys([], keys, exclusive=False) == keys
+    assert merge_keys(keys, [*keys, *keys], exclusive=True) == keys
