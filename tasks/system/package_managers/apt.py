@@ -20,8 +20,10 @@ if TYPE_CHECKING:
 
 _APT = "".join(Path(__file__).with_name(name).read_text() for name in ("common.sh", "apt.sh"))
 _SIMULATE = Path(__file__).with_name("apt_simulate.sh").read_text()
+# A library (`Multi-Arch: same`) of another architecture is a separate package. apt reads a plain name as the host's own.
 _QUERY = r"""
-dpkg-query -W -f '${db:Status-Abbrev}\t${Package}\t${Version}\n' "$@" 2>/dev/null
+dpkg-query -W -f '${db:Status-Abbrev}\t${Package}\t${Version}\t${Multi-Arch}\t${Architecture}\n' "$@" 2>/dev/null |
+    awk -F '\t' -v OFS='\t' -v own="$(dpkg --print-architecture)" '$4 != "same" || $5 == own { print $1, $2, $3 }'
 if [ -d /var/lib/nornir-stack/no-start ]; then echo unfinished; fi
 """
 _INSTALL_LINE = re.compile(r"^Inst (\S+) (?:\[([^]]+)\] )?\((\S+) ")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 from ruamel.yaml import YAML
@@ -22,6 +22,10 @@ from nornir_stack.tasks.system.package_managers.transaction import (
 )
 from nornir_stack.tasks.system.packages import MANAGERS, check_request, installed_versions, packages_to_hold
 from tests import CASES_DIR
+from tests.unit.readers import needs, read
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 CASES: dict[str, dict[str, Any]] = YAML(typ="safe").load((CASES_DIR / "system/packages.yaml").read_text("utf-8"))
 SIMULATIONS: dict[str, dict[str, Any]] = YAML(typ="safe").load((CASES_DIR / "system/dnf_simulations.yaml").read_text("utf-8"))
@@ -174,3 +178,14 @@ def test_names_are_arguments() -> None:
         assert "g++" in made.argv
         assert "g++" not in made.argv[2]
     assert apt.transaction_command(todo, 5).argv[-2:] == ("g++", "socat-")
+
+
+@needs("dpkg-query")
+def test_a_library_of_another_architecture_does_not_count(tmp_path: Path) -> None:
+    """Programs of the host cannot load it. A program of another architecture counts, because it can be installed only once."""
+    entry = "Package: {}\nStatus: install ok installed\nVersion: 1\nArchitecture: {}\nMulti-Arch: {}\n\n"
+    own = read("dpkg", "--print-architecture").strip()
+    installed = [("liba", own, "same"), ("libb", "m68k", "same"), ("tool", "m68k", "foreign"), ("data", "all", "no")]
+    (tmp_path / "status").write_text("".join(entry.format(*package) for package in installed))
+    text = read("env", f"DPKG_ADMINDIR={tmp_path}", *apt.query_command([name for name, *_ in installed]).argv)
+    assert set(apt.parse_query(text).packages) == {"liba", "tool", "data"}
