@@ -153,7 +153,7 @@ def _simulate(node: Node, manager: PackageManager, transaction: PackageTransacti
         refresh_output = done.stdout + done.stderr
         simulation = manager.parse_simulation(node.read(simulate).stdout)
     if simulation.unknown:
-        raise unknown_packages_error(simulation.unknown, node.name, refresh_output)
+        raise unknown_packages_error(simulation.unknown, node.name, refresh_output, simulation.providers)
     if simulation.blockers:
         raise RefusedError(f"{node.name}: {' '.join(simulation.blockers)}")
     check_no_extra_removals(simulation, transaction, node.name)

@@ -85,6 +85,7 @@ def parse_simulation(text: str) -> Simulation:
         lists_are_stale="stale yes" in policy.splitlines(),
         diff_lines=tuple(lines),
         removed=tuple(removed),
+        providers=tuple(sorted(set(re.findall(r"^provider (\S+)$", policy, re.MULTILINE)))),
     )
 
 

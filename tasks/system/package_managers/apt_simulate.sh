@@ -18,7 +18,11 @@ if [ $(($(date +%s) - $(stat -c %Y "$lists"))) -gt "$max_age" ]; then stale=yes;
 echo "stale $stale"
 for name in $names; do echo "asked $name"; done
 # shellcheck disable=SC2086  # a list of names
-if [ -n "$names" ]; then apt-cache policy $names 2>/dev/null; fi
+policy=$(if [ -n "$names" ]; then apt-cache policy $names 2>/dev/null; fi)
+printf '%s\n' "$policy"
+for name in $(printf '%s\n' "$policy" | grep -B2 -x '  Candidate: (none)' | sed -n 's/^\([^ ]*\):$/\1/p'); do
+    apt-cache showpkg "$name" 2>/dev/null | sed -n '/^Reverse Provides:/,$s/^\([a-z0-9][^ ]*\) .*/provider \1/p'
+done
 echo simulation
 apt-get -s -q --no-install-recommends install "$@" 2>/dev/null
 :

@@ -69,6 +69,7 @@ class Simulation:
     diff_lines: tuple[str, ...] = ()  # `-NAME VERSION` and `+NAME VERSION`
     removed: tuple[str, ...] = ()
     blockers: tuple[str, ...] = ()  # other problems, as sentences
+    providers: tuple[str, ...] = ()  # packages that provide an unknown name
 
 
 def plan_transaction(
@@ -102,8 +103,12 @@ def check_no_extra_removals(simulation: Simulation, transaction: PackageTransact
         )
 
 
-def unknown_packages_error(names: Sequence[str], host: str, refresh_output: str = "") -> RefusedError:
+def unknown_packages_error(
+    names: Sequence[str], host: str, refresh_output: str = "", providers: Sequence[str] = ()
+) -> RefusedError:
     """Return the error for packages that no repository has. If apt could not fetch a list, that is the likely cause."""
     failed = next((line[3:] for line in refresh_output.splitlines() if line[1:].startswith(": Failed to fetch ")), "")
     remedy = f"Repair this error of apt-get update: {failed}" if failed else "Check the name, or add a repository."
+    if providers:
+        remedy = f"A virtual package needs the name of its provider: {', '.join(providers)}."
     return RefusedError(f"{host}: no repository has {' or '.join(names)}. {remedy}")

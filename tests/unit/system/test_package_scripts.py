@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.system.package_managers import apt, dnf
-from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
+from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction, unknown_packages_error
+from tests.unit.readers import read
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -170,3 +171,16 @@ def test_dead_repository_does_not_stop_the_others(
     failed = refresh(gone)
     assert (failed.returncode, "file:/gone" in failed.stderr) == (100, True)
     assert refresh(good, "a line that apt cannot read").returncode == 100
+
+
+def test_a_virtual_package_names_its_providers(
+    tmp_path: Path, refresh: Callable[..., subprocess.CompletedProcess[str]]
+) -> None:
+    """The name is right and the repository is there, so the error must give another remedy."""
+    with (tmp_path / "good/Packages").open("a") as packages:
+        packages.write("Provides: virtual\n")
+    assert refresh(f"[trusted=yes] file:{tmp_path}/good ./").returncode == 0
+    simulate = apt.simulation_command(PackageTransaction(install=("virtual",)))
+    assert simulate
+    found = apt.parse_simulation(read("env", f"APT_CONFIG={tmp_path}/apt.conf", *simulate.argv))
+    assert str(unknown_packages_error(found.unknown, "db1", providers=found.providers)).endswith("its provider: wanted.")
