@@ -61,6 +61,7 @@ def firewall(task: Task, *, purpose: str, ports: Sequence[str], sources: Sequenc
         raise RefusedError(
             f"{node.name}: nftables.service failed, so its rules are not loaded. Read `systemctl status nftables`, and correct its file."
         )
+    check_other_chains(state, rules, node.name)
     has_own = any(chain.find_own(rules.comment) for chain in state.chains) or rules.comment in (state.ufw_rules or {}).values()
     if not state.filters and not has_own:
         return node.skipped(NO_FIREWALL)
@@ -96,10 +97,11 @@ def get_port_status(state: Firewall, rules: RuleSet) -> PortStatus:
     """Check each port. It is open if every chain that filters accepts it before a rule may reject it."""
 
     def is_open(opening: AcceptRule) -> bool:
+        if any(_closes(chain, opening) for chain in state.other_chains):
+            return False
         if state.filters == ("firewalld",):
             return is_accepted(opening, firewalld.parse_accept_rules(state.policy or ()))
-        chains = [chain for chain in state.chains if chain.is_filtering and opening.version in chain.versions]
-        return all(is_accepted(opening, chain.accepts) for chain in chains)
+        return not any(_closes(chain, opening) for chain in state.chains)
 
     openings = {text: is_open(opening) for text, opening in list_openings(rules).items()}
     return PortStatus(
@@ -107,6 +109,21 @@ def get_port_status(state: Firewall, rules: RuleSet) -> PortStatus:
         open=tuple(text for text, accepted in openings.items() if accepted),
         closed=tuple(text for text, accepted in openings.items() if not accepted),
     )
+
+
+def check_other_chains(state: Firewall, rules: RuleSet, host: str) -> None:
+    """Raise RefusedError if a second firewall closes a port. A packet must pass all firewalls."""
+    for text, opening in list_openings(rules).items():
+        for chain in state.other_chains:
+            if _closes(chain, opening):
+                raise RefusedError(
+                    f"{host}: a second firewall closes {text}: the chain '{chain.path}' of {chain.program}. "
+                    "Accept the port at the top of that chain, or remove its rules."
+                )
+
+
+def _closes(chain: InputChain, opening: AcceptRule) -> bool:
+    return chain.is_filtering and opening.version in chain.versions and not is_accepted(opening, chain.accepts)
 
 
 def _update_chain(node: Node, chain: InputChain, rules: RuleSet) -> None:

@@ -14,6 +14,11 @@ if command -v iptables >/dev/null; then
     section backend; iptables -V
     section v4; iptables-save -t filter 2>/dev/null
     section v6; ip6tables-save -t filter 2>/dev/null
+    # The kernel also applies the tables of iptables-legacy. Its programs would create a table that does not exist.
+    if iptables -V | grep -q nf_tables; then
+        if grep -qsx filter /proc/net/ip_tables_names; then section legacy4; iptables-legacy-save -t filter 2>/dev/null; fi
+        if grep -qsx filter /proc/net/ip6_tables_names; then section legacy6; ip6tables-legacy-save -t filter 2>/dev/null; fi
+    fi
     if iptables-save -t filter 2>/dev/null | grep -q '^-A INPUT -j ufw-'; then section ufw; LC_ALL=C ufw show added; fi
 fi
 :

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -31,6 +31,7 @@ class Firewall:
     policy: tuple[str, ...] | None  # the rich rules of our firewalld policy; None: it is not loaded
     chains: tuple[InputChain, ...]
     ufw_rules: Mapping[str, str] | None = None  # the rules of ufw with their comments; None: ufw is not active
+    other_chains: tuple[InputChain, ...] = ()  # chains of a second firewall, which we do not change
 
     @property
     def filters(self) -> tuple[str, ...]:
@@ -73,4 +74,9 @@ def parse_firewall(text: str, rules: RuleSet) -> Firewall:
             *(parse_table(table, version, openings) for version, table in saved.items()),
         ),
         ufw_rules=ufw.parse_rules(parts["ufw"]) if "ufw" in parts else None,
+        other_chains=tuple(
+            replace(iptables.parse_chain(parts[f"legacy{version}"], version, openings), program=f"{program}-legacy")
+            for version, program in iptables.PROGRAMS.items()
+            if f"legacy{version}" in parts
+        ),
     )

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from nornir_stack.errors import UsageError
+from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.system.firewall import PortStatus, closed_port_problems, get_port_status
+from nornir_stack.tasks.system.firewall import PortStatus, check_other_chains, closed_port_problems, get_port_status
 from nornir_stack.tasks.system.firewall_backends import firewalld, ufw
 from nornir_stack.tasks.system.firewall_backends.rules import rule_set
 from nornir_stack.tasks.system.firewall_backends.state import parse_firewall
@@ -137,3 +137,15 @@ def test_runtime_only_settings() -> None:
     runtime = "public (active)\n  target: default\n  interfaces: eth0\n  services: ssh\n  ports: 8080/tcp\n"
     assert firewalld.runtime_only_settings(runtime, permanent) == ["public: ports: 8080/tcp"]
     assert firewalld.runtime_only_settings(permanent.replace("public", "public (active)"), permanent) == []
+
+
+def test_rules_of_iptables_legacy_count() -> None:
+    """The command `iptables` does not show them, but the kernel applies them."""
+    text = NO_RULES + "\n@@backend\niptables v1.8.9 (nf_tables)\n\n@@legacy4\n*filter\n:INPUT ACCEPT [0:0]\n{}COMMIT\n"
+    drop, accept = "-A INPUT -p tcp -j DROP\n", "-A INPUT -p tcp -m tcp --dport 3306 -j ACCEPT\n"
+    state = parse_firewall(text.format(drop), DB)
+    assert get_port_status(state, DB).closed == ("3306/tcp from 10.0.0.1",)
+    with pytest.raises(RefusedError, match="the chain 'INPUT' of iptables-legacy"):
+        check_other_chains(state, DB, "db1")
+    for rules in ("", accept + drop):
+        check_other_chains(parse_firewall(text.format(rules), DB), DB, "db1")
