@@ -100,7 +100,9 @@ def needs_onlink(route: Route, name: str, settings: NetworkSettings) -> bool:
     networkd 252 sometimes omits such a route unless its file has GatewayOnLink (observed on a host).
     """
     link = settings.links[name]
-    return route.via is not None and not link.dhcp and not any(route.via in address.network for address in link.addresses)
+    if route.via is None or link.dhcp or (route.via.version == 6 and route.via.is_link_local):  # noqa: PLR2004
+        return False
+    return not any(route.via in address.network for address in link.addresses)
 
 
 def has_other_default_route(name: str, settings: NetworkSettings) -> bool:

@@ -215,8 +215,11 @@ def _route_plan_problems(route: Route, networks: Mapping[str, Network]) -> Itera
 def is_gateway_reachable(gateway: AnyAddress, link: str | None, settings: NetworkSettings, ignored_route: int = -1) -> bool:
     """Return whether an address of a link, or a route directly on a link, reaches a gateway.
 
-    The network of a DHCP address is unknown. If the route names a link with DHCP, the gateway counts as reachable.
+    The network of a DHCP address is unknown. If the route names a link with DHCP, the gateway counts as reachable. So does
+    a link-local gateway of IPv6 on a named link, because each link has an address in fe80::/64.
     """
+    if link is not None and gateway.version == 6 and gateway.is_link_local:  # noqa: PLR2004
+        return True
     for name, one in settings.links.items():
         if link in {None, name} and any(gateway in address.network for address in one.addresses):
             return True

@@ -14,6 +14,7 @@ from nornir_stack.tasks.networking.inherited import KEPT, inherited_rules, inher
 from nornir_stack.tasks.networking.link_order import with_implicit_links
 from nornir_stack.tasks.networking.links import render_files
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
+from nornir_stack.tasks.networking.validation import networking_problems
 from tests.unit.networking.declared import links
 
 if TYPE_CHECKING:
@@ -157,3 +158,11 @@ def test_options_that_the_inventory_cannot_express_stay(manager: str) -> None:
         again = render_files(BACKENDS[manager], settings, replace(NOW, link_files={link: text}))
         assert again[path.format(link)].text == text
     assert KEPT not in render_files(BACKENDS[manager], BRIDGE, now)[path.format("eth2")].text
+
+
+def test_a_link_local_gateway() -> None:
+    """Many providers have the gateway fe80::1. The inventory can declare this route, and a declared link inherits it."""
+    declared = links(links={"eth2": ADDRESS}, routes=[{"to": "default", "via": "fe80::1", "link": "eth2"}])
+    assert list(networking_problems("db1", declared, {})) == []
+    now = replace(NOW, routes=(RouteState(ip_network("::/0"), "fe80::1", "eth2", protocol="static"),))
+    assert described(inherited_settings(CARD, now, AppliedState(), STATIC))["routes"] == [("::/0", "fe80::1", "eth2")]
