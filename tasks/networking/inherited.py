@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
     from nornir_stack.tasks.networking.applied_state import AppliedState
-    from nornir_stack.tasks.networking.observe import NetworkState, RouteState
+    from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
+    from nornir_stack.tasks.networking.settings import AnyAddress
 
 # The first line of the options in our files. Later runs keep what follows it, so an operator can edit these lines.
 KEPT = "# Kept from the file that configured this link before. Edit these lines as you like.\n"
@@ -51,7 +52,7 @@ def inherited_settings(
     }
     former = [replace(route, link=None) for route in applied.inherited.routes]
     declared = {(route.target, route.table) for route in settings.routes}
-    routes = []
+    routes, to_gateways = [], []
     for one in now.routes:
         route = _as_route(one, heir(one.link, settings, now))
         is_inherited = one.link not in applied.settings.links or replace(route, link=None) in former
@@ -61,10 +62,20 @@ def inherited_settings(
             and one.kind == "unicast"
             and route.link in settings.links
             and (route.target, route.table) not in declared
-            and (route.via is None or is_gateway_reachable(route.via, route.link, settings))
         ):
-            routes.append(route)
-    return NetworkSettings(links=links, routes=tuple(routes))
+            if route.via is None or is_gateway_reachable(route.via, route.link, settings):
+                routes.append(route)
+            elif one.link in now.links and _is_outside(route.via, now.links[one.link], settings.links[route.link]):
+                routes.append(route)
+                to_gateways.append(Route(to=ip_network(route.via), link=route.link))
+    others = [route for route in routes if replace(route, metric=None) not in to_gateways]
+    return NetworkSettings(links=links, routes=(*others, *dict.fromkeys(to_gateways)))
+
+
+def _is_outside(gateway: AnyAddress, now: LinkState, declared: Link) -> bool:
+    """Return whether a gateway is outside the networks of a link (`onlink`), and the link keeps an address for it."""
+    is_inside = any(gateway in address.network for address in (*now.addresses, *now.dynamic))
+    return not is_inside and any(one.version == gateway.version and one in declared.addresses for one in now.addresses)
 
 
 def _as_route(route: RouteState, link: str) -> Route:

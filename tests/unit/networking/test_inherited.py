@@ -25,7 +25,7 @@ CARD = with_implicit_links(links(links={"eth2": ADDRESS}))
 BRIDGE = with_implicit_links(links(links={"br0": {"kind": "bridge", "ports": ["eth2"], **ADDRESS}}))
 STATIC = frozenset({"static"})
 NOW = NetworkState(
-    links={"eth2": LinkState("eth2", up=True, mtu=9000, addresses=(ip_interface("10.8.0.2/24"),))},
+    links={"eth2": LinkState("eth2", up=True, mtu=9000, addresses=(ip_interface("10.8.0.2/24"), ip_interface("192.0.2.2/24")))},
     routes=(
         RouteState(ip_network("10.8.0.0/24"), "", "eth2", protocol="kernel"),
         RouteState(ip_network("10.50.0.0/16"), "10.8.0.9", "eth2", protocol="static"),
@@ -166,3 +166,15 @@ def test_a_link_local_gateway() -> None:
     assert list(networking_problems("db1", declared, {})) == []
     now = replace(NOW, routes=(RouteState(ip_network("::/0"), "fe80::1", "eth2", protocol="static"),))
     assert described(inherited_settings(CARD, now, AppliedState(), STATIC))["routes"] == [("::/0", "fe80::1", "eth2")]
+
+
+def test_a_gateway_outside_the_network_stays() -> None:
+    """The route stays with a direct route to its gateway, also in later runs. It goes if the link gets another address."""
+    outside = RouteState(ip_network("0.0.0.0/0"), "10.4.0.1", "eth2", protocol="static")
+    first = inherited_settings(CARD, replace(NOW, routes=(outside,)), AppliedState(), STATIC)
+    assert described(first)["routes"] == [("0.0.0.0/0", "10.4.0.1", "eth2"), ("10.4.0.1/32", "None", "eth2")]
+    later = replace(NOW, routes=(RouteState(ip_network("10.4.0.1/32"), "", "eth2", protocol="static"), outside))
+    applied = AppliedState(settings=with_inherited(CARD, first), inherited=first)
+    assert inherited_settings(CARD, later, applied, STATIC) == first
+    moved = with_implicit_links(links(links={"eth2": {"addresses": ["10.9.0.2/24"]}}))
+    assert inherited_settings(moved, replace(NOW, routes=(outside,)), AppliedState(), STATIC).routes == ()
