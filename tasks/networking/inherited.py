@@ -17,7 +17,7 @@ from nornir_stack.tasks.networking.settings import Link, NetworkSettings, Route,
 from nornir_stack.tasks.networking.validation import is_gateway_reachable
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Collection, Iterator
 
     from nornir_stack.tasks.networking.applied_state import AppliedState
     from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 # The first line of the options in our files. Later runs keep what follows it, so an operator can edit these lines.
 KEPT = "# Kept from the file that configured this link before. Edit these lines as you like.\n"
+# A route of networkd that the inventory cannot express. The kernel shows it without a link.
+_REJECTING_ROUTE = re.compile(r"\[Route\].*^\s*Type\s*=\s*(blackhole|unreachable|prohibit|throw)", re.DOTALL | re.MULTILINE)
 _DEFAULT_MTU = 1500
 _TABLES = {"main": None, "default": 253}
 _RULE = re.compile(r"(\d+):(?: from (\S+))?(?: to (\S+))? table (\d+)")  # as in NetworkState.rules
@@ -76,6 +78,17 @@ def _is_outside(gateway: AnyAddress, now: LinkState, declared: Link) -> bool:
     """Return whether a gateway is outside the networks of a link (`onlink`), and the link keeps an address for it."""
     is_inside = any(gateway in address.network for address in (*now.addresses, *now.dynamic))
     return not is_inside and any(one.version == gateway.version and one in declared.addresses for one in now.addresses)
+
+
+def multipath_blockers(settings: NetworkSettings, inherited: NetworkSettings, now: NetworkState) -> Iterator[str]:
+    """Yield the inherited routes that would lose next hops. The kernel joins separate routes to one only for IPv6."""
+    hops = [one for one in now.routes if one.is_multipath and one.target.version == 4]  # noqa: PLR2004
+    lost = {one.target: one.link for one in hops if _as_route(one, heir(one.link, settings, now)) in inherited.routes}
+    for target, link in lost.items():
+        yield (
+            f"the route to {target} has several next hops, and the files for {link} would keep only one in use. "
+            f"Declare this route with one gateway, or do not declare {link}."
+        )
 
 
 def _as_route(route: RouteState, link: str) -> Route:
@@ -162,10 +175,13 @@ def unreplaced_options(text: str, replaced: re.Pattern[str]) -> str:
     if text.startswith(HEADER):
         return text.partition(KEPT)[2]
     section, title, kept = "", "", ""
-    for line in map(str.strip, text.splitlines()):
-        if line.startswith("[") and line.endswith("]"):
-            section, title = line[1:-1], f"{line}\n"
-        elif line and line[0] not in "#;" and not replaced.fullmatch(f"{section}.{line.partition('=')[0].strip()}"):
-            kept += f"{title}{line}\n"
-            title = ""
+    for block in re.split(r"(?m)^(?=[ \t]*\[)", text):
+        stays = _REJECTING_ROUTE.match(block.lstrip())
+        for line in map(str.strip, block.splitlines()):
+            key = line.partition("=")[0].strip()
+            if line.startswith("[") and line.endswith("]"):
+                section, title = line[1:-1], f"{line}\n"
+            elif line and line[0] not in "#;" and (stays or not replaced.fullmatch(f"{section}.{key}")):
+                kept += f"{title}{line}\n"
+                title = ""
     return kept

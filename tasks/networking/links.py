@@ -25,6 +25,7 @@ from nornir_stack.tasks.networking.inherited import (
     inherited_options,
     inherited_rules,
     inherited_settings,
+    multipath_blockers,
     unreplaced_options,
     with_inherited,
     with_kept_options,
@@ -97,6 +98,7 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
     backend = choose_backend(now, settings.manager, node.name)
     _refuse([reason for reason in [ovs_blocker(backend, settings, now)] if reason], node)
     inherited = inherited_settings(settings, now, applied, backend.route_protocols)
+    _refuse(list(multipath_blockers(settings, inherited, now)), node)
     if backend.replaces_rules:
         inherited = replace(inherited, rules=inherited_rules(settings, inherited, now, applied))
     settings = with_inherited(settings, inherited)

@@ -62,6 +62,7 @@ class RouteState:
     metric: int = 0
     kind: str = "unicast"
     protocol: str = ""  # who added it: `kernel` for an address, `dhcp`, `ra`, `boot`, `static`
+    is_multipath: bool = field(default=False, compare=False, repr=False)  # one of several next hops of a route
 
 
 @dataclass(frozen=True)
@@ -215,7 +216,7 @@ def _routes(items: list[dict[str, Any]], version: int) -> Iterator[RouteState]:
         for hop in item.get("nexthops", [item]):
             via = hop.get("gateway") or hop.get("via", {}).get("host", "")
             table, protocol = _name(_TABLES, item.get("table", "main")), _name(_PROTOCOLS, item.get("protocol", ""))
-            yield RouteState(target, via, hop.get("dev", ""), table, item.get("metric", 0), kind, protocol)
+            yield RouteState(target, via, hop.get("dev", ""), table, item.get("metric", 0), kind, protocol, "nexthops" in item)
 
 
 _RULE_KEYS = frozenset({"priority", "src", "srclen", "dst", "dstlen", "table", "protocol"})

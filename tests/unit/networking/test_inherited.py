@@ -10,7 +10,13 @@ import pytest
 
 from nornir_stack.tasks.networking.applied_state import APPLIED_STATE_FILE, AppliedState, parse_applied_state
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
-from nornir_stack.tasks.networking.inherited import KEPT, inherited_rules, inherited_settings, with_inherited
+from nornir_stack.tasks.networking.inherited import (
+    KEPT,
+    inherited_rules,
+    inherited_settings,
+    multipath_blockers,
+    with_inherited,
+)
 from nornir_stack.tasks.networking.link_order import with_implicit_links
 from nornir_stack.tasks.networking.links import render_files
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
@@ -178,3 +184,15 @@ def test_a_gateway_outside_the_network_stays() -> None:
     assert inherited_settings(CARD, later, applied, STATIC) == first
     moved = with_implicit_links(links(links={"eth2": {"addresses": ["10.9.0.2/24"]}}))
     assert inherited_settings(moved, replace(NOW, routes=(outside,)), AppliedState(), STATIC).routes == ()
+
+
+def test_routes_that_the_inventory_cannot_express() -> None:
+    """A blackhole route of networkd stays in our file. A route with several next hops is refused."""
+    blackhole = "[Route]\nDestination=10.61.0.0/16\nType=blackhole\n"
+    now = replace(NOW, link_files={"eth2": f"[Match]\nName=eth2\n[Route]\nGateway=10.8.0.1\n{blackhole}"})
+    files = render_files(BACKENDS["networkd"], CARD, now)
+    assert files["/etc/systemd/network/05-nornir-stack-eth2.network"].text.endswith(KEPT + blackhole)
+    hops = [replace(NOW.routes[1], via=via, is_multipath=True) for via in ("10.8.0.8", "10.8.0.9")]
+    now = replace(NOW, routes=tuple(hops))
+    (reason,) = multipath_blockers(CARD, inherited_settings(CARD, now, AppliedState(), STATIC), now)
+    assert reason.startswith("the route to 10.50.0.0/16 has several next hops")
