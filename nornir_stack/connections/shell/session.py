@@ -100,6 +100,11 @@ class Session:
     def _start_error(self, sudo: Sudo | None) -> ConnectError:
         output = self._greeting.other_output
         shown, name = f": {output}" if output else ".", self._transport.name
+        if not self._greeting.has_login_shell and "password has expired" in output:  # sshd prints this, also for a key
+            return ConnectError(
+                f"{name}: the password of this login has expired, so sshd runs no command. Change it with `passwd` on the host.",
+                ConnectReason.NO_SHELL,
+            )
         if not self._greeting.has_login_shell:
             return ConnectError(
                 f"{name}: the login shell did not run a command{shown} Its startup files (~/.bashrc, ~/.profile, ...) must not"
@@ -108,6 +113,11 @@ class Session:
             )
         if sudo is None:
             return ConnectError(f"{name}: cannot start a POSIX shell{shown}", ConnectReason.NO_SHELL)
+        if "must have a tty" in output:
+            return AuthenticationError(
+                f"{name}: sudo requires a terminal. Add `Defaults:USER !requiretty` for this login to sudoers.",
+                ConnectReason.SUDO,
+            )
         reason = "sudo refused the password" if sudo.password else "sudo needs a password, or does not allow this login"
         return AuthenticationError(
             f"{name}: {reason}{shown} Set 'sudo_password', or allow this login to use sudo without a password.",

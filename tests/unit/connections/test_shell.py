@@ -601,3 +601,22 @@ def test_unlock_releases_the_lock_of_a_background_process(
         other.unlock(path)
         shell.run(command("kill", pid), timeout=10)
         until(lambda: not runs(int(pid)))  # noqa: B023  until() calls it immediately
+
+
+def test_an_expired_password_is_named() -> None:
+    """sshd ends the session before a startup file runs."""
+
+    class Login(LocalTransport):
+        def start(self, line: str, received: Callable[[bytes, bool], None], ended: Callable[[], None]) -> LocalProcess:
+            return super().start(f"echo 'WARNING: Your password has expired.' >&2; exit 1\n{line}", received, ended)
+
+    with pytest.raises(ConnectError, match="Change it with `passwd`"):
+        ShellConnection(Login(), None)
+
+
+@pytest.mark.usefixtures("sudo")
+def test_requiretty_is_named(tmp_path: Path) -> None:
+    """A password does not help against this setting of sudo."""
+    (tmp_path / "sudo").write_text("#!/bin/sh\necho 'sudo: sorry, you must have a tty to run sudo' >&2; exit 1\n", "utf-8")
+    with pytest.raises(AuthenticationError, match="!requiretty"):
+        ShellConnection(LocalTransport(), Sudo(None))
