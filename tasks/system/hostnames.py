@@ -24,6 +24,7 @@ END = "# END nornir-stack"
 # cloud-init with `manage_etc_hosts: true` writes /etc/hosts at each boot. The comment in the file names the template for it.
 _TEMPLATE = re.compile(r"^#.*(/etc/cloud/templates/hosts\.\w+\.tmpl)", re.MULTILINE)
 _OWN_NAMES = ("{{fqdn}}", "{{hostname}}")
+_MAX_LENGTH = 64  # HOST_NAME_MAX, gethostname(2)
 _NAME = re.compile(HOST_NAME)
 
 
@@ -35,6 +36,10 @@ def hostname(task: Task, *, to: str) -> Result[str]:
     """
     if not _NAME.fullmatch(to):
         raise UsageError(f"to: {to!r} is not a host name")
+    if len(to) > _MAX_LENGTH:
+        raise UsageError(
+            f"to: the name has {len(to)} characters, and Linux allows {_MAX_LENGTH}. Use the name without its domain."
+        )
     node = Node(task)
     old = node.read("uname", "-n").text
     node.write_file("/etc/hostname", f"{to}\n")

@@ -7,12 +7,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 from jinja2 import StrictUndefined, Template
 
+from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import RefusedError, UsageError
+from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.system.hostnames import (
     _TEMPLATE,
     BEGIN,
     END,
     check_entries,
+    hostname,
     inventory_entries,
     with_entries,
     with_hostname,
@@ -24,6 +27,8 @@ from tests.unit.readers import accepted, needs_mounts, read
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+
+    from nornir.core import Nornir
 
 
 def test_with_entries() -> None:
@@ -136,3 +141,10 @@ def test_the_resolver_reads_the_names(tmp_path_factory: pytest.TempPathFactory, 
     script = 'mount --bind "$1" /etc/hosts && shift && for name; do getent -s files ahostsv4 "$name" | head -n 1; done'
     found = read("unshare", "-m", "sh", "-ec", script, "sh", str(path), *names).splitlines()
     assert [line.split()[0] for line in found] == ["192.0.2.7"] * len(names)
+
+
+def test_a_name_that_is_too_long_for_the_kernel(nr: Nornir) -> None:
+    """DNS allows it. The task refuses before it writes /etc/hostname."""
+    report = Chain("trial", Stage("name", [bind(hostname, to="a" * 53 + ".example.invalid")], all_hosts)).run(nr, dry_run=True)
+    assert "Linux allows 64" in report.stage("name").host("one").error
+    assert not report.changed
