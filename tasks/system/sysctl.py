@@ -19,7 +19,12 @@ if TYPE_CHECKING:
     from nornir_stack import Result
 
 _PROBE = Path(__file__).with_name("sysctl_probe.sh").read_text()
-_WRITE = """while [ $# -gt 0 ]; do printf '%s\\n' "$2" >"/proc/sys/$1" || exit 1; shift 2; done"""
+_WRITE = """
+while [ $# -gt 0 ]; do
+    printf '%s\\n' "$2" >"/proc/sys/$1" || { printf 'the kernel did not accept %s = %s. Correct the value.\\n' "$1" "$2" >&2; exit 1; }
+    shift 2
+done
+"""
 _LATE_FILES = {"/etc/sysctl.conf": "99-sysctl.conf", "/etc/ufw/sysctl.conf": "~ufw"}  # by the name that gives their order
 _KEY = re.compile(SYSCTL_KEY)
 
@@ -42,14 +47,18 @@ def sysctl(task: Task, *, values: Mapping[str, str | int] | None = None, label: 
     read_values = sh(_PROBE, *desired, label="read kernel settings")
     current, overrides = parse_sysctl(node.read(read_values).stdout, path)
     check_settings(desired, current, overrides, node.name)
-    node.write_file(path, render_sysctl(desired))
     changed = {key: value for key, value in desired.items() if current[key] != as_printed(key, value)}
     if not changed:
+        node.write_file(path, render_sysctl(desired))
         return node.result(current)
     new = [f"{key} = {value}" for key, value in changed.items()]
     diff = format_diff("/proc/sys", [f"{key} = {current[key]}" for key in changed], new)
     words = [word for item in changed.items() for word in item]
-    node.change(sh(_WRITE, *words), description=f"set {', '.join(new)}", diff=diff, idempotent=True)
+    node.change(
+        sh(_WRITE, *words, label="set kernel settings"), description=f"set {', '.join(new)}", diff=diff, idempotent=True
+    )
+    # Only now, because a value that the kernel rejects would fail at each boot.
+    node.write_file(path, render_sysctl(desired), ignore_pending=True)
 
     def verify() -> Mapping[str, str]:
         result, _ = parse_sysctl(node.read(read_values).stdout, "")

@@ -1,12 +1,27 @@
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import pytest
 from hypothesis import given
 
+from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import RefusedError, UsageError
+from nornir_stack.selection import all_hosts
 from nornir_stack.settings import Line
-from nornir_stack.tasks.system.sysctl import as_printed, check_settings, join_blanks, parse_sysctl, render_sysctl, sysctl_path
+from nornir_stack.tasks.system.sysctl import (
+    as_printed,
+    check_settings,
+    join_blanks,
+    parse_sysctl,
+    render_sysctl,
+    sysctl,
+    sysctl_path,
+)
 from tests.unit.readers import accepted, needs, read
+
+if TYPE_CHECKING:
+    from nornir.core import Nornir
 
 
 @pytest.mark.parametrize(
@@ -78,3 +93,10 @@ def test_procps_reads_the_values(tmp_path_factory: pytest.TempPathFactory, value
 def test_the_kernel_prints_a_value_in_its_own_form(path: str, written: str, printed: str) -> None:
     """The kernel accepted such a value, although it reads back differently."""
     assert as_printed(path, written) == printed
+
+
+def test_the_kernel_gets_a_value_before_the_file(nr: Nornir) -> None:
+    """If the kernel rejects the value, no file stays that makes systemd-sysctl fail at each boot."""
+    task = bind(sysctl, values={"net.ipv4.ip_local_reserved_ports": '"55000"'}, label="trial")
+    report = Chain("trial", Stage("set", [task], all_hosts)).run(nr, dry_run=True)
+    assert [change.partition(": ")[2].split()[0] for change in report.changed][:2] == ["set", "write"]
