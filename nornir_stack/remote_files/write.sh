@@ -33,7 +33,10 @@ find_store "$7"
 record=$store/written$path.sha256
 # If there is no space for it, the next change only keeps a copy too many.
 (umask 077 && { [ -d "${record%/*}" ] || mkdir -p -- "${record%/*}"; } && printf '%s  %s\n' "$6" "$path" >"$record") 2>/dev/null || :
-mv -f -- "$new" "$path"
+mv -f -- "$new" "$path" || {
+    if mountpoint -q -- "$path" 2>/dev/null; then echo "$path is a mount point. Change the file that is mounted there, or unmount it." >&2; fi
+    exit 1
+}
 trap - EXIT
 sync -- "$folder"
 if [ "$fresh" = yes ]; then restorecon -- "$path"; fi

@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from nornir_stack.errors import UsageError
 from nornir_stack.remote_files import files
 from nornir_stack.secret import reveal
+from tests.unit.readers import needs_mounts
 
 if TYPE_CHECKING:
     from nornir_stack.commands import Command
@@ -187,3 +188,15 @@ def test_a_file_keeps_its_acl(tmp_path: Path, mode: str) -> None:
         pytest.skip("the file system does not have ACLs")
     assert write(path, b"new", mode=mode).returncode == 0
     assert (path.read_text(), os.getxattr(path, name)) == ("new", acl)
+
+
+@needs_mounts
+def test_a_mounted_file_is_named(tmp_path: Path) -> None:
+    """Containers mount /etc/hosts. A rename cannot replace such a file, and mv only says that it is busy."""
+    path = tmp_path / "hosts"
+    path.write_text("old")
+    mounted = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" "$0" && exec "$@"', str(path)]
+    done = subprocess.run(
+        [*mounted, *files.write_command(str(path), b"new").argv], input=b"new", capture_output=True, check=False
+    )
+    assert (done.returncode, b"is a mount point" in done.stderr, path.read_text()) == (1, True, "old")
