@@ -39,6 +39,11 @@ def authorized_keys(task: Task, *, user: str, keys: Sequence[str], exclusive: bo
         raise RefusedError(f"{node.name}: the user {user} does not exist. Create the user first.")
     home = found[0].split(":")[5]
     group = found[1].removeprefix("group ")
+    if "unsafe" in found:
+        raise RefusedError(
+            f"{node.name}: sshd ignores the keys of {user}, because other users can write to {home} (StrictModes). "
+            f"Run `chown {user} {home}` and `chmod go-w {home}`."
+        )
     if found[3:] and user != "root":  # the user could make root write to any file
         raise RefusedError(
             f"{node.name}: {found[3].removeprefix('link ')} is a symbolic link. Replace it by a directory or a file."

@@ -1,16 +1,25 @@
 from __future__ import annotations
 
+import getpass
 import subprocess
+from typing import TYPE_CHECKING
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import UsageError
+from nornir_stack.selection import all_hosts
 from nornir_stack.settings import Line
-from nornir_stack.tasks.system.authorized_keys import key_files, merge_keys
+from nornir_stack.tasks.system.authorized_keys import _PROBE, authorized_keys, key_files, merge_keys
 from nornir_stack.tasks.system.settings import find_public_key
 from tests.unit.readers import accepted, needs
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from nornir.core import Nornir
 
 ONE = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ7Rk3bKZ0qgYkWwC1r3K3x0b8c5m2nq9p0QwErTyUiO"
 TWO = (
@@ -67,3 +76,18 @@ def test_one_key_with_different_options() -> None:
     keys = [f'from="10.0.0.1" {ONE}', f'from="10.0.0.2",no-pty {ONE}']
     assert merge_keys([], keys, exclusive=False) == keys
     assert merge_keys(keys, [*keys, *keys], exclusive=True) == keys
+
+
+@pytest.mark.parametrize(("mode", "strict", "refused"), [(0o777, "yes", True), (0o777, "no", False), (0o755, "yes", False)])
+def test_a_home_that_sshd_rejects(
+    nr: Nornir, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, mode: int, strict: str, refused: bool
+) -> None:
+    """The key could not log in, so the task must not report success."""
+    home = tmp_path / "home"
+    home.mkdir()
+    home.chmod(mode)
+    stubs = f"getent() {{ echo u:x:1:1::{home}:/bin/sh; }}; sshd() {{ echo strictmodes {strict}; }}\n"
+    monkeypatch.setattr("nornir_stack.tasks.system.authorized_keys._PROBE", stubs + _PROBE)
+    add = bind(authorized_keys, user=getpass.getuser(), keys=[ONE])
+    report = Chain("trial", Stage("keys", [add], all_hosts)).run(nr, dry_run=True)
+    assert ("(StrictModes)" in report.stage("keys").host("one").error) == refused
