@@ -6,6 +6,7 @@ section units
 systemctl show -p Id -p ActiveState -p UnitFileState -p ExecStart \
     firewalld.service nftables.service iptables.service ip6tables.service netfilter-persistent.service 2>/dev/null
 if command -v firewall-cmd >/dev/null && systemctl is-active -q firewalld 2>/dev/null; then
+    if command -v nft >/dev/null; then section others; nft -j list ruleset 2>/dev/null; fi
     section policy
     exit 0
 fi

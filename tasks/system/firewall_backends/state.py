@@ -64,6 +64,13 @@ def parse_firewall(text: str, rules: RuleSet) -> Firewall:
     active, failed = (
         frozenset(name for name, unit in services.items() if unit.get("ActiveState") == state) for state in ("active", "failed")
     )
+    legacy = [
+        replace(iptables.parse_chain(parts[f"legacy{version}"], version, openings), program=f"{program}-legacy")
+        for version, program in iptables.PROGRAMS.items()
+        if f"legacy{version}" in parts
+    ]
+    # The chains of iptables are left out, because they can be those of firewalld.
+    next_to_firewalld = nftables.parse_chains(parts.get("others", "").strip(), has_iptables=True, openings=openings)
     return Firewall(
         active=active,
         failed=failed,
@@ -74,9 +81,5 @@ def parse_firewall(text: str, rules: RuleSet) -> Firewall:
             *(parse_table(table, version, openings) for version, table in saved.items()),
         ),
         ufw_rules=ufw.parse_rules(parts["ufw"]) if "ufw" in parts else None,
-        other_chains=tuple(
-            replace(iptables.parse_chain(parts[f"legacy{version}"], version, openings), program=f"{program}-legacy")
-            for version, program in iptables.PROGRAMS.items()
-            if f"legacy{version}" in parts
-        ),
+        other_chains=(*legacy, *next_to_firewalld),
     )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
@@ -149,3 +151,21 @@ def test_rules_of_iptables_legacy_count() -> None:
         check_other_chains(state, DB, "db1")
     for rules in ("", accept + drop):
         check_other_chains(parse_firewall(text.format(rules), DB), DB, "db1")
+
+
+@pytest.mark.parametrize(("table", "closed"), [("own", True), ("firewalld", False)])
+def test_a_table_next_to_firewalld_counts(table: str, *, closed: bool) -> None:
+    """A packet must pass the policy of firewalld, and also each other chain on the input hook."""
+    chain = {
+        "family": "inet",
+        "table": table,
+        "name": "input",
+        "handle": 1,
+        "type": "filter",
+        "hook": "input",
+        "policy": "drop",
+    }
+    units = "\n@@units\nId=firewalld.service\nActiveState=active\n"
+    policy = "\n".join(firewalld.render_rich_rules(DB))
+    state = parse_firewall(f"{units}\n@@others\n{json.dumps({'nftables': [{'chain': chain}]})}\n@@policy\n{policy}\n", DB)
+    assert bool(get_port_status(state, DB).closed) == closed
