@@ -14,7 +14,7 @@ from nornir_stack.tasks.networking.applied_state import (
     released_ports,
     stale_routes_and_rules,
 )
-from nornir_stack.tasks.networking.backends import networkd
+from nornir_stack.tasks.networking.backends import networkd, networkmanager
 from nornir_stack.tasks.networking.backends.base import FileContent
 from nornir_stack.tasks.networking.backends.registry import choose_backend, ovs_blocker
 from nornir_stack.tasks.networking.devices import bonds, offload, ovs_ports, vlans
@@ -97,6 +97,7 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
     check_applicable(settings, now, node.name)
     backend = choose_backend(now, settings.manager, node.name)
     _refuse([reason for reason in [ovs_blocker(backend, settings, now)] if reason], node)
+    _refuse(list(networkmanager.priority_blockers(settings, now)), node)
     inherited = inherited_settings(settings, now, applied, backend.route_protocols)
     _refuse(list(multipath_blockers(settings, inherited, now)), node)
     if backend.replaces_rules:

@@ -25,6 +25,7 @@ from nornir_stack.tasks.networking.link_order import (
     routes_of,
     rules_of,
 )
+from nornir_stack.text import parse_pairs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Command
     from nornir_stack.tasks.networking.dns import DnsConfig
+    from nornir_stack.tasks.networking.observe import NetworkState
     from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
     Section: TypeAlias = tuple[str, Mapping[str, object]]
@@ -45,6 +47,7 @@ _REPLACED = re.compile(
     r"|ipv[46]\.(method|address.*|gateway|dns|dns-search|route\d.*|routes|routing-rule.*)"
     r"|(802-3-)?ethernet\.(mac-address|cloned-mac-address|mtu)|bridge\.(mac-address|stp)|bond\.(mode|miimon)|vlan\..*"
 )
+_PRIORITY = 100  # of our profiles. The default is 0, and a boot activates the highest (nm-settings(5)).
 _NAMESPACE = uuid5(NAMESPACE_DNS, "nornir-stack")
 _ACTIVATE = Path(__file__).with_name("networkmanager_apply.sh").read_text()
 
@@ -99,6 +102,20 @@ def connections(settings: NetworkSettings) -> list[str]:
     return sorted(found, key=depth)
 
 
+def priority_blockers(settings: NetworkSettings, now: NetworkState) -> Iterator[str]:
+    """Yield the active profiles of others that the next boot would prefer to ours."""
+    for name in settings.links:
+        text = now.link_files.get(name, "")
+        keys = parse_pairs(text.partition("[connection]")[2].partition("\n[")[0], "=")
+        priority = keys.get("autoconnect-priority", "")
+        is_preferred = priority.isdigit() and int(priority) >= _PRIORITY and keys.get("autoconnect") != "false"
+        if is_preferred and not text.startswith(HEADER):
+            yield (
+                f"the next boot would activate the profile '{keys.get('id')}' on {name}, because its priority is {priority}. "
+                f"Run `nmcli connection modify '{keys.get('id')}' connection.autoconnect-priority 0`."
+            )
+
+
 def _all_links(settings: NetworkSettings) -> list[tuple[str, Link]]:
     devices = kernel_devices(settings)
     return [*devices.items(), *((name, link) for name, link in settings.links.items() if name not in devices)]
@@ -107,7 +124,7 @@ def _all_links(settings: NetworkSettings) -> list[tuple[str, Link]]:
 def _connections(name: str, link: Link, settings: NetworkSettings, datapath: str = "system") -> dict[str, Connection]:
     """Return the connections of a link by their ID."""
     own = f"nornir-stack-{name}"
-    base: dict[str, object] = {"interface-name": name, "autoconnect-priority": 100}
+    base: dict[str, object] = {"interface-name": name, "autoconnect-priority": _PRIORITY}
     if link.kind == "ovs-bridge":
         port = f"nornir-stack-port-{name}"
         datapath_type = {"datapath-type": datapath} if datapath != "system" else {}
