@@ -184,6 +184,8 @@ def parse_unit_state(text: str) -> UnitState:
 
 def _read_unit(node: Node, name: str, *, seconds: int = 0, twice: bool = False) -> UnitState:
     """Read a unit. Wait up to `seconds` while its state changes."""
+    if any(character in name for character in "*?["):
+        raise UsageError(f"unit: '{name}' is a pattern. Name one unit.")
     show = sh(_STATE, name, str(seconds * 5), "1" if twice else "0", label=f"read the state of {name}")
     shown = node.read(show, timeout=seconds + 60.0)
     if not shown.text:

@@ -126,3 +126,9 @@ def test_a_script_or_a_socket_decides_about_the_boot(
     monkeypatch.setattr(services, "_STATE", f"PATH={tmp_path}:$PATH\n{services._STATE}")
     stages = [Stage("boot", [bind(service, unit="x", enabled=enabled)], all_hosts) for enabled in (True, False)]
     assert [bool(Chain("trial", stage).run(nr, dry_run=True).changed) for stage in stages] == changes
+
+
+def test_a_pattern_is_refused(nr: Nornir) -> None:
+    """systemctl would show several units, and the task would restart only one of them."""
+    report = Chain("trial", Stage("restart", [bind(restart_service, unit="x@*")], all_hosts)).run(nr, dry_run=True)
+    assert "'x@*' is a pattern" in report.stage("restart").host("one").error
