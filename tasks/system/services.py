@@ -218,6 +218,10 @@ def _wait_for_unit(node: Node, name: str, state: str | None) -> UnitState:
     if state == "started" and not (unit.running and unit.settled):
         problem = f"{name} is {unit.active_state} after its start ({unit.sub_state}, {unit.result})"
         raise _unit_error(node, name, Output(command("systemctl", "start", name), 1, b"", problem.encode(), 0.0))
+    if state == "stopped" and unit.running:
+        raise RefusedError(
+            f"{node.name}: {name} runs again after its stop. Stop the socket or timer that starts it, or set masked=yes."
+        )
     return unit
 
 

@@ -132,3 +132,11 @@ def test_a_pattern_is_refused(nr: Nornir) -> None:
     """systemctl would show several units, and the task would restart only one of them."""
     report = Chain("trial", Stage("restart", [bind(restart_service, unit="x@*")], all_hosts)).run(nr, dry_run=True)
     assert "'x@*' is a pattern" in report.stage("restart").host("one").error
+
+
+def test_a_service_that_runs_again_is_not_stopped(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The next client of its socket starts it."""
+    monkeypatch.setattr(services, "_read_unit", lambda *_, **__: UP)
+    monkeypatch.setattr(services, "_run_systemctl", lambda node, *_: node.change("true"))
+    report = Chain("trial", Stage("stop", [bind(service, unit="x", state="stopped")], all_hosts)).run(nr)
+    assert "x runs again after its stop" in report.stage("stop").host("one").error
