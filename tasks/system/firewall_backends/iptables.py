@@ -34,7 +34,8 @@ PROGRAMS = {IPV4: "iptables", IPV6: "ip6tables"}
 _REJECTING = {"DROP", "REJECT", "RETURN", "QUEUE", "NFQUEUE", "TARPIT"}
 _RULE = re.compile(r"^(?:\[\d+:\d+\] )?-A (\S+)(.*)$")
 _TARGET = re.compile(r"\s-([jg]) (\S+)")
-_COMMENT = re.compile(r' -m comment --comment (?:"([^"]*)"|(\S+))')
+_COMMENT = re.compile(r' -m comment --comment (?:"((?:[^"\\]|\\.)*)"|(\S+))')
+_QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"')  # a comment or the prefix of a log, which can look like options
 _ACCEPT = re.compile(
     r"-A INPUT(?: -s (?P<source>\S+))? -p (?P<protocol>\w+)"
     r"(?: -m (?:tcp|udp|multiport) --dports? (?P<ports>[\d:,]+))? -j ACCEPT"
@@ -85,6 +86,7 @@ def _normalize(line: str) -> str:
 def _may_reject(
     rule: str, chains: Mapping[str, Sequence[str]], concerns: Callable[[str], bool], callers: tuple[str, ...] = ()
 ) -> bool:
+    rule = _QUOTED.sub('""', rule)
     found = _TARGET.search(rule)
     if found is None or not concerns(rule):
         return False

@@ -127,3 +127,10 @@ COMMIT
     assert not parse_chain(saved, 4, openings).is_filtering
     closed = saved.replace("--dports 22", "--dports 22,3306")
     assert parse_chain(closed, 4, openings).is_filtering
+
+
+@pytest.mark.parametrize("comment", ["was -j ACCEPT", "not --dport 80", r"a \"b\" -s office -j ACCEPT"])
+def test_a_comment_is_not_an_option(comment: str) -> None:
+    """The rule drops all of TCP, whatever its comment says."""
+    saved = f'*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -p tcp -m comment --comment "{comment}" -j DROP\nCOMMIT\n'
+    assert parse_chain(saved, 4, list_openings(GALERA).values()).is_filtering
