@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
 PROGRAMS = {IPV4: "iptables", IPV6: "ip6tables"}
 _REJECTING = {"DROP", "REJECT", "RETURN", "QUEUE", "NFQUEUE", "TARPIT"}
-_RULE = re.compile(r"^(?:\[\d+:\d+\] )?-A (\S+)(.*)$")
-_TARGET = re.compile(r"\s-([jg]) (\S+)")
+_RULE = re.compile(r"^\s*(?:\[\d+:\d+\] )?(?:-A|--append)\s+(\S+)(.*)$")
+_TARGET = re.compile(r"\s--?([jg])(?:ump|oto)?\s+(\S+)")  # a file can have the long options --jump and --goto
 _COMMENT = re.compile(r' -m comment --comment (?:"((?:[^"\\]|\\.)*)"|(\S+))')
 _QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"')  # a comment or the prefix of a log, which can look like options
 _ACCEPT = re.compile(
@@ -77,7 +77,7 @@ def parse_chain(saved: str, version: int, openings: Collection[AcceptRule] | Non
 
 def _normalize(line: str) -> str:
     """Remove the counters. Replace names of protocols without ports: iptables-save prints them if /etc/protocols exists."""
-    rule = line[line.index("-A ") :].rstrip()
+    rule = _RULE.sub(r"-A \1\2", line).rstrip()
     for name, number in PORTLESS_PROTOCOLS.items():
         rule = rule.replace(f" -p {name} ", f" -p {number} ")
     return rule

@@ -134,3 +134,10 @@ def test_a_comment_is_not_an_option(comment: str) -> None:
     """The rule drops all of TCP, whatever its comment says."""
     saved = f'*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -p tcp -m comment --comment "{comment}" -j DROP\nCOMMIT\n'
     assert parse_chain(saved, 4, list_openings(GALERA).values()).is_filtering
+
+
+@pytest.mark.parametrize("drop", ["--append INPUT --jump DROP", "  -A INPUT  -j  DROP"])
+def test_a_file_with_long_options(drop: str) -> None:
+    """iptables-restore reads these lines too. After them, our rules would have no effect at the next boot."""
+    desired = desired_rules(parse_chain("*filter\n:INPUT DROP [0:0]\n", 4), GALERA)
+    assert with_rules(["*filter", drop, "COMMIT"], 4, COMMENT, desired) == ["*filter", *RULES, drop, "COMMIT"]
