@@ -44,6 +44,12 @@ def problems(settings: NetworkSettings, now: NetworkState) -> list[str]:
     return [f"{name}: {text}" for name, texts in problems_by_link(settings, now).items() for text in texts]
 
 
+def carrier_problems(settings: NetworkSettings, now: NetworkState) -> list[str]:
+    """Name the NICs that differ and do not have a carrier. A network manager does not configure such a NIC."""
+    nics = [name for name in problems_by_link(settings, now) if settings.links[name].kind == "ethernet" and name in now.links]
+    return [f"{name}: no carrier. Check its cable" for name in nics if now.links[name].up and not now.links[name].carrier]
+
+
 def has_route(route: Route, link: str, now: NetworkState) -> bool:
     """Return whether the kernel has a route on a link. If no metric is declared, the manager chooses it."""
     table = _TABLES.get(route.table, str(route.table))

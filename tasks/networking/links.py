@@ -19,7 +19,7 @@ from nornir_stack.tasks.networking.backends.base import FileContent
 from nornir_stack.tasks.networking.backends.registry import choose_backend, ovs_blocker
 from nornir_stack.tasks.networking.devices import bonds, offload, ovs_ports, vlans
 from nornir_stack.tasks.networking.devices.interface_names import name_file
-from nornir_stack.tasks.networking.diff import check_applicable, problems, problems_by_link
+from nornir_stack.tasks.networking.diff import carrier_problems, check_applicable, problems, problems_by_link
 from nornir_stack.tasks.networking.dns import dns_of_links
 from nornir_stack.tasks.networking.inherited import (
     inherited_options,
@@ -113,7 +113,7 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
     def remaining_problems(state: NetworkState) -> list[str]:
         stale = [f"not deleted: ip {words}" for words in stale_routes_and_rules(applied, settings, state)]
         ports = [f"{nic}: still a port of {master}" for nic, master in released_ports(applied, settings, state).items()]
-        return [*problems(settings, state), *stale, *ports]
+        return [*problems(settings, state), *carrier_problems(settings, state), *stale, *ports]
 
     steps = [*_write_steps(node, files), *_removal_steps(node, files, applied)]
     if any(link.tx_checksum_offload is False for link in settings.links.values()):

@@ -19,7 +19,7 @@ from nornir_stack.tasks.networking.applied_state import (
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
 from nornir_stack.tasks.networking.devices import ovs_ports as ovs
 from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, PortState
-from nornir_stack.tasks.networking.diff import check_applicable, problems, problems_by_link
+from nornir_stack.tasks.networking.diff import carrier_problems, check_applicable, problems, problems_by_link
 from nornir_stack.tasks.networking.link_order import with_implicit_links
 from nornir_stack.tasks.networking.links import apply_commands
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
@@ -132,3 +132,12 @@ def test_the_applied_state_is_read_back() -> None:
         "-4 route delete 10.0.0.0/8 via 172.16.1.1 dev data metric 50",
         "-4 rule delete from 172.16.1.0/24 table 100 priority 1000",
     ]
+
+
+def test_a_nic_without_a_cable_is_named() -> None:
+    """This explains a missing address. A NIC that has its address does not need a carrier."""
+    declared = links(links={"eth0": {"addresses": ["10.0.0.1/24"]}})
+    bare = LinkState("eth0", up=True)
+    assert carrier_problems(declared, NetworkState(links={"eth0": bare})) == ["eth0: no carrier. Check its cable"]
+    for card in (replace(bare, carrier=True), replace(bare, addresses=(ip_interface("10.0.0.1/24"),))):
+        assert carrier_problems(declared, NetworkState(links={"eth0": card})) == []
