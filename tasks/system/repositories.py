@@ -221,14 +221,17 @@ def render_repo_file(name: str, uri: str, keyring: str, *, preferred: bool) -> s
 
 
 def with_mirror(line: str, replace: Mapping[str, str]) -> str:
-    """Replace the address in a line of apt's sources, or of a list of mirrors as in Debian's cloud images. Comments stay."""
+    """Replace the addresses in a line of apt's sources, or of a list of mirrors as in Debian's cloud images. Comments stay."""
     if line.lstrip().startswith("#"):
         return line
-    for old, new in replace.items():
-        found = re.search(rf"(?:^|(?<=\s)){re.escape(old.rstrip('/'))}(?=[/\s]|$)", line)
-        if found:
-            return line[: found.start()] + new.rstrip("/") + line[found.end() :]
-    return line
+
+    def replace_word(word: re.Match[str]) -> str:
+        for old, new in replace.items():
+            if f"{word[0]}/".startswith(f"{old.rstrip('/')}/"):
+                return new.rstrip("/") + word[0].removeprefix(old.rstrip("/"))
+        return word[0]
+
+    return re.sub(r"\S+", replace_word, line)
 
 
 def with_mirror_in_repo(lines: Sequence[str], replace: Mapping[str, str]) -> list[str]:

@@ -119,3 +119,9 @@ def test_a_repository_must_not_stop_apt(tmp_path: Path, monkeypatch: pytest.Monk
         report = Chain("trial", Stage("one", [add], hosts("n1"))).run(nr, dry_run=True)
     assert (f"Remove the repository from {tmp_path / other}," in report.stage("one").host("n1").error) == refused
     assert bool(report.changed) != refused
+
+
+def test_each_address_of_a_line_is_replaced() -> None:
+    """`URIs` can have several addresses, sources.list(5)."""
+    to = {"http://a/deb": "http://m/a", "http://b/deb": "http://m/b"}
+    assert with_mirror("URIs: http://a/deb  http://b/deb/x", to) == "URIs: http://m/a  http://m/b/x"
