@@ -29,6 +29,7 @@ if [ -d /var/lib/nornir-stack/no-start ]; then echo unfinished; fi
 _INSTALL_LINE = re.compile(r"^Inst (\S+) (?:\[([^]]+)\] )?\((\S+) ")
 _REMOVE_LINE = re.compile(r"^(?:Remv|Purg) (\S+) \[([^]]+)\]")
 _POLICY = re.compile(r"^(\S+):\n  Installed: .*\n  Candidate: (.*)$", re.MULTILINE)
+_UNMET = re.compile(r"^The following packages have unmet dependencies:\n((?: .*\n)+)", re.MULTILINE)
 _UNKNOWN = re.compile(r"^E: (?:Unable to locate package (\S+)|Package '([^']+)' has no installation candidate)", re.MULTILINE)
 
 
@@ -85,6 +86,11 @@ def parse_simulation(text: str) -> Simulation:
         lists_are_stale="stale yes" in policy.splitlines(),
         diff_lines=tuple(lines),
         removed=tuple(removed),
+        blockers=tuple(
+            f"apt cannot meet these dependencies: {' '.join(unmet.split())}. "
+            "Release a held package, or run `apt-get --fix-broken install`."
+            for unmet in _UNMET.findall(simulation)
+        ),
         providers=tuple(sorted(set(re.findall(r"^provider (\S+)$", policy, re.MULTILINE)))),
     )
 

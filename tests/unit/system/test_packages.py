@@ -189,3 +189,10 @@ def test_a_library_of_another_architecture_does_not_count(tmp_path: Path) -> Non
     (tmp_path / "status").write_text("".join(entry.format(*package) for package in installed))
     text = read("env", f"DPKG_ADMINDIR={tmp_path}", *apt.query_command([name for name, *_ in installed]).argv)
     assert set(apt.parse_query(text).packages) == {"liba", "tool", "data"}
+
+
+def test_unmet_dependencies_stop_a_dry_run() -> None:
+    """apt installs nothing while another package is broken. The dry run must not promise the installation."""
+    text = "stale no\nsimulation\nThe following packages have unmet dependencies:\n app : Depends: gone but it is not installable\n"
+    (blocker,) = apt.parse_simulation(text).blockers
+    assert "app : Depends: gone but it is not installable." in blocker
