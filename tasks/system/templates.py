@@ -38,6 +38,7 @@ def template(
     """Write a file from a Jinja2 template. Return whether the file changed.
 
     An undefined variable is an error with the line of the template. Secrets are redacted in the diff.
+    The newline after a `{% ... %}` tag is removed, as in Ansible. To keep it, end the tag with `+%}`.
 
     Args:
         path: The file on the host.

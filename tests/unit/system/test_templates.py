@@ -26,3 +26,8 @@ def test_render() -> None:
     """Blocks leave no empty lines. Secrets are written in plain text."""
     text = "{% for n in names %}\n  {{ n }}\n{% endfor %}\npw={{ pw }}\n"
     assert render("t", text, {"names": ["a", "b"], "pw": Secret(literal="opensesame")}) == "  a\n  b\npw=opensesame\n"
+
+
+def test_a_tag_can_keep_its_newline() -> None:
+    """The help of `system.template` names this form. Without the plus, the two lines become one."""
+    assert render("t", "a={% if x %}1{% endif +%}\nb=2\n", {"x": 1}) == "a=1\nb=2\n"
