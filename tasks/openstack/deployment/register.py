@@ -6,8 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Node, OpenStackClient
-from nornir_stack.errors import AuthenticationError
+from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError
 from nornir_stack.tasks.openstack.cloud import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.endpoint_check import INTERFACES
 from nornir_stack.tasks.openstack.services.swift import SWIFT
@@ -90,8 +89,10 @@ def register_services(task: Task) -> Result[tuple[str, ...]]:
     entries = tuple(entry for entry in service_entries(task.nornir.inventory) if entry.name != "keystone")
     try:
         state = read_cloud(node, "services, users and endpoints", lambda c: _read_state(c, topology, entries))
-    except AuthenticationError as error:
-        raise AuthenticationError(
+    except ConnectError as error:
+        if error.reason is not ConnectReason.REFUSED:
+            raise
+        raise RefusedError(
             f"{error}. Keystone gets 'admin_password' only at its first start. To change it, log in with the old password and run"
             " `openstack user password set`."
         ) from None
