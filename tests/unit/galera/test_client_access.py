@@ -62,7 +62,9 @@ def health_script(folder: Path, client: str, full_disk: int = 0) -> str:
     return render("galera-health.j2", TEMPLATE.read_text(), values)
 
 
-@pytest.mark.parametrize(("refusals", "answer"), [(3, HealthAnswer(200, "Synced")), (99, HealthAnswer(503, "too many connections"))])
+@pytest.mark.parametrize(
+    ("refusals", "answer"), [(3, HealthAnswer(200, "Synced")), (99, HealthAnswer(503, "too many connections"))]
+)
 def test_the_health_endpoint_of_a_full_server(tmp_path: Path, refusals: int, answer: HealthAnswer) -> None:
     """The check waits for the one connection that is reserved for administrators. A warning of the client is not a problem."""
     client = f"""echo >>{tmp_path}/calls
