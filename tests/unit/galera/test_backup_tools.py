@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import subprocess
 from typing import TYPE_CHECKING
@@ -13,6 +14,7 @@ from nornir_stack.tasks.galera.backups.plan import BackupInputs, BackupPlan, cho
 from nornir_stack.tasks.galera.backups.run import END_BACKUP, TAKE_BACKUP
 from nornir_stack.tasks.galera.backups.verify import DESCRIBE_BACKUP, UNPACK_DATA, VERIFY_BACKUP, build_manifest
 from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS, PRODUCTS
+from tests import ROOT
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import MIB, NOW, seen
 
@@ -174,3 +176,18 @@ def test_percona_backups_are_full() -> None:
     assert (choice.base, choice.product) == (None, "percona")
     assert "An increment is not possible: xtrabackup cannot continue" in choice.reasons[-1]
     assert {PRODUCTS["percona", family].backup for family in ("debian", "redhat")} == {"percona-xtrabackup-80"}
+
+
+def test_restored_data_has_no_links_to_the_running_server(tmp_path: Path) -> None:
+    """A table with DATA DIRECTORY is restored into the data folder. With its link, a private server would open the present file."""
+    bench = Bench(tmp_path, "mariadb")
+    backup = tmp_path / "from/full"
+    (backup / "data/shop").mkdir(parents=True)
+    (backup / "data/xtrabackup_info").write_text(f"tool_version = {RELEASES['mariadb']}\n")
+    (backup / "data/shop/far.ibd").write_text("rows")
+    (backup / "data/shop/far.isl").write_text("/srv/fast/shop/far.ibd")
+    assert bench.run(VERIFY_BACKUP, backup).returncode == 0
+    script = "same_release() { :; }\n" + UNPACK_DATA + (ROOT / "tasks/galera/backups/prepare_data.sh").read_text()
+    done = bench.run(script, tmp_path, tmp_path, hashlib.sha256((backup / "files.sha256").read_bytes()).hexdigest(), "full")
+    assert done.returncode == 0, done
+    assert [path.name for path in (tmp_path / "data/shop").iterdir()] == ["far.ibd"]
