@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
@@ -38,7 +39,10 @@ def pools(task: Task) -> Result[tuple[str, ...]]:
     for name, pool in declared.items():
         if pool.path and not (name in existing and existing[name][1]):
             node.make_directory(pool.path)
+    transient = virt.read("the pools without a definition", _transient_pools, ignore_pending=True)
     for name, pool in declared.items():
+        if name in transient:  # from `virsh pool-create`. It would not survive a reboot
+            virt.change(f"define pool {name}: {pool.folder}", partial(_define, xml=existing[name][0]))
         _ensure_pool(virt, name, pool, existing.get(name, ("", False, False)))
     return node.result(tuple(declared))
 
@@ -47,12 +51,20 @@ def _ensure_pool(virt: LibvirtClient, name: str, pool: Pool, existing: tuple[str
     config, active, autostart = existing
     if not config:
         xml = pool_xml(name, pool)
-        virt.change(f"define pool {name}: {pool.folder}", lambda link: link.storagePoolDefineXML(xml) and None)
+        virt.change(f"define pool {name}: {pool.folder}", partial(_define, xml=xml))
     if not active:
         virt.change(f"start pool {name}", lambda link: link.storagePoolLookupByName(name).create() and None)
     if not autostart:
         description = f"start pool {name} with libvirt"
         virt.change(description, lambda link: link.storagePoolLookupByName(name).setAutostart(1) and None, idempotent=True)
+
+
+def _define(link: virConnect, xml: str) -> None:
+    link.storagePoolDefineXML(xml)
+
+
+def _transient_pools(link: virConnect) -> list[str]:
+    return [each.name() for each in link.listAllStoragePools() if not each.isPersistent()]
 
 
 def pool_xml(name: str, pool: Pool) -> str:

@@ -504,3 +504,14 @@ def test_hypervisor_is_reached_by_ssh(site: Site, tmp_path: Path, monkeypatch: p
         assert used.exists() == sudo
         with pytest.raises(ConnectError, match="Host key verification failed"):
             opened(str(tmp_path / "knows_nobody"))
+
+
+@pytest.mark.campaign("a rare state of a pool")
+def test_pool_without_a_definition_gets_one(site: Site) -> None:
+    """A pool of `virsh pool-create` cannot start with libvirt."""
+    folder = site.folder / "hv1-pool"
+    folder.mkdir(exist_ok=True)
+    with site.libvirt("hv1") as link:
+        pool = link.storagePoolCreateXML(f"<pool type='dir'><name>default</name><target><path>{folder}</path></target></pool>")
+        made(site)
+        assert (pool.isPersistent(), pool.autostart()) == (1, 1)
