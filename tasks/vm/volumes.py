@@ -128,9 +128,11 @@ def create_volume(virt: LibvirtClient, spec: VolumeSpec, content: bytes = b"", *
 
     def create(link: virConnect) -> None:
         pool = link.storagePoolLookupByName(spec.pool)
-        old = next((each for each in pool.listAllVolumes() if replace and each.name() == spec.volume_name), None)
-        if old is not None:
+        old = next((each for each in pool.listAllVolumes() if each.name() == spec.volume_name), None)
+        if old is not None and replace:
             old.delete()
+        elif old is not None:  # libvirt still lists a file that another program deleted
+            pool.refresh()
         volume = pool.createXMLFrom(xml, link.storageVolLookupByPath(spec.copy_of)) if spec.copy_of else pool.createXML(xml)
         try:
             if volume.info()[1] < spec.size:  # a raw copy is only as large as its image

@@ -515,3 +515,15 @@ def test_pool_without_a_definition_gets_one(site: Site) -> None:
         pool = link.storagePoolCreateXML(f"<pool type='dir'><name>default</name><target><path>{folder}</path></target></pool>")
         made(site)
         assert (pool.isPersistent(), pool.autostart()) == (1, 1)
+
+
+@pytest.mark.campaign("a rare state of a pool")
+def test_vm_that_was_removed_by_hand_is_created_again(site: Site) -> None:
+    """The pool lists deleted files until its next refresh."""
+    made(site)
+    with site.libvirt("hv1") as link:
+        link.lookupByName("vm1").destroy()
+        link.lookupByName("vm1").undefine()
+    for disk in (site.folder / "hv1-pool").glob("vm1-*"):
+        disk.unlink()
+    made(site)
