@@ -192,16 +192,29 @@ def ensure_nic(virt: LibvirtClient, domain: DomainState, network: str) -> None:
 
 def enlarge_disk(node: Node, domain: DomainState, disk: DesiredDisk) -> None:
     """Enlarge the volume of a disk, if it exists. Raises RefusedError if the VM writes to another file now."""
-    if disk.volume is None:
-        return
     disks = parse_xml(domain.live or domain.config).iterfind("devices/disk")
     source = next((source_of(each) for each in disks if each.findtext("serial") == disk.serial), "")
+    if disk.volume is None:
+        if source:
+            _check_large_enough(node, domain.name, disk, source)
+        return
     if disk.spec.size > disk.volume.capacity and source not in {"", disk.path, disk.volume.path}:
         raise RefusedError(
             f"{domain.name}: disk {disk.serial} was not enlarged, because the VM writes to {source}, not to {disk.path}. "
             "Merge its external snapshots (virsh blockcommit), or correct the inventory."
         )
     volumes.enlarge(node, disk.spec, disk.volume, domain.name)
+
+
+def _check_large_enough(node: Node, vm: str, disk: DesiredDisk, source: str) -> None:
+    """Raise RefusedError if a disk must grow, but is not in its declared pool."""
+    pools = LibvirtClient(node).read("the volumes", volumes.list_volumes, ignore_pending=True)
+    for pool, found in pools.items():
+        if any(each.path == source and each.capacity < disk.spec.size for each in found.values()):
+            raise RefusedError(
+                f"{vm}: disk {disk.serial} was not enlarged, because it is {source} in pool {pool!r}, not {disk.path}. "
+                "Declare the pool that it is in."
+            )
 
 
 def ensure_disk(virt: LibvirtClient, domain: DomainState, disk: DesiredDisk) -> None:

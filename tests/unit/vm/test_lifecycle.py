@@ -272,3 +272,10 @@ def test_changes_of_a_saved_vm_say_when_they_apply(tmp_path: Path) -> None:
     assert f"change the definition of vm1{when}" in str(dry_run(tmp_path, "hv1", create, {"hv1": saved}).changed)
     report = dry_run(tmp_path, "hv1", attach_disk, {"hv1": saved}, vm="vm1", disk="data", size="1G")
     assert f"attach disk data{when}" in str(report.changed)
+
+
+def test_disk_in_another_pool_does_not_stay_small_silently(tmp_path: Path) -> None:
+    """A disk stays in its pool if the inventory names another one."""
+    state = _OFF.replace("'/p/", "'/old/") + _POOL.replace(">/p<", ">/old<")
+    report = dry_run(tmp_path, "hv1", create, {"hv1": state.replace(">default<", ">old<")})
+    assert "disk root was not enlarged, because it is /old/vm1-root.qcow2 in pool 'old'" in report.stages[0].hosts[0].error
