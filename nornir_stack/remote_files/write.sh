@@ -35,6 +35,9 @@ record=$store/written$path.sha256
 (umask 077 && { [ -d "${record%/*}" ] || mkdir -p -- "${record%/*}"; } && printf '%s  %s\n' "$6" "$path" >"$record") 2>/dev/null || :
 mv -f -- "$new" "$path" || {
     if mountpoint -q -- "$path" 2>/dev/null; then echo "$path is a mount point. Change the file that is mounted there, or unmount it." >&2; fi
+    case $(lsattr -d -- "$path" 2>/dev/null | cut -d' ' -f1) in
+    *i*) echo "$path is immutable. To allow a change, run: chattr -i $path" >&2 ;;
+    esac
     exit 1
 }
 trap - EXIT

@@ -200,3 +200,15 @@ def test_a_mounted_file_is_named(tmp_path: Path) -> None:
         [*mounted, *files.write_command(str(path), b"new").argv], input=b"new", capture_output=True, check=False
     )
     assert (done.returncode, b"is a mount point" in done.stderr, path.read_text()) == (1, True, "old")
+
+
+def test_an_immutable_file_is_named(tmp_path: Path) -> None:
+    """An operator protected the file. mv only says that the operation is not permitted."""
+    path = tmp_path / "resolv.conf"
+    path.write_text("old")
+    if subprocess.run(["sh", "-c", 'chattr +i "$0"', str(path)], capture_output=True, check=False).returncode:
+        pytest.skip("needs root, and a file system with this flag")
+    try:
+        assert b"is immutable" in write(path, b"new").stderr
+    finally:
+        subprocess.run(["chattr", "-i", str(path)], check=True)
