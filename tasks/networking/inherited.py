@@ -56,7 +56,8 @@ def inherited_settings(
     declared = {(route.target, route.table) for route in settings.routes}
     routes, to_gateways = [], []
     for one in now.routes:
-        route = _as_route(one, heir(one.link, settings, now))
+        owner = heir(one.link, settings, now)
+        route = _as_route(one, owner)
         is_inherited = one.link not in applied.settings.links or replace(route, link=None) in former
         if (
             is_inherited
@@ -67,7 +68,7 @@ def inherited_settings(
         ):
             if route.via is None or is_gateway_reachable(route.via, route.link, settings):
                 routes.append(route)
-            elif one.link in now.links and _is_outside(route.via, now.links[one.link], settings.links[route.link]):
+            elif one.link in now.links and _is_outside(route.via, now.links[one.link], settings.links[owner]):
                 routes.append(route)
                 to_gateways.append(Route(to=ip_network(route.via), link=route.link))
     others = [route for route in routes if replace(route, metric=None) not in to_gateways]
