@@ -5,7 +5,11 @@ folder=${1%/*}
 command -v apt-get >/dev/null || exit 0
 trial=$(mktemp -d) || exit 0
 trap 'rm -rf "$trial"' EXIT
-can_read() { apt-get indextargets --no-release-info -o "Dir::Etc::SourceParts=$trial" >/dev/null; }
+# Without lists and caches. Otherwise apt would build its cache of packages again for each call, which takes seconds.
+can_read() {
+    apt-get indextargets --no-release-info -o "Dir::Etc::SourceParts=$trial" -o "Dir::State::lists=$trial" \
+        -o Dir::State::status=/dev/null -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= >/dev/null
+}
 for file in "$folder"/*; do
     if [ -f "$file" ] && [ "$file" != "$1" ]; then ln -s "$file" "$trial/"; fi
 done
