@@ -118,7 +118,7 @@ def instance_blocker(name: str, current: InstanceState, desired: Instance) -> st
 def status_blocker(name: str, current: InstanceState) -> str:
     """Explain the status if only an operator can end it, or return ''."""
     if current.status == "ERROR":
-        fault = (current.fault or "Nova gives no reason").rstrip(".")
+        fault = (current.fault or "Nova gives no reason").rstrip(". ")
         return f"The instance {name} has the status ERROR: {fault}. Delete it with `openstack server delete {current.id}`."
     if current.status not in _USABLE:
         return f"The instance {name} has the status {current.status}. Make it ACTIVE first, or remove it from the inventory."
