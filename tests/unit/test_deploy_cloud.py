@@ -10,7 +10,7 @@ import pytest
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.openstack.hardware import Hardware, check_hardware
-from nornir_stack.tasks.site import DeclaredSite, check_hostnames, plan_cloud, plan_site
+from nornir_stack.tasks.site.cloud import DeclaredSite, check_hostnames, plan_cloud, plan_site
 from nornir_stack.tasks.vm.capacity import Reservation
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.migration.location import HostDomains
