@@ -304,7 +304,9 @@ class ChangeGate:
         self._deadline.check_finished(what)
         return found
 
-    def recent(self, key: Hashable, read: Callable[[], R], *, max_age: float = 1.0) -> R:
+    def recent(
+        self, key: Hashable, read: Callable[[], R], *, max_age: float = 3.0, is_usable: Callable[[R], bool] = lambda _: True
+    ) -> R:
         """Return a recent answer of this host, or call `read`. A change of any host discards all answers of the run.
 
         Use it for what neighbouring steps of a chain read. A check that allows a dangerous step must read again.
@@ -313,13 +315,14 @@ class ChangeGate:
             key: Names what `read` reads, with all its arguments.
             read: Reads, and returns the answer.
             max_age: Seconds. With 0, `read` is always called, and later steps can use its answer.
+            is_usable: Says whether an earlier answer will do.
         """
         if self._answers is None:
             return read()
         key = (self._host, key, self.dry_run)  # the stages of a dry run see its pending changes, and surveys do not
         answer, read_at = self._answers.values.pop(key, (None, -math.inf))
         now = time.monotonic()
-        if read_at <= max(now - max_age, self._answers.changed_at) or self.pending:
+        if read_at <= max(now - max_age, self._answers.changed_at) or self.pending or not is_usable(cast("R", answer)):
             answer, read_at = read(), now
         self._answers.values[key] = answer, read_at
         return cast("R", answer)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import Chain, Plan, RefusedError, Stage, bind, hosts
 from nornir_stack.tasks.galera.alive_check import lost_member_stages
 from nornir_stack.tasks.galera.checks import health_stage, is_complete, members_except, on_first_synced, replication_checks
-from nornir_stack.tasks.galera.member.observe import last_member_status, member_status
+from nornir_stack.tasks.galera.member.observe import last_member_status, member_status, member_status_for_start
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.plan import Blocked
@@ -57,7 +57,7 @@ def deploy(*, lost: Sequence[str] = ()) -> Chain:
         Stage("prepare", [last_member_status, check_secrets, hosts_file, install_packages, open_galera_ports], members),
         certificates(lost),
         Stage("configure", [write_config], members),
-        Plan("cluster", member_status, partial(build_chain, context=context), DB),
+        Plan("cluster", member_status_for_start, partial(build_chain, context=context), DB),
         Plan("databases", last_member_status, _sync_databases, DB),
         health_stage(members),
         Stage("verify", [enable_service], members, after=replace(is_complete(lost), observe=last_member_status)),

@@ -34,6 +34,11 @@ class Reader:
     def fresh(self, task: Task) -> Result[None]:
         return self._read(task, 0)
 
+    def even(self, task: Task) -> Result[None]:
+        node = Node(task)
+        self.answers.append(node.gate.recent("count", lambda: next(self._count), is_usable=lambda count: count % 2 == 0))
+        return node.result()
+
     def change(self, task: Task) -> Result[None]:
         Node(task).change("true")
         return Node(task).result()
@@ -59,6 +64,7 @@ class Reader:
     [
         ("plan recent plan", False, [1, 1, 1]),
         ("recent fresh recent", False, [1, 2, 2]),
+        ("even even even", False, [1, 2, 2]),
         ("recent change recent plan", False, [1, 2, 2]),
         ("recent failure recent", False, [1, 2]),
         ("recent change recent recent", True, [1, 2, 2]),

@@ -49,9 +49,15 @@ def member_status(task: Task, *, ask: Sequence[str] = ()) -> Result[Member]:
 
 
 def last_member_status(task: Task) -> Result[Member]:
-    """Show the state of this member. The state can be one second old."""
+    """Show the state of this member. The state can be three seconds old."""
     node = Node(task)
     return node.result(read_last_member(node))
+
+
+def member_status_for_start(task: Task) -> Result[Member]:
+    """Show the state of this member. Only the state Synced can be three seconds old, since it rules out a bootstrap."""
+    node = Node(task)
+    return node.result(node.gate.recent(_STATE, lambda: _read_member(node, ()), is_usable=lambda member: member.synced))
 
 
 def read_last_member(node: Node) -> Member:
