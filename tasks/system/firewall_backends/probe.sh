@@ -3,8 +3,12 @@
 PATH=$PATH:/usr/sbin:/sbin
 section() { printf '\n@@%s\n' "$1"; }
 section units
-systemctl show -p Id -p ActiveState -p UnitFileState -p ExecStart \
-    firewalld.service nftables.service iptables.service ip6tables.service netfilter-persistent.service 2>/dev/null
+# systemd searches its folders for each unit that it has not loaded. So ask only for those whose program exists.
+set --
+for pair in firewall-cmd:firewalld nft:nftables iptables:iptables ip6tables:ip6tables netfilter-persistent:netfilter-persistent; do
+    if command -v "${pair%:*}" >/dev/null; then set -- "$@" "${pair#*:}.service"; fi
+done
+[ $# = 0 ] || systemctl show -p Id -p ActiveState -p UnitFileState -p ExecStart "$@" 2>/dev/null
 if command -v firewall-cmd >/dev/null && systemctl is-active -q firewalld 2>/dev/null; then
     if command -v nft >/dev/null; then section others; nft -j list ruleset 2>/dev/null; fi
     section policy
