@@ -6,7 +6,7 @@ import difflib
 import json
 import re
 from collections.abc import Mapping
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, quote_plus
 
@@ -56,6 +56,7 @@ def _secret_lines(secrets: frozenset[str]) -> tuple[str, ...]:
     return tuple(sorted(lines, key=len, reverse=True))
 
 
+@cache
 def _escaped(value: str) -> tuple[str, ...]:
     """List the forms of a value in a URL, in JSON and in an error of Python."""
     data = value.encode("utf-8", "replace")
