@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Chain, DatabaseError, MySqlClient, Node, Plan, RefusedError
 from nornir_stack.settings import Size
-from nornir_stack.tasks.galera.member.observe import get_member_settings
+from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.provider_options import provider_problems
 from nornir_stack.tasks.galera.refused_options import option_problems
 from nornir_stack.tasks.galera.setup.install import declared_config, read_config_options
@@ -86,7 +86,7 @@ def read_running_config(task: Task) -> Result[RunningConfig]:
             f"{node.name}: root cannot log in by the socket. Run ALTER USER root@localhost IDENTIFIED VIA unix_socket OR ... there, or"
             " set username and password in the connection options of `mysql`."
         ) from None
-    declared, next_start = read_config_options(node, declared_config(task))
+    declared, next_start = read_config_options(node, declared_config(task)), read_next_options(node)
     return node.result(RunningConfig(running, next_start, declared))
 
 

@@ -33,6 +33,7 @@ _FORWARDING = sh(
     label="read which forwarding sshd refuses",
 )
 _STATE = "galera.member"
+_OPTIONS = "galera.options"
 _RECOVERED = "galera.recovered"
 _SQL_PORT = 3306
 _MEMBER_PORTS = (_SQL_PORT, 4567)
@@ -81,6 +82,7 @@ def _read_member(node: Node, ask: Sequence[str]) -> Member:
     targets = " ".join(f"{address}/{port}" for address, port in peers)
     arguments = (datadir, product.unit, product.bootstrap_unit, galera.data_mount or "", targets)
     seen = probe.parse_probe(node.read(sh(probe.SCRIPT, *arguments, label="read the member's state")).out)
+    node.gate.recent(_OPTIONS, lambda: seen.options, max_age=0)
     status, variables, error = _read_wsrep(node) if seen.processes else (None, None, "")
     is_member = (status or {}).get("wsrep_cluster_state_uuid", "") not in {"", ZERO_UUID}
     if variables and is_member:
@@ -106,6 +108,13 @@ def _read_member(node: Node, ask: Sequence[str]) -> Member:
         error = f"{error}; sshd has {', '.join(refused.splitlines())}"
     answers = tuple((peers[peer], peer[1]) for peer in seen.answers)
     return _with_remembered_position(node, replace(member, answers=answers, sql_error=error))
+
+
+def read_next_options(node: Node) -> dict[str, str]:
+    """Read the options of the server's next start, unless a recent read of the member's state has them."""
+    unit = get_member_settings(node)[1].unit
+    read = sh(f'{probe.SERVER_OPTIONS}server_options "$1"', unit, label="read the options of the next start")
+    return probe.parse_options(node.gate.recent(_OPTIONS, lambda: tuple(node.read(read, ignore_pending=True).lines)))
 
 
 def _peer_ports(node: Node, galera: Galera, ask: Sequence[str]) -> dict[tuple[str, int], str]:

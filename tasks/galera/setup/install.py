@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack import Node, RefusedError, settings_of, sh
-from nornir_stack.tasks.galera.member.observe import get_member_settings
-from nornir_stack.tasks.galera.member.probe import SERVER_OPTIONS, parse_options
+from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
+from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.refused_options import option_warnings
 from nornir_stack.tasks.galera.settings import OLDEST_RELEASE, TESTED_RELEASES, Galera
@@ -22,7 +21,6 @@ from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.mounts import require_mount
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import list_running, service
-from nornir_stack.text import parse_lists
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -31,7 +29,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_READ_CONFIG = SERVER_OPTIONS + Path(__file__).with_name("read_config.sh").read_text()
+_READ_CONFIG = "my_print_defaults --defaults-file=/dev/stdin --mysqld || true"  # a new host does not have the program
 _SHOWN_OPTIONS = 5
 _STUNNEL = {"debian": "stunnel4", "redhat": "stunnel"}  # an SST by rsync is encrypted by this program, and fails without it
 
@@ -107,16 +105,10 @@ def declared_config(task: Task) -> str:
     )
 
 
-def read_config_options(node: Node, text: str) -> tuple[dict[str, str], dict[str, str]]:
-    """Let MariaDB read the text of a configuration file, and what the next start of this server would read.
-
-    Returns:
-        The options of the text, and those of the next start.
-    """
-    unit = get_member_settings(node)[1].unit
-    read = sh(_READ_CONFIG, unit, stdin=text, label="read the configuration as MariaDB does")
-    found = parse_lists(node.gate.recent(read, lambda: node.read(read, ignore_pending=True)).stdout)
-    return parse_options(found["file"]), parse_options(found["next"])
+def read_config_options(node: Node, text: str) -> dict[str, str]:
+    """Let MariaDB read the text of a configuration file. Return its options."""
+    read = sh(_READ_CONFIG, stdin=text, label="read the configuration as MariaDB does")
+    return parse_options(node.gate.recent(read, lambda: node.read(read, ignore_pending=True)).lines)
 
 
 def write_config(task: Task) -> Result[tuple[str, ...]]:
@@ -132,20 +124,20 @@ def write_config(task: Task) -> Result[tuple[str, ...]]:
     if galera.sst_method == "rsync" and with_library_tls(node, galera).tls:
         packages(task, present=[_STUNNEL[facts(task).value.family]])
     text, before = declared_config(task), node.read_file(product.config)
-    node.make_directory(product.config.rpartition("/")[0])
+    if before is None:
+        node.make_directory(product.config.rpartition("/")[0])
     node.write_file(product.config, text, mode="0644", owner="root:root")
-    if before == text or not node.dry_run:
-        declared, effective = read_config_options(node, text)
-        if overridden := overridden_options(declared, effective):
-            if before is None:
-                node.remove_file(product.config)
-            elif before != text:
-                node.write_file(product.config, before)
-            raise RefusedError(
-                f"{node.name}: the server would ignore parts of {product.config} at its next start and use {overridden}. Another file"
-                " is read later, such as /etc/mysql/my.cnf after its !includedir, or the folder is not included. Correct this, and run"
-                f" the command again.{'' if before == text else ' The old file was restored.'}"
-            )
+    is_written = before == text or not node.dry_run
+    if is_written and (overridden := overridden_options(read_config_options(node, text), read_next_options(node))):
+        if before is None:
+            node.remove_file(product.config)
+        elif before != text:
+            node.write_file(product.config, before)
+        raise RefusedError(
+            f"{node.name}: the server would ignore parts of {product.config} at its next start and use {overridden}. Another file"
+            " is read later, such as /etc/mysql/my.cnf after its !includedir, or the folder is not included. Correct this, and run"
+            f" the command again.{'' if before == text else ' The old file was restored.'}"
+        )
     folder = node.file_state(galera.datadir, ignore_pending=True)
     if folder is None or folder.owner != "mysql":  # keep the modes of an existing one: clients may use a socket in it
         node.make_directory(galera.datadir, mode="0750", owner="mysql:mysql")

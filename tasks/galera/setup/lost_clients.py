@@ -137,7 +137,7 @@ def observe_new_config(task: Task) -> Result[NewConfig]:
     """Name the clients that a running server would lose with the configuration that the inventory declares."""
     node = Node(task)
     use, known = read_server_use(node), facts(task).value
-    lost = [] if use == ServerUse() else lost_clients(use, read_config_options(node, declared_config(task))[0])
+    lost = [] if use == ServerUse() else lost_clients(use, read_config_options(node, declared_config(task)))
     return node.result(NewConfig(tuple(lost), f"{known.os} {known.version}"))
 
 
