@@ -94,12 +94,17 @@ def check_port_problems(survey: Survey[dict[str, str]]) -> list[str]:
 
 def plan_load_balancers(survey: Survey[VirtualIpStatus], *, timeout: float) -> Chain:
     """Build a stage for each load balancer."""
+
+    def others_serve(host: str) -> Check[VirtualIpStatus] | None:
+        blockers = partial(change_blockers, host=host, before=survey)
+        return Check(virtual_ip_status, blockers, LOADBALANCER) if len(survey.hosts) > 1 else None
+
     stages = [
         Stage(
             host,
             [hosts_file, haproxy, bind(keepalived, join=False)],
             hosts(host),
-            before=Check(virtual_ip_status, partial(change_blockers, host=host, before=survey), LOADBALANCER),
+            before=others_serve(host),
             after=Check(backend_status, backend_problems, hosts(host), timeout=timeout),
         )
         for host in change_order(survey)

@@ -57,7 +57,7 @@ def haproxy(task: Task) -> Result[str]:
         raise RefusedError(f"{node.name}: {CONFIG}: {'; '.join(conflicts)}. Remove the section, or use another port.")
     text = render_config(task.host, task.nornir.inventory, foreign)
     unit = get_family(node).unit("haproxy")
-    was_running = service_status(task, unit=unit).value.running
+    state = service_status(task, unit=unit).value
     packages(task, present=get_family(node).packages_of("haproxy"), no_start=True)
     if get_family(node).name == "redhat":
         create_socket_folder(node, mine)
@@ -71,12 +71,13 @@ def haproxy(task: Task) -> Result[str]:
         virtual_address(task)
     node.write_file(STATE_FILE, NO_STATE, ignore_pending=True)
     written = node.write_file(CONFIG, text, ignore_pending=True)
-    if info is None and was_running:
+    if info is None and state.running:
         # HAProxy runs with a foreign configuration that has no socket, or a socket elsewhere.
         node.change("systemctl", "reload", unit, idempotent=True)
     elif info is not None and (written or not is_loaded):
         node.gate.change(f"reload {unit} and keep server states", lambda: _reload(node, mine, unit, text), idempotent=True)
-    node.run_task(service, unit=unit, state="started", enabled=True)
+    if node.gate.changes or not (state.active_state == "active" and state.file_state == "enabled"):
+        node.run_task(service, unit=unit, state="started", enabled=True)
     return node.result(text)
 
 
