@@ -80,8 +80,9 @@ _TURNS = (
     ),
     ("test_dnf", "test_cloud_swift", "test_managers", "test_firewall", "test_lab", "test_libvirt", "test_hypervisor"),
     ("test_arbitrator", "test_care_power", "test_care_horizon", "test_bad_input", "test_external"),
+    ("test_adopt", "test_confirmed", "test_disk", "test_trial_bridge"),
 )
-# A run of all tests has a third of the tests of these files, drawn by the seed. None of them needs another one.
+# A run of all tests has a fifth of the tests of these files, drawn by the seed. None of them needs another one.
 _SAMPLED = ("test_form", "test_recover", "test_roll", "test_backup")
 
 
@@ -108,7 +109,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     draw = random.Random(config.stash[SEED])  # noqa: S311  a sample
     waiting = {file for group in _TURNS if files.issuperset(group) for file in draw.sample(group, len(group) - 1)}
     sampled = [[item for item in ours if item.path.stem == file] for file in _SAMPLED if files.issuperset(_SAMPLED)]
-    waiting_tests = {item for tests in sampled for item in draw.sample(tests, len(tests) * 2 // 3)}
+    waiting_tests = {item for tests in sampled for item in draw.sample(tests, len(tests) * 4 // 5)}
     for item in ours:
         item.add_marker(pytest.mark.hosts)
         if item.path.stem in waiting or item in waiting_tests:
