@@ -1,7 +1,7 @@
 """A real MongoDB: its size, deletion of old samples, and compaction while collectors write on two controllers.
 
-No package has a Ceilometer that still supports MongoDB. Instead, a loop in MongoDB's shell writes samples, under the name of
-Ceilometer's unit. It records each sample that the server acknowledged.
+Debian has no Ceilometer that still supports MongoDB. Instead, a loop in MongoDB's shell writes samples, under the name of
+Ceilometer's unit. It records each sample that the server acknowledged. One test uses the MongoDB driver of Ceilometer's release Pike.
 """
 
 from __future__ import annotations
@@ -9,8 +9,10 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
+import sys
 import threading
 from typing import TYPE_CHECKING
+from urllib.parse import quote
 
 import pytest
 
@@ -22,10 +24,12 @@ from nornir_stack.tasks.openstack.ceilometer.compact_plan import parse_record
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact
 from nornir_stack.tasks.openstack.ceilometer.mongodb_compact import compact_mongodb
 from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import mongodb_size, prune_mongodb
+from nornir_stack.tasks.openstack.ceilometer.retention import retention
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from pathlib import Path
 
     from nornir_stack.chain import BoundTask
     from nornir_stack.lab import Lab
@@ -89,6 +93,18 @@ for (var age = 0; age < 28; age++) {
 }
 db.meter.createIndex({resource_id: 1, timestamp: -1}, {name: 'meter_idx'});
 db.resource.insert({_id: 'an instance', project_id: 'a project'});
+"""
+# Only the driver of Pike runs on today's Python. It needs these libraries.
+DRIVER_NEEDS = ("futurist", "oslo.concurrency", "oslo.log", "pymongo<4", "six", "tenacity")
+# What Ceilometer's collector does at its start: read ceilometer.conf, and connect.
+CONNECT = """
+import sys
+from ceilometer import storage
+from ceilometer.storage.impl_mongodb import Connection
+from oslo_config import cfg
+cfg.CONF.register_opts([*storage.OPTS, cfg.IntOpt("max_retries", default=1), cfg.IntOpt("retry_interval", default=1)], "database")
+cfg.CONF(["--config-file", sys.argv[1]])
+Connection(cfg.CONF, sys.stdin.read())
 """
 
 pytestmark = pytest.mark.skipif(
@@ -239,4 +255,29 @@ def test_a_program_is_killed(filled: Lab, program: str, victim: str) -> None:
     assert done.ok, done
     assert parse_record(inside(filled, "ctl1", f"cat {DUMP}/compact.json"), "ceilometer").phase == "finished"
     assert looks(filled) == before
+    assert lost(filled) == set()
+
+
+@pytest.mark.campaign("installs Ceilometer")
+def test_retention_with_ceilometers_own_driver(filled: Lab, tmp_path: Path) -> None:
+    """Ceilometer reads the age that `retention` wrote. Then MongoDB deletes the older samples by itself."""
+    pip = (sys.executable, "-m", "pip", "--python", f"{tmp_path}/bin/python", "install", "-q")
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(tmp_path)], check=True)
+    subprocess.run([*pip, *DRIVER_NEEDS], check=True)
+    subprocess.run([*pip, "--no-deps", "ceilometer==9.0.7"], check=True)
+    path = "etc/ceilometer/ceilometer.conf"
+    inside(filled, "ctl1", f"mkdir -p /etc/ceilometer; printf '[database]\\n#metering_time_to_live = -1\\n' >/{path}")
+    assert run(filled, bind(retention, days=7)).changed
+    assert run(filled, bind(retention, days=7)).changed == ()
+    server = filled.spec.host("ctl1").address.partition("/")[0]
+    url = f"mongodb://ceilometer:{quote(PASSWORD)}@{server}/ceilometer"
+    user = f"db.getSiblingDB('ceilometer').createUser({{user: 'ceilometer', pwd: {json.dumps(PASSWORD)}, roles: ['dbOwner']}})"
+    (filled.container("ctl1").root / "opt/user.js").write_text(
+        f"{user}; db.adminCommand({{setParameter: 1, ttlMonitorSleepSecs: 1}})"
+    )
+    inside(filled, "ctl1", "mongo --quiet admin -u first -p first /opt/user.js")
+    connect = (f"{tmp_path}/bin/python", "-c", CONNECT, str(filled.container("ctl1").root / path))
+    subprocess.run(connect, input=url, text=True, check=True)
+    old = "print(db.meter.count({resource_metadata: {$exists: true}}))"
+    wait_for(lambda: shell(filled, old) == "7000", 120, "the deletion of old samples")
     assert lost(filled) == set()
