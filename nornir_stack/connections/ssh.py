@@ -141,6 +141,7 @@ def _client_options(
         host=login.hostname or "",
         config=config,
         keepalive_interval=0,  # `SshTransport.start` enables it
+        utf8_decode_errors="replace",  # sshd sends its banner file as it is
         **{name: value for name, value in given.items() if value is not None},
     )
     try:

@@ -166,6 +166,17 @@ def test_a_damaged_line_of_known_hosts_is_skipped(server: SshServer) -> None:
     file.write_bytes(keys)
 
 
+def test_a_banner_need_not_be_utf_8(server: SshServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """OpenSSH also logs in if the banner is in Latin-1."""
+
+    def begin_auth(*_: object) -> bool:
+        server.connections[-1].send_auth_banner(b"Zutritt f\xfcr Befugte\n")  # type: ignore[arg-type]
+        return True
+
+    monkeypatch.setattr(Guard, "begin_auth", begin_auth)
+    opened(server).close()
+
+
 @pytest.mark.parametrize(("setting", "cipher"), [("", "aes128-gcm@openssh.com"), ("Ciphers aes256-ctr\n", "aes256-ctr")])
 def test_the_cipher(server: SshServer, tmp_path: Path, setting: str, cipher: str) -> None:
     """The cipher is the one that costs least, unless ssh_config has another."""
