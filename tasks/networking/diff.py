@@ -11,7 +11,7 @@ from nornir_stack.tasks.networking.observe import is_virtual_ip
 from nornir_stack.tasks.networking.validation import OVS_KINDS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
 
     from nornir_stack.tasks.networking.devices.ovs_database import PortState
     from nornir_stack.tasks.networking.observe import LinkState, NetworkState
@@ -48,6 +48,20 @@ def carrier_problems(settings: NetworkSettings, now: NetworkState) -> list[str]:
     """Name the NICs that differ and do not have a carrier. A network manager does not configure such a NIC."""
     nics = [name for name in problems_by_link(settings, now) if settings.links[name].kind == "ethernet" and name in now.links]
     return [f"{name}: no carrier. Check its cable" for name in nics if now.links[name].up and not now.links[name].carrier]
+
+
+def virtual_ip_blockers(
+    names: Collection[str], settings: NetworkSettings, former: NetworkSettings, now: NetworkState
+) -> Iterator[str]:
+    """Yield the virtual IPs on these links. A network manager removes the addresses of other programs when it applies a link."""
+    ours = {*settings.declared_addresses, *former.declared_addresses}
+    for name, state in now.links.items():
+        for address in state.addresses if name in names else ():
+            if is_virtual_ip(address) and address.ip not in ours:
+                yield (
+                    f"this change would remove the virtual IP {address} from {name}. Move it to another host first, for example"
+                    " with `systemctl stop keepalived`. If no program manages this address, declare it or delete it."
+                )
 
 
 def has_route(route: Route, link: str, now: NetworkState) -> bool:

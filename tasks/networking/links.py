@@ -19,7 +19,13 @@ from nornir_stack.tasks.networking.backends.base import FileContent
 from nornir_stack.tasks.networking.backends.registry import choose_backend, ovs_blocker
 from nornir_stack.tasks.networking.devices import bonds, offload, ovs_ports, vlans
 from nornir_stack.tasks.networking.devices.interface_names import name_file
-from nornir_stack.tasks.networking.diff import carrier_problems, check_applicable, problems, problems_by_link
+from nornir_stack.tasks.networking.diff import (
+    carrier_problems,
+    check_applicable,
+    problems,
+    problems_by_link,
+    virtual_ip_blockers,
+)
 from nornir_stack.tasks.networking.dns import dns_of_links
 from nornir_stack.tasks.networking.inherited import (
     inherited_options,
@@ -70,7 +76,7 @@ def links(task: Task, *, timeout: float = TIMEOUT) -> Result[NetworkState]:
     Raises:
         RolledBackError: The host was unreachable or had another state, so it restored its former network.
         RefusedError: The settings have errors, a device does not exist, several network managers are running, or the host
-            would lose its management address in a way that neither a rollback nor a reboot repairs.
+            would lose a virtual IP, or its management address in a way that neither a rollback nor a reboot repairs.
     """
     node = Node(task)
     now = read_network(node)
@@ -122,6 +128,8 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
     reasons = remaining_problems(now)
     if steps or stale_devices or reasons:
         written = [step.path for step in steps if isinstance(step, WriteFile)]
+        touched = touched_links(backend, settings, now, written)
+        _refuse(list(virtual_ip_blockers(touched, settings, applied.settings, now)), node)
         steps += change_commands(backend, settings, now, applied, written=written, has_steps=bool(steps))
         apply_with_rollback(
             node,
@@ -134,6 +142,14 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
             timeout=timeout,
             why=reasons,
         )
+
+
+def touched_links(backend: Backend, settings: NetworkSettings, now: NetworkState, written: Sequence[str]) -> set[str]:
+    """Return the links that the network manager configures again, after these files are written."""
+    found = {*problems_by_link(settings, now), *map(backend.link_of_file, written)}
+    if backend.name == "netplan":  # `netplan apply` has no argument for a link
+        found |= {*settings.links, *(name for manager, name in now.configured_links if manager == "networkd")}
+    return found | {name for name in settings.links if networkd.file_path(name, "network") in written}
 
 
 def render_files(

@@ -19,9 +19,15 @@ from nornir_stack.tasks.networking.applied_state import (
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
 from nornir_stack.tasks.networking.devices import ovs_ports as ovs
 from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, PortState
-from nornir_stack.tasks.networking.diff import carrier_problems, check_applicable, problems, problems_by_link
+from nornir_stack.tasks.networking.diff import (
+    carrier_problems,
+    check_applicable,
+    problems,
+    problems_by_link,
+    virtual_ip_blockers,
+)
 from nornir_stack.tasks.networking.link_order import with_implicit_links
-from nornir_stack.tasks.networking.links import apply_commands
+from nornir_stack.tasks.networking.links import apply_commands, touched_links
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
 from tests.unit.networking.declared import HOST, applied, links
 
@@ -141,3 +147,22 @@ def test_a_nic_without_a_cable_is_named() -> None:
     assert carrier_problems(declared, NetworkState(links={"eth0": bare})) == ["eth0: no carrier. Check its cable"]
     for card in (replace(bare, carrier=True), replace(bare, addresses=(ip_interface("10.0.0.1/24"),))):
         assert carrier_problems(declared, NetworkState(links={"eth0": card})) == []
+
+
+def test_a_change_must_not_remove_a_virtual_ip() -> None:
+    """A change of the link with a virtual IP is refused. Only netplan also touches the other links. Our own /32 may go."""
+    card = LinkState("eth0", up=True, addresses=(ip_interface("10.0.0.1/24"), ip_interface("10.0.0.9/32")))
+    now = host(links={"eth0": card, "eth1": LinkState("eth1", up=True)})
+    declared = {"eth0": {"addresses": ["10.0.0.1/24"]}, "eth1": {}}
+    same = links(links=declared)
+
+    def refused(manager: str, settings: Any, *written: str, former: Any = same) -> list[str]:
+        return list(virtual_ip_blockers(touched_links(BACKENDS[manager], settings, now, written), settings, former, now))
+
+    routed = links(links=declared, routes=[{"to": "10.70.0.0/16", "via": "10.0.0.7"}])
+    for manager in BACKENDS:
+        (reason,) = refused(manager, routed)
+        assert reason.startswith("this change would remove the virtual IP 10.0.0.9/32 from eth0.")
+        assert bool(refused(manager, links(links={**declared, "eth1": {"mtu": 9000}}))) == (manager == "netplan")
+    assert refused("networkd", same, "/etc/systemd/network/05-nornir-stack-eth0.network")
+    assert not refused("networkd", routed, former=links(links={"eth0": {"addresses": ["10.0.0.9/32"]}}))
