@@ -12,7 +12,8 @@ from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.networking.backends.base import HEADER, FileContent
-from nornir_stack.tasks.networking.link_order import heir, master_of
+from nornir_stack.tasks.networking.backends.registry import active_backends
+from nornir_stack.tasks.networking.link_order import heir, ip_version, master_of, routes_of, rules_of
 from nornir_stack.tasks.networking.settings import Link, NetworkSettings, Route, Rule
 from nornir_stack.tasks.networking.validation import is_gateway_reachable
 
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 KEPT = "# Kept from the file that configured this link before. Edit these lines as you like.\n"
 # A route of networkd that the inventory cannot express. The kernel shows it without a link.
 _REJECTING_ROUTE = re.compile(r"\[Route\].*^\s*Type\s*=\s*(blackhole|unreachable|prohibit|throw)", re.DOTALL | re.MULTILINE)
+_DISABLED_IPV6 = re.compile(r"^\[ipv6\][^\[]*^method=disabled", re.MULTILINE)  # in a profile of NetworkManager
 _DEFAULT_MTU = 1500
 _TABLES = {"main": None, "default": 253}
 _RULE = re.compile(r"(\d+):(?: from (\S+))?(?: to (\S+))? table (\d+)")  # as in NetworkState.rules
@@ -148,6 +150,24 @@ def with_inherited(settings: NetworkSettings, inherited: NetworkSettings) -> Net
         routes=(*settings.routes, *inherited.routes),
         rules=(*settings.rules, *inherited.rules),
     )
+
+
+def links_without_ipv6(settings: NetworkSettings, now: NetworkState) -> set[str]:
+    """Return the links on which IPv6 stays disabled. A declared IPv6 address, route or rule enables it."""
+    found = {heir(name, settings, now) for name, text in now.link_files.items() if _DISABLED_IPV6.search(text)}
+    # NetworkManager itself sets disable_ipv6 on devices that it does not use.
+    if "default" in now.ipv6_disabled or "networkmanager" not in active_backends(now):
+        found |= {name for name in settings.links if (name if name in now.links else "default") in now.ipv6_disabled}
+    return {name for name in settings.links if name in found and 6 not in _ip_versions(name, settings)}  # noqa: PLR2004
+
+
+def _ip_versions(name: str, settings: NetworkSettings) -> set[int]:
+    addresses = settings.links[name].addresses
+    return {
+        *(one.version for one in addresses),
+        *map(ip_version, routes_of(name, settings)),
+        *map(ip_version, rules_of(name, settings)),
+    }
 
 
 def inherited_options(settings: NetworkSettings, now: NetworkState, replaced: re.Pattern[str]) -> dict[str, str]:

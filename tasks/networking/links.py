@@ -31,6 +31,7 @@ from nornir_stack.tasks.networking.inherited import (
     inherited_options,
     inherited_rules,
     inherited_settings,
+    links_without_ipv6,
     multipath_blockers,
     unreplaced_options,
     with_inherited,
@@ -159,7 +160,7 @@ def render_files(
 
     `settings` include what is `inherited`.
     """
-    files = backend.render(settings, now.datapath, dns_of_links(settings, now))
+    files = backend.render(settings, now.datapath, dns_of_links(settings, now), links_without_ipv6(settings, now))
     options = inherited_options(settings, now, backend.replaced_options) if backend.replaced_options else {}
     for name, text in options.items():
         path = backend.options_file(name, files)

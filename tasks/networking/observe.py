@@ -77,6 +77,7 @@ class NetworkState:
     kernel_ovs: bool = False  # the kernel has Open vSwitch's datapath
     forwarding: bool = False
     proxy_arp: tuple[str, ...] = ()
+    ipv6_disabled: frozenset[str] = frozenset()  # links with the kernel setting disable_ipv6, and `default` for new links
     tx_checksum_offload_disabled: frozenset[str] = frozenset()
     units: frozenset[str] = frozenset()  # running services
     files: frozenset[str] = frozenset()  # existing files of network managers
@@ -123,6 +124,7 @@ def parse_network(text: str) -> NetworkState:
             for key, value in settings.items()
             if key.startswith(prefix) and value == "1"
         ),
+        ipv6_disabled=frozenset(parts.get("ipv6_disabled", "").split()),
         tx_checksum_offload_disabled=frozenset(parts["tx_checksum_offload_disabled"].split()),
         units=frozenset(unit for unit, state in zip(_UNITS, parts["units"].splitlines(), strict=False) if state == "active"),
         files=frozenset(parts["files"].split()),

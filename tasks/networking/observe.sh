@@ -22,6 +22,8 @@ section kernel
 if [ -d /sys/module/openvswitch ] || modprobe --quiet --dry-run openvswitch 2>/dev/null; then echo openvswitch; fi
 section sysctl
 for file in /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv4/conf/*/proxy_arp; do echo "$file $(cat "$file")"; done
+section ipv6_disabled
+grep -lsx 1 /proc/sys/net/ipv6/conf/*/disable_ipv6 | sed 's|.*/conf/||; s|/.*||'
 section units
 systemctl is-active systemd-networkd NetworkManager networking network openvswitch-switch openvswitch
 section files

@@ -49,7 +49,8 @@ class Backend:
 
     Attributes:
         program: The manager's name for people.
-        render: Return its files from the settings, the datapath of new Open vSwitch bridges, and DNS servers by link.
+        render: Return its files from the settings, the datapath of new Open vSwitch bridges, DNS servers by link, and the
+            links on which IPv6 stays disabled.
         apply: Return the commands that apply the files to these links. Without links, the manager only reads its files.
         rollback: Return the commands that apply the former files. The names are links that existed before.
         link_of_file: Return the link of a file that takes effect only when the link is activated; '' for other files.
@@ -64,7 +65,7 @@ class Backend:
 
     name: BackendName
     program: str
-    render: Callable[[NetworkSettings, str, Mapping[str, DnsConfig]], Files]
+    render: Callable[[NetworkSettings, str, Mapping[str, DnsConfig], Collection[str]], Files]
     apply: Callable[[Sequence[str], NetworkSettings], list[Command]]
     rollback: Callable[[Sequence[str]], list[Command]]
     link_of_file: Callable[[str], str] = lambda _: ""

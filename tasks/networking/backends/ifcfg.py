@@ -164,7 +164,7 @@ def _rollback(names: Sequence[str]) -> list[Command]:
 BACKEND = Backend(
     name="ifcfg",
     program="the network scripts (ifcfg-*)",
-    render=render,
+    render=lambda settings, datapath, dns, _: render(settings, datapath, dns),  # enables IPv6 only for an address
     apply=_apply,
     rollback=_rollback,
     replaced_options=_REPLACED,

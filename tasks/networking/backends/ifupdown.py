@@ -139,7 +139,7 @@ def _rollback(names: Sequence[str]) -> list[Command]:
 BACKEND = Backend(
     name="ifupdown",
     program="ifupdown",
-    render=render,
+    render=lambda settings, datapath, dns, _: render(settings, datapath, dns),  # enables IPv6 only for an address
     apply=_apply,
     rollback=_rollback,
     foreign_config=foreign_config,

@@ -46,7 +46,9 @@ _SECTIONS = {
 }
 
 
-def render(settings: NetworkSettings, dns: Mapping[str, DnsConfig] = MappingProxyType({})) -> Files:
+def render(
+    settings: NetworkSettings, dns: Mapping[str, DnsConfig] = MappingProxyType({}), no_ipv6: Collection[str] = ()
+) -> Files:
     """Return our one file. netplan warns if other users than root can read it."""
     network: dict[str, Any] = {"version": 2}
     ovs_bonds = {name: link for name, link in settings.links.items() if link.kind == "ovs-bond"}
@@ -54,6 +56,7 @@ def render(settings: NetworkSettings, dns: Mapping[str, DnsConfig] = MappingProx
         network.setdefault(_SECTIONS[link.kind], {})[name] = {
             **_definition(name, link, settings),
             **(_nameservers(dns.get(name, NO_DNS)) if _has_own_dns(link) else {}),
+            **({"link-local": []} if name in no_ipv6 else {}),
         }
     if patches := _patches(settings):
         network["openvswitch"] = {"ports": patches}
@@ -220,7 +223,7 @@ def _without_none(**values: Any) -> dict[str, Any]:
 BACKEND = Backend(
     name="netplan",
     program="netplan",
-    render=lambda settings, _, dns: render(settings, dns),
+    render=lambda settings, _, dns, no_ipv6: render(settings, dns, no_ipv6),
     apply=lambda *_: [command("netplan", "apply")],
     rollback=lambda _: [command("netplan", "apply")],
     foreign_config=foreign_config,

@@ -22,7 +22,7 @@ from nornir_stack.tasks.networking.link_order import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from nornir_stack import Command
     from nornir_stack.tasks.networking.dns import DnsConfig
@@ -45,13 +45,15 @@ def file_path(name: str, suffix: str) -> str:
     return f"{_PREFIX}{name}.{suffix}"
 
 
-def render(settings: NetworkSettings, dns: Mapping[str, DnsConfig] = MappingProxyType({})) -> Files:
+def render(
+    settings: NetworkSettings, dns: Mapping[str, DnsConfig] = MappingProxyType({}), no_ipv6: Collection[str] = ()
+) -> Files:
     """Return the files. Open vSwitch keeps its bridges and ports itself; their devices only get addresses and routes here."""
     files: Files = {}
     for name, link in kernel_devices(settings).items():
         if link.kind in {"bridge", "bond", "vlan"}:
             files[file_path(name, "netdev")] = FileContent(HEADER + format_ini(_netdev(name, link)))
-        network = _network(name, link, settings, dns.get(name, NO_DNS))
+        network = _network(name, link, settings, dns.get(name, NO_DNS), no_ipv6)
         files[file_path(name, "network")] = FileContent(HEADER + format_ini(network))
     return files
 
@@ -66,7 +68,9 @@ def _netdev(name: str, link: Link) -> Iterator[tuple[str, Mapping[str, object]]]
         yield "VLAN", {"Id": link.vlan}
 
 
-def _network(name: str, link: Link, settings: NetworkSettings, dns: DnsConfig) -> Iterator[tuple[str, Mapping[str, object]]]:
+def _network(
+    name: str, link: Link, settings: NetworkSettings, dns: DnsConfig, no_ipv6: Collection[str]
+) -> Iterator[tuple[str, Mapping[str, object]]]:
     master = master_of(name, settings)
     is_port = bridge_of(name, settings) is not None if is_ovs_port(name, settings) else master is not None
     yield "Match", {"Name": name}
@@ -89,7 +93,7 @@ def _network(name: str, link: Link, settings: NetworkSettings, dns: DnsConfig) -
             "Address": [str(address) for address in link.addresses],
             "DNS": dns.servers,
             "Domains": " ".join(dns.search) or None,
-            "LinkLocalAddressing": "no" if is_port else None,
+            "LinkLocalAddressing": "no" if is_port or name in no_ipv6 else None,
             "IPv6AcceptRA": "no" if is_port or any(one.version == 6 for one in link.addresses) else None,  # noqa: PLR2004
             "ConfigureWithoutCarrier": "yes" if is_created and not link.dhcp else None,
         },
@@ -120,7 +124,7 @@ def _reconfigure(names: Sequence[str], _: NetworkSettings | None = None) -> list
 BACKEND = Backend(
     name="networkd",
     program="systemd-networkd",
-    render=lambda settings, _, dns: render(settings, dns),
+    render=lambda settings, _, dns, no_ipv6: render(settings, dns, no_ipv6),
     apply=_reconfigure,
     rollback=_reconfigure,
     replaced_options=_REPLACED,

@@ -28,7 +28,7 @@ from nornir_stack.tasks.networking.link_order import (
 from nornir_stack.text import parse_pairs
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
     from typing import TypeAlias
 
     from nornir_stack import Command
@@ -57,14 +57,22 @@ def file_path(connection: str) -> str:
     return f"{_FOLDER}/{connection}.nmconnection"
 
 
-def render(settings: NetworkSettings, datapath: str = "system", dns: Mapping[str, DnsConfig] = MappingProxyType({})) -> Files:
+def render(
+    settings: NetworkSettings,
+    datapath: str = "system",
+    dns: Mapping[str, DnsConfig] = MappingProxyType({}),
+    no_ipv6: Collection[str] = (),
+) -> Files:
     """Return the files. NetworkManager ignores keyfiles that other users than root can read."""
     files: Files = {}
     for name, link in _all_links(settings):
         for connection, (keys, sections) in _connections(name, link, settings, datapath).items():
             about = {"id": connection, "uuid": uuid5(_NAMESPACE, connection), **keys}
             servers = dns.get(name, NO_DNS)
-            rest = [(title, {**values, **_dns_keys(title, values, servers)}) for title, values in sections]
+            rest = [
+                (title, {"method": "disabled"} if title == "ipv6" and name in no_ipv6 else values) for title, values in sections
+            ]
+            rest = [(title, {**values, **_dns_keys(title, values, servers)}) for title, values in rest]
             files[file_path(connection)] = FileContent(HEADER + format_ini([("connection", about), *rest]), "0600")
     return files
 

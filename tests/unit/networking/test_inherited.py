@@ -15,6 +15,7 @@ from nornir_stack.tasks.networking.inherited import (
     KEPT,
     inherited_rules,
     inherited_settings,
+    links_without_ipv6,
     multipath_blockers,
     with_inherited,
 )
@@ -201,9 +202,36 @@ def test_routes_that_the_inventory_cannot_express() -> None:
 
 def test_a_profile_that_a_boot_would_prefer() -> None:
     """The declared address would be gone after a reboot. Our own profile and one with a lower priority are accepted."""
-    (own,) = BACKENDS["networkmanager"].render(CARD, "system", {}).values()
+    (own,) = BACKENDS["networkmanager"].render(CARD, "system", {}, ()).values()
     other = "[connection]\nid=office\nautoconnect-priority={}\n\n[ipv4]\nmethod=manual\n"
     texts = (own.text, other.format(10), other.format(999))
     found = [list(priority_blockers(CARD, replace(NOW, link_files={"eth2": text}))) for text in texts]
     assert [len(reasons) for reasons in found] == [0, 0, 1]
     assert "the profile 'office' on eth2" in found[2][0]
+
+
+@pytest.mark.parametrize(
+    ("manager", "line"),
+    [("networkd", "LinkLocalAddressing=no"), ("netplan", "link-local: []"), ("networkmanager", "[ipv6]\nmethod=disabled")],
+)
+def test_ipv6_stays_disabled(manager: str, line: str) -> None:
+    """These managers enable IPv6 against the kernel setting, unless their file forbids it. A declared IPv6 address enables it."""
+
+    def is_disabled(settings: NetworkSettings, now: NetworkState) -> bool:
+        return any(line in text for text, _ in render_files(BACKENDS[manager], settings, now).values())
+
+    off = replace(NOW, ipv6_disabled=frozenset({"default", "eth2"}))
+    assert is_disabled(CARD, off)
+    assert not is_disabled(CARD, NOW)
+    assert not is_disabled(links(links={"eth2": {"addresses": ["fd00::2/64"]}}), off)
+
+
+def test_ipv6_stays_disabled_in_a_profile() -> None:
+    """The setting follows the address to a bridge, also in a second run. The kernel setting of an unused NIC does not count."""
+    now = replace(NOW, units=frozenset({"NetworkManager"}), ipv6_disabled=frozenset({"eth2"}))
+    assert links_without_ipv6(CARD, now) == set()
+    now = replace(now, link_files={"eth2": "[ipv4]\nmethod=manual\n\n[ipv6]\naddr-gen-mode=default\nmethod=disabled\n"})
+    path = "/etc/NetworkManager/system-connections/nornir-stack-br0.nmconnection"
+    text = render_files(BACKENDS["networkmanager"], BRIDGE, now)[path].text
+    assert "[ipv6]\nmethod=disabled\n" in text
+    assert links_without_ipv6(BRIDGE, replace(now, link_files={"br0": text})) == {"br0"}
