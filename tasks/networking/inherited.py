@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.networking.backends.base import HEADER, FileContent
 from nornir_stack.tasks.networking.backends.registry import active_backends
-from nornir_stack.tasks.networking.link_order import heir, ip_version, master_of, routes_of, rules_of
+from nornir_stack.tasks.networking.link_order import heir, ip_version, is_outside, master_of, routes_of, rules_of
 from nornir_stack.tasks.networking.settings import Link, NetworkSettings, Route, Rule
 from nornir_stack.tasks.networking.validation import is_gateway_reachable
 
@@ -21,8 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
     from nornir_stack.tasks.networking.applied_state import AppliedState
-    from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
-    from nornir_stack.tasks.networking.settings import AnyAddress
+    from nornir_stack.tasks.networking.observe import NetworkState, RouteState
 
 # The first line of the options in our files. Later runs keep what follows it, so an operator can edit these lines.
 KEPT = "# Kept from the file that configured this link before. Edit these lines as you like.\n"
@@ -70,17 +69,11 @@ def inherited_settings(
         ):
             if route.via is None or is_gateway_reachable(route.via, route.link, settings):
                 routes.append(route)
-            elif one.link in now.links and _is_outside(route.via, now.links[one.link], settings.links[owner]):
+            elif one.link in now.links and is_outside(route.via, now.links[one.link], settings.links[owner]):
                 routes.append(route)
                 to_gateways.append(Route(to=ip_network(route.via), link=route.link))
     others = [route for route in routes if replace(route, metric=None) not in to_gateways]
     return NetworkSettings(links=links, routes=(*others, *dict.fromkeys(to_gateways)))
-
-
-def _is_outside(gateway: AnyAddress, now: LinkState, declared: Link) -> bool:
-    """Return whether a gateway is outside the networks of a link (`onlink`), and the link keeps an address for it."""
-    is_inside = any(gateway in address.network for address in (*now.addresses, *now.dynamic))
-    return not is_inside and any(one.version == gateway.version and one in declared.addresses for one in now.addresses)
 
 
 def multipath_blockers(settings: NetworkSettings, inherited: NetworkSettings, now: NetworkState) -> Iterator[str]:

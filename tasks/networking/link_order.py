@@ -9,8 +9,8 @@ from nornir_stack.tasks.networking.settings import Link
 from nornir_stack.tasks.networking.validation import OVS_KINDS
 
 if TYPE_CHECKING:
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import NetworkSettings, Route, Rule
+    from nornir_stack.tasks.networking.observe import LinkState, NetworkState
+    from nornir_stack.tasks.networking.settings import AnyAddress, NetworkSettings, Route, Rule
 
 
 def with_implicit_links(settings: NetworkSettings) -> NetworkSettings:
@@ -103,6 +103,12 @@ def needs_onlink(route: Route, name: str, settings: NetworkSettings) -> bool:
     if route.via is None or link.dhcp or (route.via.version == 6 and route.via.is_link_local):  # noqa: PLR2004
         return False
     return not any(route.via in address.network for address in link.addresses)
+
+
+def is_outside(gateway: AnyAddress, now: LinkState, declared: Link) -> bool:
+    """Return whether a gateway is outside the networks of a link (`onlink`), and the link keeps an address for it."""
+    is_inside = any(gateway in address.network for address in (*now.addresses, *now.dynamic))
+    return not is_inside and any(one.version == gateway.version and one in declared.addresses for one in now.addresses)
 
 
 def has_other_default_route(name: str, settings: NetworkSettings) -> bool:

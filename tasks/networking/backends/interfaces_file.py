@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from nornir_stack import sh
 from nornir_stack.tasks.networking.backends.base import FileContent, ForeignConfig
-from nornir_stack.tasks.networking.link_order import heir
+from nornir_stack.tasks.networking.link_order import heir, is_outside
 from nornir_stack.tasks.networking.validation import is_gateway_reachable
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
     from nornir_stack import Node
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import NetworkSettings
+    from nornir_stack.tasks.networking.observe import LinkState, NetworkState
+    from nornir_stack.tasks.networking.settings import AnyAddress, NetworkSettings
 
 MAIN_FILE = "/etc/network/interfaces"
 OUR_FILE = "/etc/network/interfaces.d/nornir-stack"
@@ -119,27 +119,34 @@ def without_links(lines: Sequence[str], names: Collection[str]) -> list[str]:
 def hooks_of_links(lines: Sequence[str], settings: NetworkSettings, now: NetworkState) -> list[str]:
     """Return stanzas with the options of declared links that ours do not replace, for the links that get their addresses.
 
-    A gateway becomes a hook if the inventory declares no default route.
+    A gateway becomes a hook if the inventory declares no default route for its IP version.
     """
-    has_default = any(route.target.prefixlen == 0 and route.table is None for route in settings.routes)
     kept: list[str] = []
-    link = ""
+    link = device = ""
     for physical, words in _logical_lines(lines):
         keyword = words[0] if words else ""
         if keyword in _STANZAS or keyword.startswith("allow-"):
-            is_declared = keyword == "iface" and _device(words[1:2]) in settings.links
-            link = heir(_device(words[1:2]), settings, now) if is_declared else ""
+            device = _device(words[1:2])
+            is_declared = keyword == "iface" and device in settings.links
+            link = heir(device, settings, now) if is_declared else ""
             kept += ["", f"iface {link} inet manual"] if is_declared else []
-        elif link and keyword == "gateway" and not has_default and _is_reachable(words[1], link, settings):
-            kept.append(f"    up ip route replace default via {words[1]} dev {link}")
+        elif link and keyword == "gateway":
+            kept += _gateway_hook(ip_address(words[1]), link, now.links.get(device), settings)
         elif link and keyword and not _REPLACED.fullmatch(keyword):
             kept += physical
     stanzas = "\n".join(kept).split("\n\n") if kept else []
     return [line for stanza in stanzas if "\n" in stanza.strip() for line in ("", *stanza.strip("\n").splitlines())]
 
 
-def _is_reachable(gateway: str, link: str, settings: NetworkSettings) -> bool:
-    return is_gateway_reachable(ip_address(gateway), link, settings)
+def _gateway_hook(gateway: AnyAddress, link: str, former: LinkState | None, settings: NetworkSettings) -> list[str]:
+    hook = f"    up ip route replace default via {gateway} dev {link}"
+    if any(
+        one.target.prefixlen == 0 and one.target.version == gateway.version and one.table is None for one in settings.routes
+    ):
+        return []
+    if is_gateway_reachable(gateway, link, settings):
+        return [hook]
+    return [f"{hook} onlink"] if former and is_outside(gateway, former, settings.links[link]) else []
 
 
 def _with_heir(line: str, settings: NetworkSettings, now: NetworkState) -> str:

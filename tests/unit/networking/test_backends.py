@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import subprocess
 from dataclasses import replace
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_interface
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -22,7 +22,7 @@ from nornir_stack.tasks.networking.backends import ifcfg, ifupdown, interfaces_f
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
 from nornir_stack.tasks.networking.dns import DnsConfig
 from nornir_stack.tasks.networking.link_order import ip_route, routes_of, with_implicit_links
-from nornir_stack.tasks.networking.observe import NetworkState, status
+from nornir_stack.tasks.networking.observe import LinkState, NetworkState, status
 from nornir_stack.tasks.networking.settings import Route
 from tests.unit.fleets import fleet
 from tests.unit.networking.declared import HOST, NETWORK_NODE, links
@@ -200,6 +200,17 @@ def test_hooks_of_declared_links_stay() -> None:
     assert found == ["", "iface br0 inet manual", gateway.format("br0"), *hooks]
     routed = replace(card, routes=(Route(to="default", via=ip_address("10.8.0.7")),))
     assert interfaces_file.hooks_of_links(HOOKS.splitlines(), routed, NetworkState()) == ["", "iface eth2 inet manual", *hooks]
+
+
+def test_ifupdown_keeps_a_gateway_outside_the_network() -> None:
+    """The gateway stays while the link keeps its address. A default route for IPv6 does not replace it."""
+    former = ["iface eth2 inet static", "  address 10.3.0.7/32", "  gateway 10.4.0.1", "  pointopoint 10.4.0.1"]
+    now = NetworkState(links={"eth2": LinkState("eth2", addresses=(ip_interface("10.3.0.7/32"),))})
+    card = links(links={"eth2": {"addresses": ["10.3.0.7/32"]}}, routes=[{"to": "default", "via": "fe80::1", "link": "eth2"}])
+    assert (
+        interfaces_file.hooks_of_links(former, card, now)[-1] == "    up ip route replace default via 10.4.0.1 dev eth2 onlink"
+    )
+    assert interfaces_file.hooks_of_links(former, links(links={"eth2": {"addresses": ["10.9.0.2/24"]}}), now) == []
 
 
 def test_hooks_are_kept_once(task: Task, tmp_path: Path) -> None:
