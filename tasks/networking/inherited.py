@@ -11,7 +11,7 @@ from dataclasses import replace
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.networking.backends.base import HEADER, FileContent
+from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, FileContent
 from nornir_stack.tasks.networking.backends.registry import active_backends
 from nornir_stack.tasks.networking.link_order import heir, ip_version, is_outside, master_of, routes_of, rules_of
 from nornir_stack.tasks.networking.settings import Link, NetworkSettings, Route, Rule
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 
 # The first line of the options in our files. Later runs keep what follows it, so an operator can edit these lines.
 KEPT = "# Kept from the file that configured this link before. Edit these lines as you like.\n"
-# A route of networkd that the inventory cannot express. The kernel shows it without a link.
-_REJECTING_ROUTE = re.compile(r"\[Route\].*^\s*Type\s*=\s*(blackhole|unreachable|prohibit|throw)", re.DOTALL | re.MULTILINE)
+_REJECTING_ROUTE = re.compile(rf"\[Route\].*^\s*Type\s*=\s*{REJECTING}", re.DOTALL | re.MULTILINE)  # of networkd
+_REJECTING_KEY = re.compile(rf"^(route\d+)_options=.*type={REJECTING}", re.MULTILINE)  # of NetworkManager
 _DISABLED_IPV6 = re.compile(r"^\[ipv6\][^\[]*^method=disabled", re.MULTILINE)  # in a profile of NetworkManager
 _DEFAULT_MTU = 1500
 _TABLES = {"main": None, "default": 253}
@@ -191,10 +191,14 @@ def unreplaced_options(text: str, replaced: re.Pattern[str]) -> str:
     section, title, kept = "", "", ""
     for block in re.split(r"(?m)^(?=[ \t]*\[)", text):
         stays = _REJECTING_ROUTE.match(block.lstrip())
+        routes = _REJECTING_KEY.findall(block)
         for line in map(str.strip, block.splitlines()):
             key = line.partition("=")[0].strip()
             if line.startswith("[") and line.endswith("]"):
                 section, title = line[1:-1], f"{line}\n"
+            elif key.removesuffix("_options") in routes:
+                kept += f"{title}route1000{line.removeprefix('route')}\n"  # a number that our routes do not have
+                title = ""
             elif line and line[0] not in "#;" and (stays or not replaced.fullmatch(f"{section}.{key}")):
                 kept += f"{title}{line}\n"
                 title = ""

@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.networking.settings import BackendName, NetworkSettings
 
 HEADER = "# written by nornir_stack from the inventory's `networking`\n"
+# Types of routes that the inventory cannot express. The kernel shows them without a link (ip-route(8)).
+REJECTING_TYPES = ("blackhole", "unreachable", "prohibit", "throw")
+REJECTING = f"(?:{'|'.join(REJECTING_TYPES)})"
 
 
 class FileContent(NamedTuple):

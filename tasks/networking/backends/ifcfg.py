@@ -11,7 +11,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING
 
 from nornir_stack import sh
-from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files
+from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, Backend, FileContent, Files, ForeignConfig
 from nornir_stack.tasks.networking.dns import NO_DNS
 from nornir_stack.tasks.networking.link_order import (
     bridge_of,
@@ -30,8 +30,9 @@ from nornir_stack.tasks.networking.link_order import (
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from nornir_stack import Command
+    from nornir_stack import Command, Node
     from nornir_stack.tasks.networking.dns import DnsConfig
+    from nornir_stack.tasks.networking.observe import NetworkState
     from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
 _FOLDER = "/etc/sysconfig/network-scripts"
@@ -61,6 +62,16 @@ def render(settings: NetworkSettings, datapath: str = "system", dns: Mapping[str
                 if lines:
                     files[f"{_FOLDER}/{kind}{suffix}-{name}"] = _file(lines)
     return files
+
+
+def foreign_config(node: Node, settings: NetworkSettings, _: NetworkState) -> ForeignConfig:
+    """Keep the blackhole routes of the route files that ours replace."""
+    files: Files = {}
+    for path, (text, mode) in render(settings).items():
+        former = (node.read_file(path) or "") if path.startswith(f"{_FOLDER}/route") else ""
+        if kept := re.findall(rf"(?m)^[ \t]*{REJECTING}\b.*", former):
+            files[path] = FileContent(text + "".join(f"{line}\n" for line in kept), mode)
+    return ForeignConfig(files)
 
 
 def _file(lines: Iterable[str]) -> FileContent:
@@ -167,6 +178,7 @@ BACKEND = Backend(
     render=lambda settings, datapath, dns, _: render(settings, datapath, dns),  # enables IPv6 only for an address
     apply=_apply,
     rollback=_rollback,
+    foreign_config=foreign_config,
     replaced_options=_REPLACED,
     options_file=lambda name, _: f"{_FOLDER}/ifcfg-{name}",
     route_protocols=frozenset({"static", "boot"}),

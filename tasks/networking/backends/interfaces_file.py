@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from nornir_stack import sh
-from nornir_stack.tasks.networking.backends.base import FileContent, ForeignConfig
+from nornir_stack.tasks.networking.backends.base import REJECTING, FileContent, ForeignConfig
 from nornir_stack.tasks.networking.link_order import heir, is_outside
 from nornir_stack.tasks.networking.validation import is_gateway_reachable
 
@@ -35,6 +35,8 @@ _REPLACED = re.compile(
     r"address|netmask|broadcast|network|gateway|pointopoint|hwaddress|mtu|metric|scope|autoconf|accept_ra|privext|dhcp|dad-.*"
     r"|preferred-lifetime|hostname|lease.*|vendor|client|media|dns-.*|bridge[-_]ports|bond[-_].*|slaves|vlan.*|ovs_.*"
 )
+# Such a route stays when its link loses its addresses, so `add` would fail in the next `ifup`.
+_ADDS_REJECTING = re.compile(rf"\broute add(?= +{REJECTING})")
 _LIST_SOURCES = Path(__file__).with_name("list_sources.sh").read_text()
 _SOURCES = {"source", "source-directory", "source-dir"}
 _LINK_LISTS = {"auto", "no-auto-down", "no-scripts"}
@@ -133,7 +135,7 @@ def hooks_of_links(lines: Sequence[str], settings: NetworkSettings, now: Network
         elif link and keyword == "gateway":
             kept += _gateway_hook(ip_address(words[1]), link, now.links.get(device), settings)
         elif link and keyword and not _REPLACED.fullmatch(keyword):
-            kept += physical
+            kept += [_ADDS_REJECTING.sub("route replace", line) for line in physical]
     stanzas = "\n".join(kept).split("\n\n") if kept else []
     return [line for stanza in stanzas if "\n" in stanza.strip() for line in ("", *stanza.strip("\n").splitlines())]
 

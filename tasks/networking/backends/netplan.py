@@ -19,7 +19,7 @@ from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
 from nornir_stack import RefusedError, command, sh
-from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, ForeignConfig
+from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING_TYPES, Backend, FileContent, Files, ForeignConfig
 from nornir_stack.tasks.networking.dns import NO_DNS
 from nornir_stack.tasks.networking.link_order import kernel_devices, needs_onlink, routes_of, rules_of
 
@@ -109,7 +109,7 @@ def _macs(name: str, now: NetworkState) -> set[str]:
 
 
 def without_links(text: str, names: Collection[str], *, is_later: bool = False) -> str:
-    """Remove what netplan would add to our definitions of these links. Names, DNS and other keys stay.
+    """Remove what netplan would add to our definitions of these links. Names, DNS, blackhole routes and other keys stay.
 
     Args:
         text: The content of another file.
@@ -123,11 +123,17 @@ def without_links(text: str, names: Collection[str], *, is_later: bool = False) 
     network = document.get("network") or {}
     definitions = [one for part in network.values() if isinstance(part, dict) for name, one in part.items() if name in names]
     found = [(one, key) for one in definitions if isinstance(one, dict) for key in keys if key in one]
+    is_changed = False
     for one, key in found:
-        del one[key]
+        kept = [route for route in one[key] or () if route.get("type") in REJECTING_TYPES] if key == "routes" else []
+        is_changed |= not kept or kept != one[key]
+        if kept:
+            one[key] = kept
+        else:
+            del one[key]
     stream = io.StringIO()
     yaml.dump(document, stream)
-    return stream.getvalue() if found else text
+    return stream.getvalue() if is_changed else text
 
 
 def competing_definitions(text: str, links: Mapping[str, Collection[str]]) -> Iterator[str]:

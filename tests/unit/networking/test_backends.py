@@ -22,6 +22,7 @@ from nornir_stack.tasks.networking.backends import ifcfg, ifupdown, interfaces_f
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
 from nornir_stack.tasks.networking.dns import DnsConfig
 from nornir_stack.tasks.networking.link_order import ip_route, routes_of, with_implicit_links
+from nornir_stack.tasks.networking.links import render_files
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, status
 from nornir_stack.tasks.networking.settings import Route
 from tests.unit.fleets import fleet
@@ -540,3 +541,25 @@ def test_ifcfg_values_with_spaces_are_quoted() -> None:
     """A shell reads ifcfg files."""
     files = ifcfg.render(links(links={"bond0": {"kind": "bond", "ports": ["a", "b"]}, "a": {}, "b": {}}))
     assert 'BONDING_OPTS="mode=active-backup miimon=100"' in lines(files, f"{SCRIPTS}/ifcfg-bond0")
+
+
+def test_blackhole_routes_stay(task: Task, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each manager keeps a blackhole route of others, and drops the other routes that our files replace."""
+    card = links(links={"eth2": {"addresses": ["10.8.0.2/24"]}}, routes=[{"to": "10.50.0.0/16", "via": "10.8.0.9"}])
+    routes = "[{to: 10.60.0.0/16, via: 10.8.0.9}, {to: 10.61.0.0/16, type: blackhole}]"
+    text = netplan.without_links(f"network:\n  ethernets:\n    eth2:\n      routes: {routes}\n", ["eth2"])
+    assert YAML().load(text)["network"]["ethernets"]["eth2"]["routes"] == [{"to": "10.61.0.0/16", "type": "blackhole"}]
+    assert netplan.without_links(f"{text}\n\n", ["eth2"]) == f"{text}\n\n"
+
+    profile = "[ipv4]\nroute1=10.60.0.0/16,10.8.0.9\nroute2=10.61.0.0/16\nroute2_options=type=blackhole\n"
+    files = render_files(networkmanager.BACKEND, card, NetworkState(link_files={"eth2": profile}))
+    kept = ["[ipv4]", "route10002=10.61.0.0/16", "route10002_options=type=blackhole"]
+    assert lines(files, networkmanager.file_path("nornir-stack-eth2"))[-3:] == kept
+
+    stanza = ["iface eth2 inet manual", "  up ip route add blackhole 10.61.0.0/16"]
+    assert interfaces_file.hooks_of_links(stanza, card, NetworkState())[-1] == "  up ip route replace blackhole 10.61.0.0/16"
+
+    monkeypatch.setattr(ifcfg, "_FOLDER", str(tmp_path))
+    (tmp_path / "route-eth2").write_text("10.60.0.0/16 via 10.8.0.9\nblackhole 10.61.0.0/16\n")
+    files = ifcfg.BACKEND.foreign_config(Node(task), card, NetworkState()).files
+    assert lines(files, f"{tmp_path}/route-eth2")[1:] == ["10.50.0.0/16 via 10.8.0.9 dev eth2", "blackhole 10.61.0.0/16"]
