@@ -18,6 +18,7 @@ from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import RefusedError
 from nornir_stack.node import Node
 from nornir_stack.settings import Device
+from nornir_stack.tasks.networking import observe
 from nornir_stack.tasks.networking.backends import ifcfg, ifupdown, interfaces_file, netplan, networkd, networkmanager
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
 from nornir_stack.tasks.networking.dns import DnsConfig
@@ -563,3 +564,12 @@ def test_blackhole_routes_stay(task: Task, tmp_path: Path, monkeypatch: pytest.M
     (tmp_path / "route-eth2").write_text("10.60.0.0/16 via 10.8.0.9\nblackhole 10.61.0.0/16\n")
     files = ifcfg.BACKEND.foreign_config(Node(task), card, NetworkState()).files
     assert lines(files, f"{tmp_path}/route-eth2")[1:] == ["10.50.0.0/16 via 10.8.0.9 dev eth2", "blackhole 10.61.0.0/16"]
+
+
+def test_links_with_disabled_ipv6_are_read(task: Task, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The kernel has one setting for each link."""
+    for name, value in (("eth2.7", 1), ("eth3", 0)):
+        (tmp_path / "conf" / name).mkdir(parents=True)
+        (tmp_path / "conf" / name / "disable_ipv6").write_text(f"{value}\n")
+    monkeypatch.setattr(observe, "_OBSERVE", observe._OBSERVE.replace("/proc/sys/net/ipv6", str(tmp_path)))
+    assert status(task).value.ipv6_disabled == {"eth2.7"}
