@@ -27,7 +27,10 @@ if TYPE_CHECKING:
 KEPT = "# Kept from the file that configured this link before. Edit these lines as you like.\n"
 _REJECTING_ROUTE = re.compile(rf"\[Route\].*^\s*Type\s*=\s*{REJECTING}", re.DOTALL | re.MULTILINE)  # of networkd
 _REJECTING_KEY = re.compile(rf"^(route\d+)_options=.*type={REJECTING}", re.MULTILINE)  # of NetworkManager
-_DISABLED_IPV6 = re.compile(r"^\[ipv6\][^\[]*^method=disabled", re.MULTILINE)  # in a profile of NetworkManager
+# In a profile of NetworkManager, or in a file of networkd. Files of ports have this option too, but no address.
+_DISABLED_IPV6 = re.compile(
+    r"^\[ipv6\][^\[]*^method=disabled|\A(?=.*^(Address=|DHCP=(yes|ipv4))).*^LinkLocalAddressing=no", re.MULTILINE | re.DOTALL
+)
 _DEFAULT_MTU = 1500
 _TABLES = {"main": None, "default": 253}
 _RULE = re.compile(r"(\d+):(?: from (\S+))?(?: to (\S+))? table (\d+)")  # as in NetworkState.rules

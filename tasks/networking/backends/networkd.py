@@ -34,7 +34,7 @@ _PREFIX = "/etc/systemd/network/05-nornir-stack-"
 
 _REPLACED = re.compile(
     r"(Match|Address|Route)\..*|Link\.(MTUBytes|MACAddress|RequiredForOnline)"
-    r"|Network\.(Address|Gateway|DHCP|DNS|Domains|Bridge|Bond|LinkLocalAddressing|IPv6AcceptRA|ConfigureWithoutCarrier)"
+    r"|Network\.(Address|Gateway|DHCP|DNS|Domains|Bridge|Bond|LinkLocalAddressing|ConfigureWithoutCarrier)"
 )
 
 REPLACED_NETDEV = re.compile(r"NetDev\.(Name|Kind|MTUBytes|MACAddress)|Bridge\.STP|Bond\.(Mode|MIIMonitorSec)|VLAN\.Id")

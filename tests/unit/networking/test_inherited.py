@@ -235,3 +235,17 @@ def test_ipv6_stays_disabled_in_a_profile() -> None:
     text = render_files(BACKENDS["networkmanager"], BRIDGE, now)[path].text
     assert "[ipv6]\nmethod=disabled\n" in text
     assert links_without_ipv6(BRIDGE, replace(now, link_files={"br0": text})) == {"br0"}
+
+
+@pytest.mark.parametrize(
+    ("address", "option"),
+    [("10.8.0.2/24", "IPv6AcceptRA=no"), ("fd00::2/64", "IPv6AcceptRA=yes"), ("10.8.0.2/24", "LinkLocalAddressing=no")],
+)
+def test_the_ipv6_options_of_networkd_stay(address: str, option: str) -> None:
+    """They also stay in a second run. networkd uses the last line with a key."""
+    text = f"[Network]\n{option}\nAddress={address}\n"
+    for _ in range(2):
+        now = replace(NOW, link_files={"eth2": text})
+        files = render_files(BACKENDS["networkd"], links(links={"eth2": {"addresses": [address]}}), now)
+        text = files["/etc/systemd/network/05-nornir-stack-eth2.network"].text
+        assert text.endswith(f"{option}\n")
