@@ -90,6 +90,21 @@ def multipath_blockers(settings: NetworkSettings, inherited: NetworkSettings, no
         )
 
 
+def source_blockers(settings: NetworkSettings, inherited: NetworkSettings, now: NetworkState) -> Iterator[str]:
+    """Yield the inherited routes that would send from another address. Our files do not have a preferred source."""
+    for one in now.routes:
+        route = _as_route(one, owner := heir(one.link, settings, now))
+        if one.source and route in inherited.routes:
+            addresses = [
+                str(address.ip) for address in settings.links[owner].addresses if address.version == one.target.version
+            ]
+            if addresses != [one.source]:
+                yield (
+                    f"the route to {one.target} has the source {one.source}, and the files for {owner} would not keep it. "
+                    f"Declare this route without a source, or do not declare {one.link}."
+                )
+
+
 def _as_route(route: RouteState, link: str) -> Route:
     return Route(
         to=route.target,

@@ -33,6 +33,7 @@ from nornir_stack.tasks.networking.inherited import (
     inherited_settings,
     links_without_ipv6,
     multipath_blockers,
+    source_blockers,
     unreplaced_options,
     with_inherited,
     with_kept_options,
@@ -106,7 +107,7 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
     _refuse([reason for reason in [ovs_blocker(backend, settings, now)] if reason], node)
     _refuse(list(networkmanager.priority_blockers(settings, now)), node)
     inherited = inherited_settings(settings, now, applied, backend.route_protocols)
-    _refuse(list(multipath_blockers(settings, inherited, now)), node)
+    _refuse([*multipath_blockers(settings, inherited, now), *source_blockers(settings, inherited, now)], node)
     if backend.replaces_rules:
         inherited = replace(inherited, rules=inherited_rules(settings, inherited, now, applied))
     settings = with_inherited(settings, inherited)

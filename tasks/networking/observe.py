@@ -63,6 +63,7 @@ class RouteState:
     kind: str = "unicast"
     protocol: str = ""  # who added it: `kernel` for an address, `dhcp`, `ra`, `boot`, `static`
     is_multipath: bool = field(default=False, compare=False, repr=False)  # one of several next hops of a route
+    source: str = field(default="", compare=False, repr=False)  # the preferred source address
 
 
 @dataclass(frozen=True)
@@ -218,7 +219,8 @@ def _routes(items: list[dict[str, Any]], version: int) -> Iterator[RouteState]:
         for hop in item.get("nexthops", [item]):
             via = hop.get("gateway") or hop.get("via", {}).get("host", "")
             table, protocol = _name(_TABLES, item.get("table", "main")), _name(_PROTOCOLS, item.get("protocol", ""))
-            yield RouteState(target, via, hop.get("dev", ""), table, item.get("metric", 0), kind, protocol, "nexthops" in item)
+            metric, source = item.get("metric", 0), item.get("prefsrc", "")
+            yield RouteState(target, via, hop.get("dev", ""), table, metric, kind, protocol, "nexthops" in item, source)
 
 
 _RULE_KEYS = frozenset({"priority", "src", "srclen", "dst", "dstlen", "table", "protocol"})

@@ -17,6 +17,7 @@ from nornir_stack.tasks.networking.inherited import (
     inherited_settings,
     links_without_ipv6,
     multipath_blockers,
+    source_blockers,
     with_inherited,
 )
 from nornir_stack.tasks.networking.link_order import with_implicit_links
@@ -249,3 +250,12 @@ def test_the_ipv6_options_of_networkd_stay(address: str, option: str) -> None:
         files = render_files(BACKENDS["networkd"], links(links={"eth2": {"addresses": [address]}}), now)
         text = files["/etc/systemd/network/05-nornir-stack-eth2.network"].text
         assert text.endswith(f"{option}\n")
+
+
+def test_a_route_must_not_lose_its_source() -> None:
+    """The task refuses, unless the source is the only address of the link."""
+    now = replace(NOW, routes=(replace(NOW.routes[1], source="10.8.0.2"),))
+    two = links(links={"eth2": {"addresses": ["10.8.0.3/24", "10.8.0.2/24"]}})
+    found = [list(source_blockers(one, inherited_settings(one, now, AppliedState(), STATIC), now)) for one in (CARD, two)]
+    assert [len(reasons) for reasons in found] == [0, 1]
+    assert found[1][0].startswith("the route to 10.50.0.0/16 has the source 10.8.0.2")
