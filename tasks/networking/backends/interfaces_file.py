@@ -35,8 +35,8 @@ _REPLACED = re.compile(
     r"address|netmask|broadcast|network|gateway|pointopoint|hwaddress|mtu|metric|scope|autoconf|accept_ra|privext|dhcp|dad-.*"
     r"|preferred-lifetime|hostname|lease.*|vendor|client|media|dns-.*|bridge[-_]ports|bond[-_].*|slaves|vlan.*|ovs_.*"
 )
-# Such a route stays when its link loses its addresses, so `add` would fail in the next `ifup`.
-_ADDS_REJECTING = re.compile(rf"\broute add(?= +{REJECTING})")
+# These stay when their link loses its addresses. So `add` fails in the next `ifup`, which then skips the later hooks.
+_ADDS_AGAIN = re.compile(rf"\b(rule add|route add {REJECTING})")
 _LIST_SOURCES = Path(__file__).with_name("list_sources.sh").read_text()
 _SOURCES = {"source", "source-directory", "source-dir"}
 _LINK_LISTS = {"auto", "no-auto-down", "no-scripts"}
@@ -135,7 +135,7 @@ def hooks_of_links(lines: Sequence[str], settings: NetworkSettings, now: Network
         elif link and keyword == "gateway":
             kept += _gateway_hook(ip_address(words[1]), link, now.links.get(device), settings)
         elif link and keyword and not _REPLACED.fullmatch(keyword):
-            kept += [_ADDS_REJECTING.sub("route replace", line) for line in physical]
+            kept += [*physical[:-1], f"{physical[-1]} || true"] if _ADDS_AGAIN.search(" ".join(words)) else physical
     stanzas = "\n".join(kept).split("\n\n") if kept else []
     return [line for stanza in stanzas if "\n" in stanza.strip() for line in ("", *stanza.strip("\n").splitlines())]
 

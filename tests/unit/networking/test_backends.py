@@ -215,6 +215,17 @@ def test_ifupdown_keeps_a_gateway_outside_the_network() -> None:
     assert interfaces_file.hooks_of_links(former, links(links={"eth2": {"addresses": ["10.9.0.2/24"]}}), now) == []
 
 
+def test_a_rule_that_exists_does_not_stop_later_hooks() -> None:
+    """ifup skips the rest of a stanza after a hook fails, and reports success."""
+    stanza = [
+        "iface eth2 inet manual",
+        "  up ip rule add from 10.8.0.2 table 7 priority 700",
+        "  up ip route add 10.9.0.0/16 dev eth2",
+    ]
+    found = interfaces_file.hooks_of_links(stanza, links(links={"eth2": {}}), NetworkState())
+    assert found[-2:] == [f"{stanza[1]} || true", stanza[2]]
+
+
 def test_hooks_are_kept_once(task: Task, tmp_path: Path) -> None:
     """The first run moves hooks to a file that ifupdown reads after ours. A second run keeps an operator's edits there."""
     (tmp_path / "interfaces").write_text(f"source interfaces.d/*\n{HOOKS}")
@@ -558,7 +569,7 @@ def test_blackhole_routes_stay(task: Task, tmp_path: Path, monkeypatch: pytest.M
     assert lines(files, networkmanager.file_path("nornir-stack-eth2"))[-3:] == kept
 
     stanza = ["iface eth2 inet manual", "  up ip route add blackhole 10.61.0.0/16"]
-    assert interfaces_file.hooks_of_links(stanza, card, NetworkState())[-1] == "  up ip route replace blackhole 10.61.0.0/16"
+    assert interfaces_file.hooks_of_links(stanza, card, NetworkState())[-1] == f"{stanza[1]} || true"
 
     monkeypatch.setattr(ifcfg, "_FOLDER", str(tmp_path))
     (tmp_path / "route-eth2").write_text("10.60.0.0/16 via 10.8.0.9\nblackhole 10.61.0.0/16\n")
