@@ -108,7 +108,8 @@ class Session:
         if not self._greeting.has_login_shell:
             return ConnectError(
                 f"{name}: the login shell did not run a command{shown} Its startup files (~/.bashrc, ~/.profile, ...) must not"
-                " read input, exit or start another program if the shell is not interactive.",
+                " read input, exit or start another program if the shell is not interactive."
+                " sshd must not force a command for this login (ForceCommand, or command= of the key).",
                 ConnectReason.NO_SHELL,
             )
         if sudo is None:

@@ -359,6 +359,7 @@ def test_startup_files_that_prevent_commands(monkeypatch: pytest.MonkeyPatch, st
     with pytest.raises(ConnectError, match=r"~/\.bashrc") as caught:
         ShellConnection(Login(), sudo)
     assert caught.value.reason is ConnectReason.NO_SHELL
+    assert "ForceCommand" in str(caught.value)  # a client cannot tell it from a startup file
 
 
 def test_the_password_is_sent_only_to_sudos_prompt(sudo: None, tmp_path: Path) -> None:
