@@ -106,6 +106,13 @@ def service(
         if state != "started" and not enabled and masked is None:
             return node.result(current)
         _check_exists(node, current)
+    if (
+        state == "started" and current.running and current.load_state == "bad-setting"
+    ):  # such a timer is `active`, but never runs
+        raise RefusedError(
+            f"{node.name}: systemd rejected the file of {current.name}. "
+            f"Check it with `systemd-analyze verify {current.name}`, then run `systemctl daemon-reload` and restart the unit."
+        )
     for verb in systemctl_verbs(current, state=state, enabled=enabled, masked=masked):
         _run_systemctl(node, verb, current)
     if not current.exists:  # In a dry run, an earlier part of the chain may install it.

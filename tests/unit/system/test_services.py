@@ -140,3 +140,12 @@ def test_a_service_that_runs_again_is_not_stopped(nr: Nornir, monkeypatch: pytes
     monkeypatch.setattr(services, "_run_systemctl", lambda node, *_: node.change("true"))
     report = Chain("trial", Stage("stop", [bind(service, unit="x", state="stopped")], all_hosts)).run(nr)
     assert "x runs again after its stop" in report.stage("stop").host("one").error
+
+
+def test_a_unit_with_a_rejected_file_is_not_started(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A timer with an invalid calendar stays `active`, and never runs its service."""
+    monkeypatch.setattr(
+        services, "_read_unit", lambda *_, **__: UnitState("x.timer", "bad-setting", "active", "elapsed", "static")
+    )
+    report = Chain("trial", Stage("start", [bind(service, unit="x.timer", state="started")], all_hosts)).run(nr)
+    assert "systemd rejected the file of x.timer" in report.stage("start").host("one").error
