@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 _HEAD = "# Written by nornir_stack.\n"
 _PROXY_FILE = "/etc/apt/apt.conf.d/80nornir-stack-proxy"
 _APT_PRIORITY = 700  # the default is 500
+_FORCING_PRIORITY = 1000  # apt installs such a version even if it is older, apt_preferences(5)
 _DNF_PRIORITY = 10  # the default is 99, and the lowest number wins
 _NAME = re.compile(r"^[a-z0-9][a-z0-9_-]*$")
 _WORD = re.compile(r"[\w./+~:-]+")
@@ -31,6 +33,13 @@ _PACKAGE = re.compile(r"[\w.+:*?-]+", re.ASCII)
 _KEYRING = re.compile(r"/[\w./+:@~-]*", re.ASCII)
 _ARMOR = "-----BEGIN PGP"
 _CHECK = Path(__file__).with_name("repository_check.sh").read_text()
+# apt ignores a file with another ending than .pref.
+_LIST_PINS = """
+for path in /etc/apt/preferences /etc/apt/preferences.d/*; do
+    case ${path##*/} in *.pref) ;; *.*) continue ;; esac
+    if [ -f "$path" ] && [ "$path" != "$1" ]; then echo "$path"; fi
+done
+"""
 _LIST_SOURCES = """
 for path in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources /etc/apt/mirrors/*.list \
     /etc/yum.repos.d/*.repo; do
@@ -148,8 +157,22 @@ def pin_packages(
     if get_family(node).manager != "apt":
         return node.skipped("dnf has no pins. Use system.packages held=, or system.repository preferred=yes.")
     path = _pin_file(label)
+    for other in node.read(sh(_LIST_PINS, path, label="list the pins of apt")).lines:
+        if is_rival_pin(node.read_file(other) or "", packages, to, priority):
+            raise RefusedError(f"{node.name}: {other} pins the same package to something else. Remove that pin first.")
     node.write_file(path, f"{_HEAD}Package: {' '.join(packages)}\nPin: {to}\nPin-Priority: {priority}\n")
     return node.result(path)
+
+
+def is_rival_pin(text: str, packages: Sequence[str], to: str, priority: int) -> bool:
+    """Return whether a file forces another version of these packages at least as much. Of two equal pins, the higher version wins."""
+    for record in text.split("\n\n"):
+        fields = dict(re.findall(r"(?m)^(Package|Pin|Pin-Priority):[ \t]*(.*\S)", record))
+        names, rank = fields.get("Package", "").split(), fields.get("Pin-Priority", "")
+        is_same = any(fnmatchcase(one, name) or fnmatchcase(name, one) for name in names if name != "*" for one in packages)
+        if is_same and fields.get("Pin") != to and rank.isdigit() and _FORCING_PRIORITY <= priority <= int(rank):
+            return True
+    return False
 
 
 def package_mirror(task: Task, *, replace: Mapping[str, str]) -> Result[tuple[str, ...]]:

@@ -125,3 +125,27 @@ def test_each_address_of_a_line_is_replaced() -> None:
     """`URIs` can have several addresses, sources.list(5)."""
     to = {"http://a/deb": "http://m/a", "http://b/deb": "http://m/b"}
     assert with_mirror("URIs: http://a/deb  http://b/deb/x", to) == "URIs: http://m/a  http://m/b/x"
+
+
+@pytest.mark.parametrize(
+    ("package", "pin", "priority", "refused"),
+    [
+        ("a app*", "version 2", 1001, True),
+        ("app", "version 1", 1001, False),
+        ("app", "version 2", 900, False),
+        ("other", "version 2", 1001, False),
+    ],
+)
+def test_another_pin_must_not_win(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, package: str, pin: str, priority: int, refused: bool
+) -> None:
+    """With two forced versions, apt would install the higher one."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    monkeypatch.setattr(repositories, "get_family", lambda _: DEBIAN)
+    monkeypatch.setattr(repositories, "_LIST_PINS", repositories._LIST_PINS.replace("/etc/apt", str(tmp_path)))
+    (tmp_path / "preferences").write_text(f"Package: {package}\nPin: {pin}\nPin-Priority: {priority}\n")
+    register_connections()
+    add = BoundTask(pin_packages, {"label": "x", "packages": ["app"], "to": "version 1"})
+    with fleet({"node": ["n1"]}, {"n1": {"connection": "local"}}) as nr:
+        report = Chain("trial", Stage("one", [add], hosts("n1"))).run(nr, dry_run=True)
+    assert ("preferences pins the same package" in report.stage("one").host("n1").error) == refused
