@@ -61,7 +61,12 @@ def authorized_keys(task: Task, *, user: str, keys: Sequence[str], exclusive: bo
     lines = merge_keys((node.read_file(path) or "").splitlines(), keys, exclusive=exclusive)
     node.make_directory(f"{home}/.ssh", mode="0700", owner=owner)
     node.write_file(path, "".join(f"{line}\n" for line in lines), mode="0600", owner=owner)
-    return node.result(tuple(line for line in lines if find_public_key(line)))
+    return node.result(active_keys(lines))
+
+
+def active_keys(lines: Sequence[str]) -> tuple[str, ...]:
+    """Return the lines that have a key and are not comments."""
+    return tuple(line for line in lines if find_public_key(line) and not line.lstrip().startswith("#"))
 
 
 def key_files(option: str, user: str, home: str) -> list[str]:

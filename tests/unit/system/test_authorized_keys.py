@@ -12,7 +12,7 @@ from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import UsageError
 from nornir_stack.selection import all_hosts
 from nornir_stack.settings import Line
-from nornir_stack.tasks.system.authorized_keys import _PROBE, authorized_keys, key_files, merge_keys
+from nornir_stack.tasks.system.authorized_keys import _PROBE, active_keys, authorized_keys, key_files, merge_keys
 from nornir_stack.tasks.system.settings import find_public_key
 from tests.unit.readers import accepted, needs
 
@@ -91,3 +91,8 @@ def test_a_home_that_sshd_rejects(
     add = bind(authorized_keys, user=getpass.getuser(), keys=[ONE])
     report = Chain("trial", Stage("keys", [add], all_hosts)).run(nr, dry_run=True)
     assert ("(StrictModes)" in report.stage("keys").host("one").error) == refused
+
+
+def test_a_key_in_a_comment_cannot_log_in() -> None:
+    """The result of the task does not list it."""
+    assert active_keys([f"# {ONE}", "", TWO]) == (TWO,)
