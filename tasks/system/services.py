@@ -197,6 +197,8 @@ def _read_unit(node: Node, name: str, *, seconds: int = 0, twice: bool = False) 
     shown = node.read(show, timeout=seconds + 60.0)
     if not shown.text:
         why = shown.stderr.strip().partition("\n")[0]
+        if "unit name" in why.lower():
+            raise UsageError(f"unit: '{name}' is not the name of a unit. For a template, write NAME@INSTANCE.")
         raise RefusedError(f"{node.name}: cannot read the state of {name} ({why}). Check that the host runs systemd.")
     return parse_unit_state(shown.stdout)
 

@@ -149,3 +149,13 @@ def test_a_unit_with_a_rejected_file_is_not_started(nr: Nornir, monkeypatch: pyt
     )
     report = Chain("trial", Stage("start", [bind(service, unit="x.timer", state="started")], all_hosts)).run(nr)
     assert "systemd rejected the file of x.timer" in report.stage("start").host("one").error
+
+
+def test_a_template_needs_an_instance(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The error is about the name, not about the host. The answer is that of systemd 252."""
+    answer = "Failed to get properties: Unit name x@.service is neither a valid invocation ID nor unit name."
+    monkeypatch.setattr(services, "_STATE", f"echo '{answer}' >&2")
+    report = Chain("trial", Stage("start", [bind(service, unit="x@.service", state="started")], all_hosts)).run(
+        nr, dry_run=True
+    )
+    assert "write NAME@INSTANCE" in report.stage("start").host("one").error
