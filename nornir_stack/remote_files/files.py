@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -55,6 +55,8 @@ class FileState:
     store: str = ""
     written: str = ""
     large: str = ""
+    uid: str = field(default="", compare=False, repr=False)
+    gid: str = field(default="", compare=False, repr=False)
 
     @property
     def checksum(self) -> str:
@@ -97,7 +99,8 @@ def parse_state(out: bytes, limit: int | None = None) -> FileState | None:
     head, _, content = out.partition(b"\n")
     kind, mode, owner, group, size, link, store, written, checksum, path = head.decode("utf-8", "surrogateescape").split("|", 9)
     known = content if kind.startswith("regular") and (limit is None or int(size) <= limit) else None
-    return FileState(path, kind, mode, owner, group, int(size), known, bool(link), store, written, checksum)
+    (owner, _, uid), (group, _, gid) = owner.partition(":"), group.partition(":")
+    return FileState(path, kind, mode, owner, group, int(size), known, bool(link), store, written, checksum, uid, gid)
 
 
 def describe_state(output: Output) -> list[str]:
@@ -163,7 +166,8 @@ def directory_command(path: str, *, mode: str, owner: str) -> Command:
 def has_other_attributes(now: FileState, *, mode: str, owner: str) -> bool:
     """Return whether the mode (octal) or the owner (`USER` or `USER:GROUP`) differs. Empty values match everything."""
     user, _, group = owner.partition(":")
-    return bool((mode and int(mode, 8) != int(now.mode, 8)) or (user and user != now.owner) or (group and group != now.group))
+    is_owned = user in {"", now.owner, now.uid} and group in {"", now.group, now.gid}
+    return not is_owned or bool(mode and int(mode, 8) != int(now.mode, 8))
 
 
 def edit_lines(text: str, edit: Callable[[list[str]], list[str]]) -> str:
@@ -220,4 +224,5 @@ def with_attributes(now: FileState, *, mode: str, owner: str) -> FileState:
     """Return the state of a file after a change of its mode or owner. Empty values change nothing."""
     user, _, group = owner.partition(":")
     mode = f"{int(mode, 8):o}" if mode else now.mode
-    return replace(now, mode=mode, owner=user or now.owner, group=group or now.group)
+    uid, gid = now.uid if user in {"", now.owner} else "", now.gid if group in {"", now.group} else ""
+    return replace(now, mode=mode, owner=user or now.owner, group=group or now.group, uid=uid, gid=gid)

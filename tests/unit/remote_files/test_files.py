@@ -212,3 +212,11 @@ def test_an_immutable_file_is_named(tmp_path: Path) -> None:
         assert b"is immutable" in write(path, b"new").stderr
     finally:
         subprocess.run(["chattr", "-i", str(path)], check=True)
+
+
+def test_an_owner_can_be_a_number(tmp_path: Path) -> None:
+    """Otherwise each run would set the owner again."""
+    now, ids = read(tmp_path), f"{tmp_path.stat().st_uid}:{tmp_path.stat().st_gid}"
+    assert not files.has_other_attributes(now, mode="", owner=ids)
+    assert files.has_other_attributes(now, mode="", owner="54321")
+    assert files.has_other_attributes(files.with_attributes(now, mode="", owner="other"), mode="", owner=ids)
