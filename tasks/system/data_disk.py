@@ -68,6 +68,9 @@ def data_disk(
     desired = DesiredDisk(device, mount.rstrip("/"), filesystem, label, owner, partition)
     _check_arguments(desired)
     node = Node(task)
+    real = node.read("readlink", "-m", "--", desired.mount, ignore_pending=True).text
+    if real != desired.mount:  # the kernel lists a mount by its real path
+        raise RefusedError(f"{node.name}: the mount point {desired.mount} leads to {real}. Set mount={real}.")
     disk, state = read_disk(node, device, desired.mount)
     steps = plan_disk(disk, state, desired, uuid=_DRY_RUN_UUID if node.dry_run else str(uuid4()), confirm=confirm)
     _install_tools(task, steps, state.tools)

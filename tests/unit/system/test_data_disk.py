@@ -8,7 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import RefusedError
+from nornir_stack.selection import all_hosts
+from nornir_stack.tasks.system.data_disk import data_disk
 from nornir_stack.tasks.system.disks import fstab, state
 from nornir_stack.tasks.system.disks.plan import DesiredDisk, DiskStep, fstab_entry, plan_disk
 from nornir_stack.tasks.system.disks.state import Disk, MountState, Partition, Signature, parse_disk, partition_path
@@ -17,6 +20,8 @@ from tests.unit.system.cases import cases
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from nornir.core import Nornir
 
 DESIRED = DesiredDisk("/dev/vdb", "/srv/db", "ext4", "db")
 EMPTY = Disk("/dev/vdb", host="db1", size=10 << 30)
@@ -148,3 +153,11 @@ def test_a_disk_on_the_network(tmp_path: Path) -> None:
     target = "iqn.2026-01.example:data"
     disk, _ = parse_disk(text.replace("\nserial=", f"\nnetwork=1\nmanual_iscsi_target={target}\nserial="), "/srv/db")
     assert (disk.is_remote, disk.manual_iscsi_target) == (True, target)
+
+
+def test_a_mount_point_below_a_link_is_refused(nr: Nornir, tmp_path: Path) -> None:
+    """A second run would not find the mount by this path."""
+    (tmp_path / "link").symlink_to("real")
+    disk = bind(data_disk, device="/dev/absent", mount=f"{tmp_path}/link/db", label="db")
+    report = Chain("trial", Stage("disk", [disk], all_hosts)).run(nr, dry_run=True)
+    assert f"Set mount={tmp_path.resolve()}/real/db." in report.stage("disk").host("one").error
