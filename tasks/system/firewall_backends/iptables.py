@@ -40,11 +40,12 @@ _ACCEPT = re.compile(
     r"-A INPUT(?: -s (?P<source>\S+))? -p (?P<protocol>\w+)"
     r"(?: -m (?:tcp|udp|multiport) --dports? (?P<ports>[\d:,]+))? -j ACCEPT"
 )
-_SOURCE = re.compile(r"(! )?-s (\S+)")
+_NEGATED = re.compile(r" ! (?!--mark|--physdev-)\S+(?: [^-\s]\S*)?")
+_SOURCE = re.compile(r" -s (\S+)")
 _PORTS = re.compile(r" -p (\w+) .*--dports? ([\d:,]+)")
 # Packets that other programs select at run time: banned clients in an ipset, what kube-proxy marked, loopback addresses (KUBE-FIREWALL),
 # and what comes from VMs and containers.
-_OTHERS = re.compile(rf" --match-set \S+ src\b| --mark | -d 127\.| --physdev-|(?<!!) -i {GUEST_DEVICE}")
+_OTHERS = re.compile(rf" --match-set \S+ src\b| --mark | -d 127\.| --physdev-| -i {GUEST_DEVICE}")
 _MULTIPORT = 15  # xt_multiport: at most 15 ports, and a range counts as two
 
 
@@ -101,10 +102,11 @@ def _concerns(openings: Collection[AcceptRule] | None, version: int, rule: str) 
     """Return whether a rule can match a packet of the openings. Conditions that we do not know may match."""
     if openings is None:
         return True
+    rule = _NEGATED.sub("", rule)  # such a condition can match any packet but a few
     source, ports = _SOURCE.search(rule), _PORTS.search(rule)
     if _OTHERS.search(rule):
         return False
-    banned = address_ranges([ip_network(source[2])]) if source and not source[1] else all_addresses(version)
+    banned = address_ranges([ip_network(source[1])]) if source else all_addresses(version)
     closed = _parse_ports(ports[2]) if ports else ALL_PORTS
     return any(
         opening.version == version

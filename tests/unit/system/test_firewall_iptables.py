@@ -141,3 +141,13 @@ def test_a_file_with_long_options(drop: str) -> None:
     """iptables-restore reads these lines too. After them, our rules would have no effect at the next boot."""
     desired = desired_rules(parse_chain("*filter\n:INPUT DROP [0:0]\n", 4), GALERA)
     assert with_rules(["*filter", drop, "COMMIT"], 4, COMMENT, desired) == ["*filter", *RULES, drop, "COMMIT"]
+
+
+@pytest.mark.parametrize(
+    "condition",
+    ["! -i lo -p tcp -m tcp ! --dport 22", "-m set ! --match-set allowed src", "! -d 127.0.0.0/8", "! -s 192.0.2.1/32"],
+)
+def test_a_negated_condition_can_close_a_port(condition: str) -> None:
+    """The rule drops all packets that its condition does not name."""
+    saved = f"*filter\n:INPUT ACCEPT [0:0]\n-A INPUT {condition} -j DROP\nCOMMIT\n"
+    assert parse_chain(saved, 4, list_openings(GALERA).values()).is_filtering
