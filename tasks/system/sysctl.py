@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 _PROBE = Path(__file__).with_name("sysctl_probe.sh").read_text()
 _WRITE = """
 while [ $# -gt 0 ]; do
+    [ -w "/proc/sys/$1" ] || { printf '%s is read-only. For a container, set it on its host.\\n' "$1" >&2; exit 1; }
     printf '%s\\n' "$2" >"/proc/sys/$1" || { printf 'the kernel did not accept %s = %s. Correct the value.\\n' "$1" "$2" >&2; exit 1; }
     shift 2
 done

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,6 +11,7 @@ from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.selection import all_hosts
 from nornir_stack.settings import Line
 from nornir_stack.tasks.system.sysctl import (
+    _WRITE,
     as_printed,
     check_settings,
     join_blanks,
@@ -100,3 +102,9 @@ def test_the_kernel_gets_a_value_before_the_file(nr: Nornir) -> None:
     task = bind(sysctl, values={"net.ipv4.ip_local_reserved_ports": '"55000"'}, label="trial")
     report = Chain("trial", Stage("set", [task], all_hosts)).run(nr, dry_run=True)
     assert [change.partition(": ")[2].split()[0] for change in report.changed][:2] == ["set", "write"]
+
+
+def test_a_read_only_setting_is_named() -> None:
+    """Another value would not help. No user can write this setting."""
+    done = subprocess.run(["sh", "-c", _WRITE, "sh", "kernel/ostype", "x"], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stderr.partition(". ")[0]) == (1, "kernel/ostype is read-only")
