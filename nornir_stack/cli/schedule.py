@@ -24,6 +24,8 @@ from nornir_stack.cli.schedule_files import (
     FileChanges,
     Site,
     crontab_files,
+    is_own,
+    owner,
     plan_files,
     read_files,
     systemd_files,
@@ -63,12 +65,15 @@ def command(args: Namespace) -> int:
 
 def site_of(inventory: Path) -> Site:
     """Return how the jobs of an inventory run: with this installation, as the user who called `sudo`."""
-    return Site(inventory.resolve(), os.environ.get("SUDO_USER") or getpass.getuser(), program_path())
+    # A link such as `current` stays in the path, so that the jobs follow it.
+    path = inventory.resolve() if ".." in inventory.parts else inventory.absolute()
+    return Site(path, os.environ.get("SUDO_USER") or getpass.getuser(), program_path())
 
 
 def _uses_timers(site: Site) -> bool:
     """Check whether systemd starts the jobs. With an installed crontab it does not, or each job would run twice."""
-    return _BOOTED.is_dir() and not (CRONTABS / site.crontab).exists()
+    found = read_files(site, CRONTABS)
+    return _BOOTED.is_dir() and site.crontab not in found and not any(is_own(site, text) for text in found.values())
 
 
 def _jobs(site: Site) -> tuple[Job, ...]:
@@ -167,6 +172,7 @@ def _show(site: Site) -> int:
     jobs = _jobs(site)
     timers = _uses_timers(site)
     installed = read_files(site, UNITS if timers else CRONTABS)
+    site = next((replace(site, inventory=Path(owner(text))) for text in installed.values() if is_own(site, text)), site)
     for job in jobs:
         name = f"{unit_name(site, job)}.timer" if timers else site.crontab
         when = (_next_start(name) if timers else f"at {job.cron}") if name in installed else "not installed"

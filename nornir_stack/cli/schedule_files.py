@@ -6,6 +6,7 @@ The first line of each file has a checksum of the others. So a file that somebod
 from __future__ import annotations
 
 import hashlib
+import os
 import re
 import shlex
 from dataclasses import dataclass
@@ -143,8 +144,9 @@ def _checksum(text: str) -> str:
 
 
 def is_own(site: Site, text: str) -> bool:
-    """Check whether `schedule install` wrote a file for this inventory, and that it is unchanged."""
-    return owner(text) == str(site.inventory)
+    """Check whether `schedule install` wrote a file for this inventory, by any path, and that it is unchanged."""
+    path = owner(text)
+    return bool(path) and os.path.realpath(path) == os.path.realpath(site.inventory)
 
 
 def owner(text: str) -> str:
@@ -169,11 +171,9 @@ def plan_files(site: Site, wanted: Mapping[str, str], found: Mapping[str, str]) 
     Raises:
         UsageError: The files belong to another inventory with the same name.
     """
-    if other := next(
-        (owner(found[name]) for name in wanted if owner(found.get(name, "")) not in {"", str(site.inventory)}), ""
-    ):
-        raise UsageError(f"The schedule '{site.name}' belongs to {other}. Rename the folder of one of the two inventories.")
     foreign = [name for name in wanted if name in found and not is_own(site, found[name])]
+    if other := next(filter(None, (owner(found[name]) for name in foreign)), ""):
+        raise UsageError(f"The schedule '{site.name}' belongs to {other}. Rename the folder of one of the two inventories.")
     return FileChanges(
         write={name: text for name, text in wanted.items() if name not in foreign and found.get(name) != text},
         delete=[name for name, text in found.items() if name not in wanted and is_own(site, text)],
@@ -182,10 +182,10 @@ def plan_files(site: Site, wanted: Mapping[str, str], found: Mapping[str, str]) 
 
 
 def read_files(site: Site, folder: Path) -> dict[str, str]:
-    """Read the files in a folder whose names belong to a site."""
-    pattern = f"nornir-stack-{site.name}*"
-    return {
+    """Read the files in a folder that have the name of a site, or that were installed by another path to its inventory."""
+    texts = {
         path.name: path.read_text(encoding="utf-8", errors="surrogateescape")
-        for path in sorted(folder.glob(pattern))
-        if path.is_file()
+        for path in sorted(folder.glob("nornir-stack-*"))
+        if path.is_file() and (path.name.startswith(site.crontab) or os.access(path, os.R_OK))
     }
+    return {name: text for name, text in texts.items() if name.startswith(site.crontab) or is_own(site, text)}

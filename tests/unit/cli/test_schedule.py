@@ -222,6 +222,22 @@ def test_install_show_and_remove(crontabs: Path, capsys: pytest.CaptureFixture[s
     assert [path.name for path in crontabs.iterdir()] == ["popularity-contest"]
 
 
+def test_jobs_follow_a_link_to_the_release(crontabs: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """The jobs have the path as given. Another path to the same folder finds them, and does not install them twice."""
+    release, current = tmp_path / "41" / "inventory", tmp_path / "current" / "inventory"
+    release.mkdir(parents=True)
+    (release / "hosts.yaml").write_text("web1: {hostname: 10.0.0.1}\n")
+    current.parent.symlink_to("41")
+    for path in (release, current):
+        assert main(["schedule", "install", "--inventory", str(path)]) == 0
+        (written,) = crontabs.iterdir()
+        assert f"--inventory {path}\n" in written.read_text()
+    assert main(["schedule", "show", "--inventory", str(release)]) == 0
+    assert "not installed" not in capsys.readouterr().out
+    assert main(["schedule", "remove", "--inventory", str(release)]) == 0
+    assert not list(crontabs.iterdir())
+
+
 def test_a_machine_without_cron(crontabs: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """A minimal Debian in a container has neither systemd nor cron. The error names the package."""
     crontabs.rmdir()
