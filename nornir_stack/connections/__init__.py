@@ -197,15 +197,17 @@ def login_parameters(host: Host, name: str) -> dict[str, Any]:
     """Return the arguments with which a plugin opens its connection.
 
     The host's own connection options come first, then those of its groups, the defaults, and the host's attributes. Nornir's
-    own lookup writes inherited values into the host, so it would not notice a changed password.
+    own lookup writes inherited values into the host, so it would not notice a changed password. The `extras` merge key by key,
+    and None removes an inherited key.
     """
     owners: list[Host | Defaults] = [host, *host.extended_groups(), host.defaults]
     options = [owner.connection_options.get(name) for owner in owners]
     found: dict[str, Any] = {}
-    for key in ("hostname", "port", "username", "password", "platform", "extras"):
+    for key in ("hostname", "port", "username", "password", "platform"):
         values = [getattr(option, key) for option in options if option is not None]
         found[key] = next((value for value in values if value is not None), getattr(host, key, None))
-    return found
+    extras = {key: value for option in reversed(options) if option for key, value in (option.extras or {}).items()}
+    return {**found, "extras": {key: value for key, value in extras.items() if value is not None}}
 
 
 def _state(host: Host, name: str) -> _State:

@@ -408,6 +408,15 @@ def test_interrupt_of_a_host_without_connection_does_nothing(server: SshServer) 
     assert not server.connections
 
 
+def test_extras_merge_key_by_key() -> None:
+    """A host that adds one option keeps the inherited options. None removes an option."""
+    defaults = Defaults(connection_options={"ssh": ConnectionOptions(extras={"known_hosts": "/k", "client_keys": ["/a"]})})
+    group = Group("db", connection_options={"ssh": ConnectionOptions(extras={"client_keys": ["/b"], "sudo": True})})
+    own = {"ssh": ConnectionOptions(extras={"connect_timeout": 3, "sudo": None})}
+    host = Host("db1", groups=ParentGroups([group]), defaults=defaults, connection_options=own)
+    assert login_parameters(host, "ssh")["extras"] == {"known_hosts": "/k", "client_keys": ["/b"], "connect_timeout": 3}
+
+
 def test_options_are_inherited_and_not_written_into_the_host() -> None:
     """The order is: the host, its groups, the defaults, and the host's attributes."""
     group = Group("db", connection_options={"ssh": ConnectionOptions(port=23, extras={"sudo": True})})
