@@ -7,6 +7,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import validation as schema
+from nornir_stack.connections import login_parameters
 from nornir_stack.inventory.roles import EVERYONE, classes_of
 from nornir_stack.settings import raw_settings
 
@@ -49,6 +50,15 @@ def _case(problems: ProblemList, source: Source, names: Iterable[str]) -> None:
         first = seen.setdefault(name.casefold(), name)
         if first != name:
             problems.add_at(source, (name,), f"{name!r} and {first!r} (line {source.line((first,))}) differ only in case")
+
+
+def check_hostnames(problems: ProblemList) -> None:
+    """Warn about hosts that need a login and do not have an address. After an error, the address may only be invalid."""
+    for name, host in () if problems.problems or problems.sources.hosts.problems else problems.inventory.hosts.items():
+        kind = host.get("connection") or "ssh"
+        if kind in {"ssh", "netmiko"} and not host.get("skip") and not login_parameters(host, kind)["hostname"]:
+            text = "runs cannot connect to this host. Set 'hostname' to its address or its name in DNS"
+            problems.add_at(problems.sources.hosts, (name,), text, name, warning=True)
 
 
 SettingsByHost = dict[type["Settings"], dict[str, "Settings"]]

@@ -17,7 +17,7 @@ from nornir.plugins.runners import ThreadedRunner
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import InventoryError
 from nornir_stack.inventory.address_checks import check_addresses
-from nornir_stack.inventory.checks import check_names, check_settings
+from nornir_stack.inventory.checks import check_hostnames, check_names, check_settings
 from nornir_stack.inventory.common_keys import OWN_KEYS, check_data
 from nornir_stack.inventory.hosts_and_groups import DefaultsEntry, Sources, build, read_entries, read_entry
 from nornir_stack.inventory.networks import Network, read_networks
@@ -91,6 +91,7 @@ def _checked(sources: Sources, roles: Roles) -> tuple[ProblemList, dict[str, Net
         problems.add_at(sources.defaults, ("data", *problem.path), problem.text)
     settings_by_host = check_settings(problems, roles)
     check_addresses(problems, settings_by_host, networks)
+    check_hostnames(problems)
     add_routes(problems, settings_by_host)
     return problems, networks
 
