@@ -68,6 +68,8 @@ def volume_xml(spec: VolumeSpec) -> str:
         return ET.tostring(root, encoding="unicode")
     target = ET.SubElement(root, "target")
     ET.SubElement(target, "format", type=spec.format)
+    if spec.format == "qcow2":  # libvirt's default is 0.10, which cannot store the checkpoints of incremental backups
+        ET.SubElement(target, "compat").text = "1.1"
     permissions = ET.SubElement(target, "permissions")
     ET.SubElement(permissions, "mode").text = "0600"
     if spec.backing:

@@ -8,7 +8,7 @@ import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.settings import Size
-from nornir_stack.tasks.vm.volumes import VolumeSpec, _vms_using, backing_files, map_volumes, must_grow
+from nornir_stack.tasks.vm.volumes import VolumeSpec, _vms_using, backing_files, map_volumes, must_grow, volume_xml
 from tests.unit.vm.conftest import POOL, create_volume, disk_xml, vm_xml
 
 if TYPE_CHECKING:
@@ -22,6 +22,12 @@ if TYPE_CHECKING:
 def test_disk_grows_by_whole_extents(size: str, current: int, extent: int, more: bool) -> None:
     """A logical volume that LVM rounded up is large enough."""
     assert must_grow(VolumeSpec("p", "vm1-data", Size.parse(size)), current, "vm1", extent) == more
+
+
+def test_new_disks_can_store_checkpoints() -> None:
+    """Incremental backups need version 3 of qcow2. QEMU: "Cannot store dirty bitmaps in qcow2 v2 files"."""
+    assert "<compat>1.1</compat>" in volume_xml(VolumeSpec("p", "vm1-root", Size.parse("1G")))
+    assert "compat" not in volume_xml(VolumeSpec("p", "vm1-root", Size.parse("1G"), raw=True))
 
 
 def test_disk_never_shrinks() -> None:
