@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, ClassVar
 
-from pydantic import AfterValidator
+from pydantic import AfterValidator, BeforeValidator
 
 from nornir_stack.settings import Address, Line, Text, matching
 
@@ -54,7 +54,10 @@ def _check_public_key(line: str) -> str:
 Url = Annotated[str, matching(URL, "a URL such as http://mirror.example.net:3142")]
 Suite = Annotated[str, matching(r"[\w./+~:-]*", "a suite or component, such as bookworm or main")]
 HostName = Annotated[str, matching(HOST_NAME, "a host name: letters, digits, - and dots")]
-PublicKey = Annotated[Text, AfterValidator(_check_public_key)]  # a line of authorized_keys, with options and comment
+# A line of authorized_keys, with options and comment. A block of YAML ends with a line break.
+PublicKey = Annotated[
+    Text, BeforeValidator(lambda key: key.rstrip("\n") if isinstance(key, str) else key), AfterValidator(_check_public_key)
+]
 TimeServer = Annotated[str, matching(r"[A-Za-z0-9][A-Za-z0-9.:-]*", "the name or address of a time server")]
 SysctlKey = Annotated[str, matching(SYSCTL_KEY, "a kernel setting, such as net.ipv4.ip_forward")]
 

@@ -25,6 +25,7 @@ from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift, find_drift, plan_deletion
 from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS
 from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.validation import validate
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -155,6 +156,14 @@ def test_only_own_instances_are_deleted_after_a_confirmation() -> None:
     chain = plan_deletion(found, confirm=str(refused.value).rpartition("confirm=")[2])
     assert [part.name for part in chain.parts] == ["instances"]
     assert plan_deletion(Survey({"cloud1": InstanceDrift((FOREIGN,))}), confirm="").parts == ()
+
+
+def test_a_public_key_in_a_block_of_yaml() -> None:
+    """The line break at the end is not part of the key. A second line is still an error."""
+    settings, _ = validate(NovaSettings, {"keypairs": {"ops": f"{KEY}\n"}})
+    assert settings is not None
+    assert settings.keypairs == {"ops": KEY}
+    assert validate(NovaSettings, {"keypairs": {"ops": f"{KEY}\n{KEY}\n"}})[0] is None
 
 
 class StubCloud:
