@@ -32,6 +32,7 @@ class CloudInstance:
         id: Nova's ID.
         project: The name of its project.
         is_ours: This library created it.
+        is_locked: A user locked it. Nova lets an admin delete it anyway.
     """
 
     name: str
@@ -43,10 +44,12 @@ class CloudInstance:
     address: str = ""
     floating_ip: str = ""
     is_ours: bool = False
+    is_locked: bool = False
 
     def __str__(self) -> str:
         addresses = ", ".join(filter(None, (self.address, self.floating_ip)))
-        return f"{self.name} in the project {self.project} ({addresses or 'without an address'}, {self.id})"
+        lock = ", which a user locked" if self.is_locked else ""
+        return f"{self.name} in the project {self.project} ({addresses or 'without an address'}, {self.id}){lock}"
 
 
 @dataclass(frozen=True)
@@ -104,6 +107,7 @@ def list_instances(cloud: Any) -> list[CloudInstance]:
                 address=port.fixed_ips[0]["ip_address"] if port and port.fixed_ips else "",
                 floating_ip=floating_ips.get(port.id, "") if port else "",
                 is_ours=CREATED_BY.items() <= (server.metadata or {}).items(),
+                is_locked=bool(server.is_locked),
             )
         )
     return found

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from copy import deepcopy
+from dataclasses import replace
 from ipaddress import IPv4Address
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
@@ -156,6 +157,12 @@ def test_only_own_instances_are_deleted_after_a_confirmation() -> None:
     chain = plan_deletion(found, confirm=str(refused.value).rpartition("confirm=")[2])
     assert [part.name for part in chain.parts] == ["instances"]
     assert plan_deletion(Survey({"cloud1": InstanceDrift((FOREIGN,))}), confirm="").parts == ()
+
+
+def test_the_confirmation_names_a_lock() -> None:
+    """Nova lets an admin delete a locked instance, so the operator must see the lock."""
+    with pytest.raises(RefusedError, match=r"old in the project main \(.*\), which a user locked"):
+        plan_deletion(Survey({"cloud1": InstanceDrift((replace(OLD, is_locked=True),))}), confirm="")
 
 
 def test_a_public_key_in_a_block_of_yaml() -> None:
