@@ -126,12 +126,31 @@ def image(task: Task, *, image: str) -> Result[str]:
             )
         if name == image and not image_id:
             check_format(path, declared.format)
+        if name == image and image_id and declared.properties:
+            _set_properties(cloud, name, image_id, declared.properties)
         properties: dict[str, Any] = {"disk_format": "raw"}
         if name == image:
             properties = {"disk_format": declared.format, **declared.properties}
             properties |= _kernel_properties(declared.kernel_cmdline, ids, image)
         ids[name] = image_id or _upload(cloud, name, path, checksum, properties)
     return node.result(lambda: cloud.read(f"image {image}", lambda c: _find_image(c, image)[0]))
+
+
+def _set_properties(cloud: OpenStackClient, name: str, image_id: str, declared: Mapping[str, str]) -> None:
+    """Set the declared properties of an existing image. Other properties stay."""
+    # Glance's own answer: openstacksdk renames and converts some properties.
+    current = cloud.read(
+        f"the properties of image {name}",
+        lambda c: c.image.get(f"/images/{image_id}", raise_exc=True).json(),
+        ignore_pending=True,
+    )
+    if new := {key: value for key, value in declared.items() if str(current.get(key)).lower() != value.lower()}:
+        cloud.change(
+            f"set properties of image {name}",
+            lambda c: c.image.update_image_properties(c.image.get_image(image_id), **new),
+            diff="".join(f"+{key}={value}\n" for key, value in new.items()),
+            idempotent=True,
+        )
 
 
 def check_format(path: str, declared: str) -> None:

@@ -82,6 +82,23 @@ def test_an_interrupted_upload_of_an_image(tmp_path: Path, monkeypatch: pytest.M
     assert run(image, cloud, monkeypatch, data, image="debian").changed == ()
 
 
+def existing_image(folder: Path, status: str, **declared: object) -> tuple[Any, dict[str, Any]]:
+    """Return a cloud that has the image `debian`, and an inventory that declares it."""
+    (folder / "disk").write_bytes(b"abc")
+    found = row(id="g", status=status, properties={"owner_specified.openstack.sha256": compute_sha256(str(folder / "disk"))})
+    answer = row(json=lambda: {"id": "g", "min_disk": 2, "hw_vif_model": "e1000"})
+    cloud = row(image=row(find_image=lambda _: found, get=lambda *_, **__: answer))
+    return cloud, {"nova": {"images": {"debian": {"file": str(folder / "disk"), **declared}}}}
+
+
+def test_an_existing_image_gets_new_properties(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The content of an image never changes, but its properties do."""
+    same = {"min_disk": "2", "hw_vif_model": "e1000"}
+    for properties, changed in ((same, ()), ({**same, "os_distro": "debian"}, ("s cloud1: set properties of image debian",))):
+        cloud, data = existing_image(tmp_path, "active", properties=properties)
+        assert run(image, cloud, monkeypatch, data, image="debian").changed == changed
+
+
 def test_two_networks_of_one_name_in_a_project() -> None:
     """An instance does not start in the network that Neutron happens to list first."""
     networks = [row(id="b"), row(id="a")]
