@@ -126,6 +126,11 @@ def image(task: Task, *, image: str) -> Result[str]:
             )
         if name == image and not image_id:
             check_format(path, declared.format)
+        if status == "deactivated":
+            raise RefusedError(
+                f"The image {name} is deactivated in Glance, so new instances cannot use it. Run `openstack image set --activate"
+                f" {image_id}`, or remove it from nova.images. Its instances can stay in the inventory."
+            )
         if name == image and image_id and declared.properties:
             _set_properties(cloud, name, image_id, declared.properties)
         properties: dict[str, Any] = {"disk_format": "raw"}

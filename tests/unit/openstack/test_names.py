@@ -99,6 +99,14 @@ def test_an_existing_image_gets_new_properties(tmp_path: Path, monkeypatch: pyte
         assert run(image, cloud, monkeypatch, data, image="debian").changed == changed
 
 
+def test_a_deactivated_image_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An admin deactivated it on purpose, so the task does not activate it."""
+    cloud, data = existing_image(tmp_path, "deactivated")
+    report = run(image, cloud, monkeypatch, data, image="debian")
+    assert "The image debian is deactivated in Glance" in report.stage("s").host("cloud1").error
+    assert report.changed == ()
+
+
 def test_two_networks_of_one_name_in_a_project() -> None:
     """An instance does not start in the network that Neutron happens to list first."""
     networks = [row(id="b"), row(id="a")]
