@@ -87,7 +87,7 @@ def seed_disk(identity: GuestIdentity) -> bytes:
 def nocloud(identity: GuestIdentity) -> Mapping[str, str]:
     """Write the files that cloud-init reads, by name."""
     return {
-        "meta-data": f"instance-id: {identity.instance_id}\nlocal-hostname: {identity.name}\n",
+        "meta-data": format_yaml({"instance-id": identity.instance_id, "local-hostname": identity.name}) + "\n",
         "user-data": "#cloud-config\n" + format_yaml(_user_data(identity), indent=1) + "\n",
         "network-config": format_yaml(_network_config(identity), indent=1) + "\n",
     }

@@ -45,7 +45,7 @@ def test_file_system_is_valid(tmp_path: Path) -> None:
     image.write_bytes(seed_disk(IDENTITY))
     subprocess.run(["fsck.fat", "-n", str(image)], check=True, capture_output=True)
     assert b"CIDATA" in subprocess.run(["blkid", "-p", str(image)], check=True, capture_output=True).stdout
-    assert read(image, "meta-data") == b"instance-id: 0001\nlocal-hostname: vm1\n"
+    assert json.loads(read(image, "meta-data")) == {"instance-id": "0001", "local-hostname": "vm1"}
     config = json.loads(read(image, "user-data").partition(b"\n")[2])
     assert config["ssh_keys"]["ed25519_private"] == _KEY.reveal()
     ethernets = json.loads(read(image, "network-config"))["ethernets"]
@@ -115,3 +115,10 @@ def test_cloud_init_reads_the_keys(comment: str) -> None:
     key = f"ssh-ed25519 AAAA {comment}"
     text = nocloud(replace(IDENTITY, authorized_keys=[key]))["user-data"]
     assert yaml.safe_load(text.encode())["users"][0]["ssh_authorized_keys"] == [key]
+
+
+@pytest.mark.parametrize("name", ["no", "null", "101"])
+def test_cloud_init_reads_the_name_as_text(name: str) -> None:
+    """Without quotes, YAML reads these host names as a flag, as nothing and as a number."""
+    yaml = pytest.importorskip("yaml")
+    assert yaml.safe_load(nocloud(replace(IDENTITY, name=name))["meta-data"])["local-hostname"] == name
