@@ -13,7 +13,7 @@ from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.settings import System
 from nornir_stack.tasks.vm.seed_disk import first_boot_files
 from nornir_stack.tasks.vm.settings import HypervisorSettings
-from nornir_stack.tasks.vm.volumes import refresh_pools
+from nornir_stack.tasks.vm.volumes import backing_files, refresh_pools
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
@@ -107,6 +107,11 @@ def image(task: Task, *, image: str) -> Result[ImageFiles]:
         description = f"image {image}: fetch {declared.source}"
         script = sh(_FETCH, _base(files), declared.source, str(declared.sha256), label=f"fetch {declared.source}")
     else:
+        if files.disk in LibvirtClient(node).read("the backing files", backing_files, ignore_pending=True):
+            raise RefusedError(
+                f"{node.name}: {files.disk} is missing, and disks are based on it. A new build has other content, and would"
+                " damage them. Restore the file from a backup, or delete these disks with their VMs."
+            )
         if missing := sorted(tools[line.removeprefix("missing ")] for line in found if line.startswith("missing ")):
             packages(task, present=missing)
         more = f" with {', '.join(declared.packages)}" if declared.packages else ""

@@ -18,11 +18,13 @@ from nornir_stack.selection import hosts
 from nornir_stack.tasks.vm import lifecycle
 from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.hotplug import attach_disk, detach_nic
+from nornir_stack.tasks.vm.images import image, image_files
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths
 from nornir_stack.tasks.vm.lifecycle import _is_running, delete, extra_state, read_domains, start, stop
 from nornir_stack.tasks.vm.migration.copy import start_on_target
 from nornir_stack.tasks.vm.migration.live import finish_migration
 from nornir_stack.tasks.vm.naming import mac_of
+from nornir_stack.tasks.vm.settings import Image
 from nornir_stack.tasks.vm.teardown import find_managed
 from tests.unit.vm.conftest import POOL, create_volume, disk_xml, vm_xml
 
@@ -279,3 +281,13 @@ def test_disk_in_another_pool_does_not_stay_small_silently(tmp_path: Path) -> No
     state = _OFF.replace("'/p/", "'/old/") + _POOL.replace(">/p<", ">/old<")
     report = dry_run(tmp_path, "hv1", create, {"hv1": state.replace(">default<", ">old<")})
     assert "disk root was not enlarged, because it is /old/vm1-root.qcow2 in pool 'old'" in report.stages[0].hosts[0].error
+
+
+def test_a_lost_image_is_not_built_again_below_its_disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each build has other bytes. They would damage the file systems of all disks that are based on the old build."""
+    monkeypatch.setitem(_HYPERVISOR, "images", {"debian": {}})
+    lost = image_files(Image(), "/p").disk
+    pool = _POOL.replace("</volume>", f"<backingStore><path>{lost}</path></backingStore></volume>")
+    error = dry_run(tmp_path, "hv1", image, {"hv1": pool}, image="debian").stage("one").host("hv1").error
+    assert f"{lost} is missing, and disks are based on it" in error
+    assert dry_run(tmp_path, "hv1", image, {"hv1": _POOL}, image="debian").stage("one").host("hv1").error == ""
