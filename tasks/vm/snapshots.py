@@ -16,13 +16,16 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
+# qemu-img looks for an ID first, and then for a name (https://bugzilla.redhat.com/733143).
+_NUMBER = "QEMU reads a number as the ID of a snapshot, and may revert to another snapshot"
+
 
 def snapshot(task: Task, *, vm: str, snapshot: str) -> Result[tuple[str, ...]]:
     """Take a snapshot of a VM. An existing snapshot of this name stays as it is.
 
     Args:
         vm: Its name.
-        snapshot: The name of the snapshot. It contains the disks, and also the memory if the VM runs.
+        snapshot: The name of the snapshot, which must not be a number. It contains the disks, and also the memory if the VM runs.
 
     Returns:
         The names of all snapshots of the VM.
@@ -41,6 +44,8 @@ def snapshot(task: Task, *, vm: str, snapshot: str) -> Result[tuple[str, ...]]:
 
 def snapshot_xml(config: str, snapshot: str) -> str:
     """Write the XML of a snapshot inside the disks of a VM. Raises RefusedError for a writable disk that is not qcow2."""
+    if snapshot.isdigit():
+        raise RefusedError(f"snapshot={snapshot}: {_NUMBER}. Add a letter to the name.")
     root = ET.Element("domainsnapshot")
     ET.SubElement(root, "name").text = snapshot
     disks = ET.SubElement(root, "disks")
@@ -72,6 +77,10 @@ def revert(task: Task, *, vm: str, snapshot: str, confirm: str = "") -> Result[s
     existing = _snapshots(virt, vm)
     if snapshot not in existing:
         raise RefusedError(f"{vm} has no snapshot {snapshot!r}{did_you_mean(snapshot, existing)}")
+    if snapshot.isdigit():
+        raise RefusedError(
+            f"snapshot={snapshot}: {_NUMBER}. Compare IDs and names with `qemu-img snapshot -l`, then use `virsh snapshot-revert`."
+        )
     question = f"{node.name}: this reverts {vm} to snapshot {snapshot}. All later writes to these disks are lost:"
     require_confirmation(confirm, question, disk_paths(domain.config, writable=True))
     revert_to = with_domain(vm, lambda found: found.revertToSnapshot(found.snapshotLookupByName(snapshot)))
