@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from nornir_stack import Node, RefusedError, settings_of
 from nornir_stack.tasks.openstack.cloud import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.settings import CinderSettings
@@ -51,7 +52,7 @@ def volume_node(task: Task) -> Result[None]:
         node.write_file(TGT_CONFIG, _INCLUDE, ignore_pending=True)
         node.run_task(restart_if_stale, unit="tgt.service", files=[TGT_CONFIG])
     configuration = cinder.volume_configuration(topology, address_of(task.host), settings)
-    for path, sections in configuration.items():
+    for path, sections in with_host_name(node, configuration).items():
         edit_config(node, path, sections)
     node.run_task(restart_if_stale, unit=f"{VOLUME}.service", files=list(configuration))
     return node.result()

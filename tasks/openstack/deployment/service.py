@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Node, UsageError
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.databases import migrate
 from nornir_stack.tasks.openstack.deployment.first_start import PREPARE
@@ -42,7 +43,7 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
         require_server_driver(node, topology.network_driver)
     newer = wanted.debian_13 if has_debian_13(node) else ()
     packages(task, present=(*wanted.packages, *newer, *wanted.driver_packages(topology)))
-    configuration = wanted.configuration(topology)
+    configuration = with_host_name(node, wanted.configuration(topology))
     for path, sections in configuration.items():
         edit_config(node, path, sections, own_files=wanted.own_files)
     if service == "neutron" and node.gate.changes:  # the server starts anyway, and a later restart can take a minute

@@ -10,6 +10,7 @@ from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
 from nornir_stack.tasks.openstack.cloud import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
 from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
@@ -72,7 +73,7 @@ def network_node(task: Task) -> Result[None]:
         network=network,
         controller=task.host.has_parent_group("controller"),
     )
-    for path, sections in configuration.items():
+    for path, sections in with_host_name(node, configuration).items():
         edit_config(node, path, sections)
     mappings = settings_of(task.host, OpenStackSettings).bridge_mappings
     if not node.gate.pending:

@@ -11,6 +11,7 @@ from nornir_stack import CommandError, Node, RefusedError, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.databases import query_as_service
 from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
@@ -100,7 +101,7 @@ def compute_node(task: Task) -> Result[None]:
     reserved = reserved_memory(task.host, task.nornir.inventory) if is_free else 0
     resume = not get_values(present, "DEFAULT", nova.RESUME)
     configuration = nova.compute_configuration(topology, address_of(task.host), reserved_memory=reserved, resume=resume)
-    _edit_files(node, configuration)
+    _edit_files(node, with_host_name(node, configuration))
     if topology.compute_driver != "fake":
         node.run_task(service, unit="libvirtd.service", state="started", enabled=True)
         if task.host.has_parent_group("hypervisor"):
