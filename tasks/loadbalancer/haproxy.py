@@ -75,7 +75,7 @@ def haproxy(task: Task) -> Result[str]:
         # HAProxy runs with a foreign configuration that has no socket, or a socket elsewhere.
         node.change("systemctl", "reload", unit, idempotent=True)
     elif info is not None and (written or not is_loaded):
-        node.gate.change(f"reload {unit} and keep server states", lambda: _reload(node, mine, unit, text), idempotent=True)
+        reload_or_restore(node, mine, unit, text, before=before)
     if node.gate.changes or not (state.active_state == "active" and state.file_state == "enabled"):
         node.run_task(service, unit=unit, state="started", enabled=True)
     return node.result(text)
@@ -152,6 +152,19 @@ def _configured_backends(text: str) -> list[tuple[str, str, str, str]]:
     return found
 
 
+def reload_or_restore(node: Node, mine: LoadBalancer, unit: str, text: str, *, before: str) -> None:
+    """Reload HAProxy. If it keeps the old configuration, restore the old file: with the new one, its next start would fail.
+
+    `haproxy -c` does not find all errors, such as a port that another program uses.
+    """
+    try:
+        node.gate.change(f"reload {unit} and keep server states", lambda: _reload(node, mine, unit, text), idempotent=True)
+    except RefusedError:
+        if before:
+            node.write_file(CONFIG, before)
+        raise
+
+
 def _reload(node: Node, mine: LoadBalancer, unit: str, text: str) -> None:
     def read_info() -> dict[str, str]:
         return parse_pairs(query_socket(node, mine, "show info") or "", ":")
@@ -171,7 +184,8 @@ def _reload(node: Node, mine: LoadBalancer, unit: str, text: str) -> None:
     finally:
         _write_states(node, NO_STATE)
     log = node.connection.run(command("journalctl", "--no-pager", "-q", "-o", "cat", "-n", "20", "-u", unit), timeout=30)
-    raise RefusedError(f"{node.name}: {unit} still runs with the old configuration after a reload. Its log: {log.text}")
+    alerts = "; ".join(parse_alerts(log.text))
+    raise RefusedError(f"{node.name}: {unit} still runs with the old configuration after a reload. Its log: {alerts}")
 
 
 def _write_states(node: Node, states: str) -> None:
