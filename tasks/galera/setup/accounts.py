@@ -87,10 +87,26 @@ def account_differences(task: Task) -> Result[tuple[str, ...]]:
             continue
         if galera.product == "mariadb" and user.plugin is None and rows[0]["plugin"] not in {"", _NATIVE}:
             remarks.append(f"{label} logs in by {rows[0]['plugin']}, so its password was not compared with the inventory.")
+        if galera.product == "mariadb":
+            remarks += _login_blockers(sql, user)
         have = split_privileges(read_grants(sql, user.name, user.host))
         if (user.name, user.host) not in former and (more := undeclared_grants(user.grants, have)):
             remarks.append(f"{label} also has {', '.join(more)}. This is not in the inventory. Use REVOKE to remove it.")
     return node.result(tuple(remarks))
+
+
+def _login_blockers(sql: MySqlClient, user: User) -> list[str]:
+    """Say why a user cannot work although it has the declared password. An operator may want this, so it is not changed."""
+    label = f"{user.name}@{user.host}"
+    query = "SELECT Priv FROM mysql.global_priv WHERE User = %s AND Host = %s"
+    remarks = []
+    for row in sql.read(query, user.name, user.host, ignore_pending=True):
+        account = json.loads(row["Priv"])
+        if account.get("account_locked"):
+            remarks.append(f"{label} is locked and cannot log in. Use ALTER USER with ACCOUNT UNLOCK.")
+        if account.get("password_last_changed") == 0:  # PASSWORD EXPIRE
+            remarks.append(f"The password of {label} has expired. Declare a new one, or set it again with ALTER USER.")
+    return remarks
 
 
 def _ensure_socket_login(sql: MySqlClient) -> None:

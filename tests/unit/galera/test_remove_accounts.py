@@ -8,9 +8,9 @@ import pytest
 from nornir.core.inventory import ConnectionOptions
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
-from nornir_stack import Chain, Secret, Stage, bind, hosts
+from nornir_stack import Chain, Secret, Stage, bind, hosts, survey
 from nornir_stack.tasks.galera.remove_accounts import drop_former_accounts
-from nornir_stack.tasks.galera.setup.accounts import sync_accounts
+from nornir_stack.tasks.galera.setup.accounts import account_differences, sync_accounts
 from nornir_stack.tasks.galera.setup.privileges import parse_shown_grant, split_privileges
 from tests.unit.connections.test_mysql import Server
 from tests.unit.fleets import fleet
@@ -86,3 +86,16 @@ def test_an_escaped_wildcard(server: Server, privilege: str) -> None:
     rows = ask(server, f"SELECT HEX(Db) FROM mysql.db WHERE User = '{privilege}'")  # noqa: S608
     assert [bytes.fromhex(name) for name in rows] == [rb"my-a\_b"]
     assert run(now, bind(sync_accounts)) == ("", False)
+
+
+def test_a_user_that_cannot_log_in(server: Server) -> None:
+    """A declared user that is locked, or whose password has expired, is named."""
+    nornir = declared(server, "SELECT ON shop.*", name="idle")
+    assert run(nornir, bind(sync_accounts)) == ("", True)
+
+    def remarks() -> list[str]:
+        return [one.partition(".")[0] for one in survey(nornir, account_differences, hosts("db1"))["db1"] if "idle@" in one]
+
+    assert remarks() == []
+    ask(server, "ALTER USER idle ACCOUNT LOCK PASSWORD EXPIRE")
+    assert remarks() == ["idle@% is locked and cannot log in", "The password of idle@% has expired"]
