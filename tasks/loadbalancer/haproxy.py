@@ -1,4 +1,4 @@
-"""Install HAProxy, write its configuration, and reload it. Connections and server states survive a reload."""
+"""Install HAProxy, write its configuration, and reload it. Server states and balanced connections survive a reload."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import (
     read_foreign_part,
     render_config,
 )
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import parse_states, query_socket, read_socket
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessions, parse_states, query_socket, read_socket
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, virtual_address
 from nornir_stack.tasks.system.facts import get_family
@@ -157,8 +157,13 @@ def reload_or_restore(node: Node, mine: LoadBalancer, unit: str, text: str, *, b
 
     `haproxy -c` does not find all errors, such as a port that another program uses.
     """
+
+    def reload() -> None:
+        with ending_writer_sessions(node, mine):
+            _reload(node, mine, unit, text)
+
     try:
-        node.gate.change(f"reload {unit} and keep server states", lambda: _reload(node, mine, unit, text), idempotent=True)
+        node.gate.change(f"reload {unit} and keep server states", reload, idempotent=True)
     except RefusedError:
         if before:
             node.write_file(CONFIG, before)

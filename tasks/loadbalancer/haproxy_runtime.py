@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import csv
+import re
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
@@ -11,7 +13,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
     from nornir.core.task import Task
 
@@ -108,15 +110,43 @@ def set_server(task: Task, *, server: str, state: AdminState) -> Result[tuple[st
     if not found:
         names = ", ".join(sorted({backend.name for backend in known})) or "none"
         raise RefusedError(f"{node.name}: no listener has the backend {server!r}. Backends: {names}.")
-    writers = {name for name, listener in mine.listeners.items() if listener.mode == "single-writer"}
     for backend in found:
         if backend.state != state:
             target = f"{backend.listener}/{server}"
             lines = [f"set server {target} state {state}"]
-            if state == "drain" and backend.listener in writers:
+            if state == "drain" and backend.listener in _writer_listeners(mine):
                 lines.append(f"shutdown sessions server {target}")
             change_state(node, mine, lines, diff=f"--- {target}\n+++ {target}\n-{backend.state}\n+{state}\n")
     return node.result(tuple(backend.listener for backend in found))
+
+
+def _writer_listeners(mine: LoadBalancer) -> set[str]:
+    return {name for name, listener in mine.listeners.items() if listener.mode == "single-writer"}
+
+
+@contextmanager
+def ending_writer_sessions(node: Node, mine: LoadBalancer) -> Iterator[None]:
+    """End the sessions of single-writer listeners in the old process, after the reload in this block.
+
+    The old process runs no health checks and has no socket. Its sessions would stay on their member when the writer changes. So
+    connect before the reload. The old process refuses `shutdown sessions server`, because its listeners are stopped.
+    """
+    with node.connection.open_socket(mine.stats_socket) as link:
+        link.settimeout(_ANSWER_SECONDS)
+
+        def ask(line: str) -> str:
+            link.sendall(f"{line}\n".encode())
+            answer = b""
+            while not answer.endswith(b"\n> ") and (piece := link.recv(1 << 16)):
+                answer += piece
+            return answer.decode("utf-8", "replace")
+
+        ask("prompt")
+        ask("set timeout cli 120")
+        yield
+        for session, listener in re.findall(r"^(0x\w+): .* be=(\S+)", ask("show sess"), re.MULTILINE):
+            if listener in _writer_listeners(mine):
+                ask(f"shutdown session {session}")
 
 
 def backend_problems(survey: Survey[HaproxyState]) -> list[str]:

@@ -4,13 +4,20 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.loadbalancer.haproxy import TMPFILES, create_socket_folder, reload_or_restore
 from nornir_stack.tasks.loadbalancer.haproxy_config import CONFIG
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessions
+
+# `show sess` of HAProxy 2.6, without the ends of the lines.
+SESSIONS = b"""0x55a53d323600: proto=tcpv4 src=10.0.0.31:42092 fe=reads be=reads srv=db1 ts=00 epoch=0 age=2s
+0x55a53d44d7f0: proto=tcpv4 src=10.0.0.31:52060 fe=writes be=writes srv=db1 ts=00 epoch=0 age=2s
+0x55a53d44dfa0: proto=unix_stream src=unix:1 fe=GLOBAL be=<NONE> srv=<none> ts=00 epoch=0 age=0s
+"""
 
 
 @pytest.mark.parametrize(
@@ -48,3 +55,14 @@ def test_a_failed_reload_restores_the_file() -> None:
     with pytest.raises(RefusedError, match="cannot bind"):
         reload_or_restore(node, Mock(), "haproxy.service", "new", before="old")
     node.write_file.assert_called_once_with(CONFIG, "old")
+
+
+def test_no_session_of_the_writer_stays_in_the_old_process() -> None:
+    """The old process would not move these sessions to the next writer. They end after the reload, and other sessions stay."""
+    node = MagicMock()
+    link = node.connection.open_socket().__enter__()
+    link.recv.side_effect = lambda _: (SESSIONS if link.sendall.call_args.args == (b"show sess\n",) else b"") + b"\n> "
+    mine = Mock(listeners={"reads": Mock(mode="balanced"), "writes": Mock(mode="single-writer")})
+    with ending_writer_sessions(node, mine):
+        link.sendall.reset_mock()
+    assert [call.args[0] for call in link.sendall.call_args_list] == [b"show sess\n", b"shutdown session 0x55a53d44d7f0\n"]
