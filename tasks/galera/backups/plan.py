@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Survey
@@ -191,8 +192,11 @@ def _choose_base(survey: Survey[BackupInputs], usable: Sequence[str], storage_ho
 
 
 def _first_binlog(survey: Survey[BackupInputs], member: str) -> str:
-    """Return the binary log at which the member's last backup ends, if the log still exists."""
-    existing = {name for name, _ in survey[member].binlogs}
+    """Return the binary log at which the member's last backup ends, if this log and all later ones still exist.
+
+    The server lists a log that was deleted with `rm`, with the size 0.
+    """
+    existing = {name for name, _ in takewhile(lambda log: log[1] > 0, reversed(survey[member].binlogs))}
     own = [one for _, one in _all_backups(survey) if one.member == member and one.binlog in existing]
     return max(own, key=lambda one: one.label).binlog if own else ""
 

@@ -449,6 +449,15 @@ def test_manifest_from_the_files_of_the_tool() -> None:
         build_manifest(TOLD.replace("galera_info", "other"), choice, cluster="t", server_start="")
 
 
+@pytest.mark.parametrize(("sizes", "first"), [((0, 9, 9, 9), "mysql-bin.000013"), ((0, 0, 0, 9), ""), ((9, 9, 0, 9), "")])
+def test_binary_logs_that_were_deleted_by_hand(sizes: tuple[int, ...], first: str) -> None:
+    """The server still lists them, with the size 0. The next backup does not try to copy them."""
+    before = seen(shelves={"db1": shelf(), "db2": shelf(), "db3": shelf(ONE)})
+    logs = tuple((f"mysql-bin.{number:06}", size) for number, size in enumerate(sizes, 12))
+    after = replace(before, answers={**before, "db3": replace(before["db3"], binlogs=logs)})
+    assert choose_source(after).first_binlog == first
+
+
 def test_sizes() -> None:
     """The probe prints the size of the data, whether root can log in, and the binary logs."""
     assert parse_sizes("data 100\nlogin\nlog 385 mysql-bin.000001\n") == (102400, True, (("mysql-bin.000001", 385),))
