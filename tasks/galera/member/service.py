@@ -31,9 +31,10 @@ _WAIT_FOR_UPGRADE = PROCESSES + Path(__file__).with_name("wait_for_mariadb_upgra
 _FINGERPRINT = r"""
 find -H "$1" -xdev -type f ! -name galera.cache ! -name '*.err' ! -name '*.log' -printf '%s %T@ %p\n' 2>/dev/null | cksum
 """
-# The server's errors since this start. Only rsync reports a full disk.
+# The server's errors since this start. Only rsync reports a full disk. The last step of an SST has a separate log.
 _READ_ERRORS = r"""
 journalctl -u "$1" -n 400 --no-pager -o cat 2>/dev/null | grep -E '\[ERROR\]|FATAL|No space left on device' | tail -n 6
+grep -s 'Error: ' "$2/mariabackup.move.log"
 """
 
 
@@ -111,7 +112,8 @@ def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "",
     if node.dry_run or done.ok:
         wait_for_mariadb_upgrade(node)
         return node.result(lambda: wait_for_transition(node))
-    errors = node.read(sh(_READ_ERRORS, unit, label=f"journal of {unit}"), exit_codes=None).stdout.strip()
+    datadir = get_member_settings(node)[0].datadir
+    errors = node.read(sh(_READ_ERRORS, unit, datadir, label=f"journal of {unit}"), exit_codes=None).stdout.strip()
     node.change("systemctl", "stop", unit, exit_codes=None, diff=f"-{node.name} keeps trying to start")
     first = done.stderr.strip().partition("\n")[0]
     raise CommandError(replace(done, err=f"{first}\n{errors}".encode("utf-8", "surrogateescape")))

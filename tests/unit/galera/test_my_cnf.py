@@ -69,7 +69,12 @@ def test_an_sst_needs_no_password() -> None:
     """mariabackup logs in as the system user mysql, by the socket of the donor. The file has no secret."""
     product = PRODUCTS["mariadb", "debian"]
     text = mycnf.render_config(galera(), product, name="db1", members=MEMBERS, memory=MIB, cpus=1)
-    assert read_back(text, "sst") == {"wsrep_sst_auth": "mysql:"}
+    assert read_back(text, "sst")["wsrep_sst_auth"] == "mysql:"
+
+
+def test_a_failed_sst_is_noticed() -> None:
+    """Debian switches syslog on. The SST script then pipes mariabackup into logger, and loses its exit code."""
+    assert config()["sst"]["sst-syslog"] == "-1"
 
 
 @pytest.mark.parametrize("path", ["/ca.pem;pc.ignore_sb=true", '/ca".pem', "/ca$(reboot)", "/a b", "ca.pem"])
