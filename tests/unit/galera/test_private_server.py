@@ -42,3 +42,10 @@ def test_options_of_other_clients(tmp_path: Path) -> None:
 def test_statements_have_no_time_limit(tmp_path: Path) -> None:
     """The limit for the applications of the cluster does not end the count of a large table."""
     assert ask(tmp_path, "SELECT @@max_statement_time = 0") == "1\n"
+
+
+def test_a_new_table_stays_in_the_data_folder(tmp_path: Path) -> None:
+    """A binary log may create a table with DATA DIRECTORY. That folder belongs to the running server."""
+    (far := tmp_path / "far").mkdir()
+    ask(tmp_path, f"CREATE DATABASE shop; CREATE TABLE shop.far (id INT) DATA DIRECTORY = '{far}'")
+    assert list(tmp_path.rglob("far.ibd")) == [tmp_path / "data/shop/far.ibd"]
