@@ -2,12 +2,14 @@
 # Start and stop a private server on the prepared data. It has a socket in its folder, but no network, no Galera and no binary log.
 # The caller sets $run, the folder of this run, and $stage, the staging folder.
 # mariadb-admin and mariadb-binlog read no option files: they reject options under [client] that only `mariadb` accepts (MySQL bug 68313).
-# Without --skip-symbolic-links, DATA DIRECTORY in a binary log would create a file among those of the running server.
+# The option files may name other folders, which belong to the running server. So may DATA DIRECTORY in a binary log, which
+# --skip-symbolic-links switches off.
 start_server() {
     data=$stage/data socket=$stage/data/private.sock
     chmod 0711 -- "$stage" && chown -R mysql:mysql -- "$data" && chmod 0750 -- "$data" || return
     server=$(command -v mariadbd || command -v mysqld) || return
     runuser -u mysql -- "$server" --datadir="$data" --wsrep-on=OFF --wsrep-provider=none --skip-networking --socket="$socket" \
+        --innodb-data-home-dir="$data" --innodb-log-group-home-dir="$data" --innodb-undo-directory="$data" --aria-log-dir-path="$data" \
         --pid-file="$data/private.pid" --skip-log-bin --event-scheduler=OFF --skip-slave-start --innodb-buffer-pool-size=128M \
         --max-allowed-packet=1G --max-statement-time=0 --skip-symbolic-links --log-error="$data/private.err" >/dev/null 2>&1 &
     pid=$!

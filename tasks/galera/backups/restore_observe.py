@@ -39,6 +39,7 @@ def observe_restore(task: Task, *, folder: str, storage_host: str = "") -> Resul
     output = node.read(sh(_OBSERVE, find_datadir(node), PLACED, label="read what an earlier restore left")).stdout
     values = parse_lists(output)
     staged, placed = (parse_marker("".join(values[word])) for word in ("staged", "placed"))
+    logs, elsewhere = tuple(values["log"]), tuple(values["elsewhere"])
     return node.result(
-        RestoreInputs(inputs, galera.cluster_name, members, tuple(values["log"]), "mounted" in values, staged, placed)
+        RestoreInputs(inputs, galera.cluster_name, members, logs, "mounted" in values, staged, placed, elsewhere)
     )

@@ -3,6 +3,11 @@
 # The index has the names of the binary logs, also while the server is stopped.
 export LC_ALL=C
 if mountpoint -q -- "$1"; then echo mounted; fi
+my_print_defaults --mysqld 2>/dev/null |
+    grep -E '^--(loose.)?(innodb.(data.home.dir|log.group.home.dir|undo.directory)|aria.log.dir.path)=' |
+    while IFS= read -r option; do
+        [ "$(cd -- "$1" 2>/dev/null; readlink -m -- "${option#*=}")" = "$(readlink -m -- "$1")" ] || echo "elsewhere ${option#--}"
+    done
 for file in "$1"/*-bin.index; do
     [ -f "$file" ] || continue
     while read -r name; do [ ! -f "$1/${name##*/}" ] || echo "log ${name##*/}"; done <"$file"

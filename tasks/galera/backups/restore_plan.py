@@ -69,6 +69,7 @@ class RestoreInputs:
         is_mount_point: Whether a disk is mounted at the data directory. Such a directory cannot be renamed.
         staged: Marker of an earlier run that prepared the data next to the data directory.
         placed: Marker of an earlier run that replaced the data directory.
+        other_folders: Options that keep files of the storage engines outside of the data directory.
     """
 
     inputs: BackupInputs = field(default_factory=BackupInputs)
@@ -78,6 +79,7 @@ class RestoreInputs:
     is_mount_point: bool = False
     staged: RestoreMarker | None = None
     placed: RestoreMarker | None = None
+    other_folders: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -273,6 +275,11 @@ def _choose_member(
         raise RefusedError(
             f"{member}: a disk is mounted at the data directory, so its old data cannot be kept. Set galera.datadir to a folder on"
             " that disk."
+        )
+    if options := survey[member].other_folders:
+        raise RefusedError(
+            f"{member}: a restore replaces only the data directory, but the server also uses {', '.join(options)}. Remove these"
+            " options from its configuration for the restore."
         )
     return member
 

@@ -16,10 +16,15 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 pytestmark = [needs("mariadbd", "mariadb", "mariadb-admin"), pytest.mark.slow]
-# The server runs as the user of the test, with a time limit for statements as its only option.
+# The server runs as the user of the test, with a time limit for statements and folders of a running server as its only options.
 SCRIPT = """
 chown() { :; }
-runuser() { server=$4; shift 4; exec "$server" --no-defaults --user=root --max-statement-time=0.01 "$@"; }
+runuser() {
+    server=$4; shift 4
+    mkdir "$run/live"
+    exec "$server" --no-defaults --user=root --max-statement-time=0.01 --innodb-data-home-dir="$run/live" \\
+        --innodb-log-group-home-dir="$run/live" --innodb-undo-directory="$run/live" --aria-log-dir-path="$run/live" "$@"
+}
 sleep() { [ "$try" -lt 150 ] || try=3000; command sleep "$@"; }
 run=$1 stage=$1
 """ + (ROOT / "tasks/galera/backups/private_server.sh").read_text()
@@ -49,3 +54,9 @@ def test_a_new_table_stays_in_the_data_folder(tmp_path: Path) -> None:
     (far := tmp_path / "far").mkdir()
     ask(tmp_path, f"CREATE DATABASE shop; CREATE TABLE shop.far (id INT) DATA DIRECTORY = '{far}'")
     assert list(tmp_path.rglob("far.ibd")) == [tmp_path / "data/shop/far.ibd"]
+
+
+def test_folders_of_the_running_server(tmp_path: Path) -> None:
+    """The options of the member may keep logs and the system tablespace in other folders. The private server does not use these."""
+    ask(tmp_path, "SELECT 1")
+    assert list((tmp_path / "live").iterdir()) == []

@@ -300,6 +300,13 @@ def test_missing_requirements() -> None:
         decide_restore(seen(EMPTY, db3=RestoreInputs(is_mount_point=True)), RestoreRequest(backup=FULL.label))
 
 
+def test_files_outside_of_the_data_directory() -> None:
+    """The server would start with the restored tables and its old system tablespace."""
+    split = RestoreInputs(other_folders=("innodb_data_home_dir=/srv/sys",))
+    with pytest.raises(RefusedError, match=r"db3: .* also uses innodb_data_home_dir=/srv/sys"):
+        decide_restore(seen(EMPTY, db3=split), RestoreRequest(backup=FULL.label))
+
+
 def test_which_member_is_restored() -> None:
     """The named member gets the backup.
 
