@@ -102,6 +102,7 @@ def plan_copy(
         "copy",
         *private_restore_stages(plan, folder=folder, identity=identity),
         Stage("copy tables", [copy], hosts(plan.member)),
+        Plan("warnings", read_warnings, _warn, hosts(plan.member)),
         Stage("clean up", [clean_up], hosts(plan.member), always=True),
         reasons=[f"Restore {source} from {plan.label} on {plan.place} into the new database {target}, by {plan.member}."],
     )
@@ -121,6 +122,17 @@ def copy_tables(
     values = (staging_folder(node), database, table, target, comment, fullest, str(free >> 20))
     run_transient_unit(node, UNIT, _COPY, *values, description=f"copy {comment} into {target}", diff=f"+database {target}\n")
     return node.result()
+
+
+def read_warnings(task: Task) -> Result[tuple[str, ...]]:
+    """Return a sentence for each view or table that the copy does not have on all members."""
+    node = Node(task)
+    text = node.read_file(f"{staging_folder(node)}/warnings.txt", ignore_pending=True) or ""
+    return node.result(tuple(text.splitlines()))
+
+
+def _warn(survey: Survey[tuple[str, ...]]) -> Chain:
+    return Chain("warnings", warnings=[f"{host}: {line}" for host, lines in survey.items() for line in lines])
 
 
 def clean_up(task: Task) -> Result[None]:

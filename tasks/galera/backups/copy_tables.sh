@@ -1,12 +1,18 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Start a private server on the prepared data, and copy a database into a new one of the cluster. $1: folder of this run, $2: staging
 # folder, $3: database in the backup, $4: its only table to copy, or '', $5: new database, $6: its comment when it is complete,
-# $7: the member with the least free disk space, $8: its MiB.
+# $7: the member with the least free disk space, $8: its MiB. Warnings go to the file warnings.txt in the staging folder.
 run=$1 stage=$2 database=$3 table=$4 target=$5 comment=$6 fullest=$7 free=$8
 export LC_ALL=C
 umask 077
 cd -- "$stage" && start_server || exit
 sql() { mariadb --user=root -N -B -e "$1" 2>>"$run/sql.log"; }
+# Print the names of the tables in the backup that match the condition $1.
+names() {
+    mariadb --user=root --socket="$socket" --default-character-set=utf8mb4 -N -B --raw 2>>"$run/dump.log" <<END
+SELECT table_name FROM information_schema.tables WHERE table_schema = '$database' AND '$table' IN ('', table_name) AND $1;
+END
+}
 # Each member writes the tables, and their rows again to its binary log. A tenth is reserve.
 fits() {
     needed=$(mariadb --user=root --socket="$socket" -N -B 2>"$run/size.log" <<END
@@ -31,15 +37,31 @@ WHERE table_schema = '$database' AND '$table' IN ('', table_name) AND table_type
 ) LIMIT 1;
 END
     ) || return
-    { mariadb-dump --user=root --socket="$socket" --single-transaction --skip-add-locks --skip-disable-keys --skip-triggers \
+    names "table_type = 'VIEW' AND LENGTH('$table') = 0" >views || return
+    set --
+    while IFS= read -r name; do set -- "$@" "--ignore-table=$database.$name"; done <views
+    { mariadb-dump "$@" --user=root --socket="$socket" --single-transaction --skip-add-locks --skip-disable-keys --skip-triggers \
         --skip-no-autocommit --max-allowed-packet=1G ${history:+"$history"} -- "$database" ${table:+"$table"} 2>"$run/dump.log" ||
         : >"$run/failed"; } |
         mariadb --user=root --max-allowed-packet=1G --init-command='SET max_statement_time = 0' "$target" 2>"$run/load.log" &&
         [ ! -e "$run/failed" ]
 }
+# A view fails if it uses a function of the database, or a table that was dropped. The tables are useful without it.
+load_views() {
+    set --
+    while IFS= read -r name; do set -- "$@" "$name"; done <views
+    [ "$#" != 0 ] || return 0
+    mariadb-dump --user=root --socket="$socket" --force --skip-lock-tables -- "$database" "$@" 2>/dev/null |
+        mariadb --user=root --force "$target" 2>/dev/null
+    mariadb --user=root --default-character-set=utf8mb4 -N -B --raw -e 'SHOW TABLES' "$target" >copied 2>>"$run/sql.log" || return
+    grep -vxF -f copied views | sed 's/.*/The view & was not copied. It may use a stored function, or a table that does not exist./'
+}
+warn_of_engines() {
+    names "engine <> 'InnoDB'" | sed 's/.*/Galera does not replicate the table &, because it does not use InnoDB. Read its rows on this member./'
+}
 # An interrupted run left a database with this comment. Any other database of this name stays, and CREATE fails.
 state=$(sql "SELECT schema_comment FROM information_schema.schemata WHERE schema_name = '$target'")
 [ "$state" != 'unfinished restore' ] || sql "DROP DATABASE \`$target\`"
-fits && sql "CREATE DATABASE \`$target\` COMMENT 'unfinished restore'" && load && sql "ALTER DATABASE \`$target\` COMMENT '$comment'" ||
-    : >"$run/failed"
+fits && sql "CREATE DATABASE \`$target\` COMMENT 'unfinished restore'" && load && { load_views && warn_of_engines; } >warnings.txt &&
+    sql "ALTER DATABASE \`$target\` COMMENT '$comment'" || : >"$run/failed"
 stop_server

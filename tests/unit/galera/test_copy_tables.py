@@ -95,3 +95,21 @@ def test_the_history_of_a_table(servers: tuple[Server, Server], tmp_path: Path, 
     ask(servers[0], "DROP TABLE shop.prices")
     assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
     assert ask(servers[1], f"SELECT n FROM {target}.prices FOR SYSTEM_TIME ALL ORDER BY n") == rows  # noqa: S608
+
+
+def test_what_is_not_copied_is_named(servers: tuple[Server, Server], tmp_path: Path) -> None:
+    """A view that needs a function or a dropped table does not stop the copy. Galera does not replicate the rows of Aria tables."""
+    ask(
+        servers[0],
+        "USE shop; CREATE FUNCTION one() RETURNS INT RETURN 1; CREATE VIEW `a call` AS SELECT one(); CREATE TABLE gone (id INT);"
+        " CREATE VIEW broken AS SELECT id FROM gone; DROP TABLE gone; CREATE TABLE flows (id INT) ENGINE = Aria",
+    )
+    done = copy(servers, tmp_path, "", "partly")
+    ask(servers[0], "USE shop; DROP FUNCTION one; DROP VIEW `a call`, broken; DROP TABLE flows")
+    assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
+    assert ask(servers[1], "SHOW TABLES FROM partly; SELECT * FROM partly.few") == "few\nflows\nlog\norders\n1\n"
+    assert sorted(line.partition(".")[0] for line in (tmp_path / "warnings.txt").read_text().splitlines()) == [
+        "Galera does not replicate the table flows, because it does not use InnoDB",
+        "The view a call was not copied",
+        "The view broken was not copied",
+    ]
