@@ -26,7 +26,8 @@ _SHOWN = {
 def read_grants(sql: MySqlClient, user: str, host: str) -> list[str]:
     """Return the grants of an account, such as "SELECT ON `shop`.*"."""
     rows = sql.read("SHOW GRANTS FOR %s@%s", user, host, ignore_pending=True)
-    return [parse_shown_grant(str(value)) for row in rows for value in row.values()]
+    lines = [str(value) for row in rows for value in row.values()]
+    return [parse_shown_grant(line) for line in lines if not line.startswith("SET DEFAULT ROLE")]
 
 
 def parse_shown_grant(line: str) -> str:
@@ -55,7 +56,7 @@ def undeclared_grants(declared: Sequence[str], have: frozenset[tuple[str, str]])
     wanted = {one for grant in declared for one in parse_privileges(grant)}
     wanted |= {(what, one[1]) for what, target in wanted for one in have if unescaped(one)[1] == target}
     return sorted(
-        f"{what} ON {target}"
+        f"{what} ON {target}" if target else f"the role {what}"
         for what, target in have - wanted
         if what != "USAGE" and ((ALL, target) not in wanted or what == OPTION)
     )
@@ -71,7 +72,9 @@ def parse_privileges(grant: str) -> frozenset[tuple[str, str]]:
     """
     plain = re.sub(r"\s+", " ", unquote(grant)).strip()
     found = _GRANT.fullmatch(plain)
-    what, target, option = found.groups() if found else (plain, "", None)
+    if not found:  # a role
+        return frozenset({(plain, "")})
+    what, target, option = found.groups()
     words = {
         f"{name.strip().upper()}{column and f' ({column.strip()})'}"
         for name, columns in re.findall(r"([^,(]+)(?:\(([^)]*)\))?", what)

@@ -16,6 +16,7 @@ from nornir_stack.tasks.galera.setup.privileges import (
     parse_privileges,
     parse_shown_grant,
     raw_targets,
+    read_grants,
     split_privileges,
     undeclared_grants,
 )
@@ -163,3 +164,10 @@ def test_grants_that_are_not_in_the_inventory() -> None:
     assert undeclared_grants(["SELECT ON shop.*"], have) == ["DELETE ON shop.*", "GRANT OPTION ON shop.*"]
     assert undeclared_grants(["ALL ON shop.*"], have) == ["GRANT OPTION ON shop.*"]
     assert undeclared_grants(["ALL ON a_b.*"], split_privileges([r"SELECT ON `a\_b`.*"])) == []
+
+
+def test_a_role_is_named_as_a_role() -> None:
+    """SHOW GRANTS of MariaDB 10.11 also prints roles, and a statement for the default role."""
+    sql = Mock()
+    sql.read.return_value = [{"Grants": "GRANT `audit` TO `app`@`%`"}, {"Grants": "SET DEFAULT ROLE `audit` FOR `app`@`%`"}]
+    assert undeclared_grants([], split_privileges(read_grants(sql, "app", "%"))) == ["the role audit"]
