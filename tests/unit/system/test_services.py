@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -48,6 +49,14 @@ MASKED = replace(DOWN, load_state="masked", file_state="masked")
 def test_systemctl_verbs(unit: UnitState, arguments: dict[str, Any], verbs: tuple[str, ...]) -> None:
     """The verbs are in a working order. A state that ends with the next boot is not enough."""
     assert systemctl_verbs(unit, **{"state": None, "enabled": None, "masked": None, **arguments}) == verbs
+
+
+@pytest.mark.parametrize(("state", "resets"), [("failed", 1), ("inactive", 0)])
+def test_the_start_limit_of_a_failed_service(state: str, resets: int) -> None:
+    """After five failures, systemd refuses the next start, although the cause is repaired."""
+    node = Mock()
+    services._run_systemctl(node, "start", replace(DOWN, active_state=state))
+    assert [call.args[1:2] for call in node.change.call_args_list] == [("reset-failed",)] * resets + [()]
 
 
 def test_a_masked_service_does_not_start() -> None:
