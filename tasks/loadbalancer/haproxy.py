@@ -55,7 +55,7 @@ def haproxy(task: Task) -> Result[str]:
     foreign = read_foreign_part(before)
     if conflicts := find_port_conflicts(mine, foreign):
         raise RefusedError(f"{node.name}: {CONFIG}: {'; '.join(conflicts)}. Remove the section, or use another port.")
-    text = render_config(task.host, task.nornir.inventory, foreign)
+    text = render_config(task.host, task.nornir.inventory, foreign, before)
     unit = get_family(node).unit("haproxy")
     state = service_status(task, unit=unit).value
     packages(task, present=get_family(node).packages_of("haproxy"), no_start=True)

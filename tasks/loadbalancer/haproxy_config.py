@@ -32,6 +32,7 @@ _BEGIN = "# Written by nornir_stack (loadbalancer.haproxy) from the inventory."
 _END = "# End of the part that nornir_stack wrote."
 _OUR_PART = re.compile(rf"^{re.escape(_BEGIN)}.*?(^{re.escape(_END)}\n?|\Z)", re.DOTALL | re.MULTILINE)
 _PROXY = re.compile(r"^\s*(frontend|listen|backend)\s", re.MULTILINE)
+_GLOBAL = re.compile(r"^\s*global\b", re.MULTILINE)
 _TEMPLATES = Path(__file__).with_name("templates")
 
 
@@ -83,7 +84,7 @@ def read_foreign_part(text: str) -> str:
     return f"{foreign}\n" if _PROXY.search(foreign) else ""
 
 
-def render_config(host: Host, inventory: Inventory, foreign: str = "") -> str:
+def render_config(host: Host, inventory: Inventory, foreign: str = "", before: str = "") -> str:
     """Return the text of haproxy.cfg for a load balancer.
 
     Args:
@@ -91,6 +92,7 @@ def render_config(host: Host, inventory: Inventory, foreign: str = "") -> str:
         inventory: Its inventory.
         foreign: What others wrote in the file. It comes first. Our sections then have their own defaults, and change no global
             setting.
+        before: The present file. If our part has the global settings, it keeps them until others write a global section.
 
     Raises:
         UsageError: A listener has no backends, or the inventory has errors.
@@ -104,7 +106,7 @@ def render_config(host: Host, inventory: Inventory, foreign: str = "") -> str:
         "listeners": _share_checks(listeners),
         "begin": _BEGIN,
         "end": _END,
-        "foreign": foreign,
+        "sets_globals": not foreign or (f"\n    chroot {CHROOT}\n" in before and not _GLOBAL.search(foreign)),
         "metrics_port": METRICS_PORT,
         "metrics_clients": _metrics_clients(inventory, foreign),
         "has_socket": any(line.split()[:3] == ["stats", "socket", mine.stats_socket] for line in foreign.splitlines()),

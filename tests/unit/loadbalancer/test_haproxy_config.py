@@ -82,7 +82,7 @@ def test_monitoring_hosts_may_read_the_metrics() -> None:
 def merged(text: str) -> str:
     """Return the file that a run writes where the host has `text`."""
     known = inventory(TWO)
-    return render_config(known.hosts["lb1"], known, read_foreign_part(text))
+    return render_config(known.hosts["lb1"], known, read_foreign_part(text), text)
 
 
 def test_sections_of_others_stay_in_the_file() -> None:
@@ -94,6 +94,16 @@ def test_sections_of_others_stay_in_the_file() -> None:
     assert later.index("frontend blog") < later.index("listen reads")
     assert later.startswith(SHOP)
     assert merged(later) == later
+
+
+def test_a_new_section_keeps_the_global_settings() -> None:
+    """HAProxy would otherwise run as root, without a log. A file that never had these settings does not get them."""
+    section = "listen stats\n    bind :8404"
+    later = merged(merged("") + section)
+    assert "user haproxy" in later
+    assert merged(later) == later
+    assert "user haproxy" not in merged(section)
+    assert "user haproxy" not in merged(f"global\n    maxconn 9\n{later}")
 
 
 def test_a_file_that_serves_nothing_is_replaced() -> None:
