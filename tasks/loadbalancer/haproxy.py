@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Node, RefusedError, command, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import (
+    CHROOT,
     CONFIG,
     STATE_FILE,
     find_port_conflicts,
@@ -58,7 +59,9 @@ def haproxy(task: Task) -> Result[str]:
     text = render_config(task.host, task.nornir.inventory, foreign, before)
     unit = get_family(node).unit("haproxy")
     state = service_status(task, unit=unit).value
-    packages(task, present=get_family(node).packages_of("haproxy"), no_start=True)
+    if not packages(task, present=get_family(node).packages_of("haproxy"), no_start=True).changed and not before:
+        for folder in (CONFIG.rpartition("/")[0], CHROOT):  # a cleanup may have deleted them, and left the package
+            node.make_directory(folder)
     if get_family(node).name == "redhat":
         create_socket_folder(node, mine)
     info = read_socket(node, mine, "show info", ignore_pending=True)

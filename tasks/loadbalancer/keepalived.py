@@ -81,6 +81,8 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     node.run_task(packages, present=[*get_family(node).packages_of("keepalived"), "socat"], no_start=True)
     _write_scripts(node, mine, pair, probe)
     before = node.read_file(CONFIG, ignore_pending=True)
+    if before is None and not node.dry_run:  # the package has the folder, but a cleanup may have deleted it
+        node.make_directory(CONFIG.rpartition("/")[0])
     node.write_file(CONFIG, text, mode="0600", ignore_pending=True)
     outdated = bool(probe.loaded) and probe.loaded != hashlib.sha256(text.encode()).hexdigest()
     must_wait = outdated and not probe.has_address and not same_vrrp_dialect(before, text)
