@@ -8,6 +8,9 @@ shift 3
 nic=$(ip -o -4 address show to "$own" | { read -r _ name _; echo "$name"; })
 [ -z "$nic" ] || echo "interface $nic"
 [ ! -e "$loaded" ] || { read -r sum _ <"$loaded"; echo "loaded $sum"; }
+# The folders of keepalived's scripts that others than root may change.
+find /usr/local /usr/local/sbin -maxdepth 0 -type d \( ! -user root -o ! -perm -1000 \( -perm -002 -o -perm -020 ! -group root \) \) \
+    -printf 'writable %p\n' 2>/dev/null
 if ip -o -4 address show to "$virtual" | grep -q .; then echo present; else set -- "$virtual" "$@"; fi
 if [ -n "$nic" ]; then
     for address; do ping -c 1 -W 1 "$address" >/dev/null 2>&1 & done

@@ -51,6 +51,7 @@ class VrrpProbe:
         loaded: Checksum of the configuration that keepalived loaded last.
         neighbours: MAC address by IP address.
         routers: IP address by virtual router ID, for other virtual routers in the network.
+        writable: Folders above keepalived's scripts that others than root may change.
     """
 
     interface: str = ""
@@ -58,6 +59,7 @@ class VrrpProbe:
     loaded: str = ""
     neighbours: Mapping[str, str] = field(default_factory=dict)
     routers: Mapping[int, str] = field(default_factory=dict)
+    writable: tuple[str, ...] = ()
 
 
 def find_pair(name: str, inventory: Inventory) -> VrrpPair:
@@ -128,11 +130,17 @@ def parse_probe(text: str) -> VrrpProbe:
         loaded="".join(values["loaded"][:1]),
         neighbours=dict(value.split(" ", 1) for value in values["neighbour"]),
         routers={int(number, 16): address for number, address in routers.items()},
+        writable=tuple(values["writable"]),
     )
 
 
 def check_conflicts(pair: VrrpPair, probe: VrrpProbe) -> None:
-    """Raise RefusedError if another host has the virtual IP or the router ID."""
+    """Raise RefusedError if another host has the virtual IP or the router ID, or if keepalived would disable its scripts."""
+    if folders := " ".join(probe.writable):
+        raise RefusedError(
+            f"{pair.name}: keepalived would not check HAProxy, because others than root may change the folder of its scripts. Run"
+            f" 'chown root:root {folders}' and 'chmod go-w {folders}'."
+        )
     if not probe.interface:
         raise RefusedError(
             f"{pair.name}: no interface has the address {pair.own}. Set loadbalancer.address to this host's address in the network"

@@ -252,3 +252,10 @@ def test_who_may_give_the_address_away() -> None:
         "lb1: keepalived does not run",
         "no load balancer has the virtual IP 10.0.0.20",
     ]
+
+
+def test_a_folder_that_makes_the_scripts_unsafe() -> None:
+    """On old Debian installations the group staff may write to /usr/local. keepalived then runs without its check of HAProxy."""
+    probe = parse_probe("interface eth0\nwritable /usr/local\nwritable /usr/local/sbin\n")
+    with pytest.raises(RefusedError, match="chown root:root /usr/local /usr/local/sbin"):
+        check_conflicts(find_pair("lb1", inventory(balancer(), balancer())), probe)
