@@ -43,7 +43,7 @@ END
     { mariadb-dump "$@" --user=root --socket="$socket" --single-transaction --skip-add-locks --skip-disable-keys --skip-triggers \
         --skip-no-autocommit --max-allowed-packet=1G ${history:+"$history"} -- "$database" ${table:+"$table"} 2>"$run/dump.log" ||
         : >"$run/failed"; } |
-        mariadb --user=root --max-allowed-packet=1G --init-command='SET max_statement_time = 0' "$target" 2>"$run/load.log" &&
+        mariadb --user=root --max-allowed-packet=1G --init-command='SET max_statement_time = 0, autocommit = 1' "$target" 2>"$run/load.log" &&
         [ ! -e "$run/failed" ]
 }
 # A view fails if it uses a function of the database, or a table that was dropped. The tables are useful without it.

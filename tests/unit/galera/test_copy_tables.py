@@ -113,3 +113,12 @@ def test_what_is_not_copied_is_named(servers: tuple[Server, Server], tmp_path: P
         "The view a call was not copied",
         "The view broken was not copied",
     ]
+
+
+def test_a_server_without_autocommit(servers: tuple[Server, Server], tmp_path: Path) -> None:
+    """The rows of the last table are committed too."""
+    ask(servers[1], "SET GLOBAL autocommit = 0")
+    done = copy(servers, tmp_path, "orders", "manual")
+    ask(servers[1], "SET GLOBAL autocommit = 1")
+    assert done.returncode == 0
+    assert ask(servers[1], "SELECT * FROM manual.orders") == "1\n2\n"
