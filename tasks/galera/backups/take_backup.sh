@@ -31,6 +31,11 @@ produce() {
         ${lsn:+"--incremental-lsn=$lsn"} 2>"$run/backup.log" || return
     logs "$(printf '%s' "$start" | cut -f 1)"
 }
+# In this mode, a schema change during the backup blocks the backup and the member for ever (measured, MariaDB 10.11).
+case $(sql "SHOW GLOBAL VARIABLES LIKE 'wsrep_mode'") in *BF_ABORT_MARIABACKUP*)
+    echo "wsrep_mode has BF_ABORT_MARIABACKUP, so a schema change could block this member. Remove this value." >"$run/mode.log"
+    exit 1
+esac
 if [ -n "$desync" ]; then sql 'SET GLOBAL wsrep_desync = ON' || exit; fi
 { produce || : >"$run/failed"; } | "$@" 2>"$run/way.log" || : >"$run/failed"
 [ ! -e "$run/failed" ]

@@ -28,6 +28,7 @@ case "$*" in
 *'SHOW MASTER STATUS'*) printf 'bin.000002\\t157\\n';;
 *'SHOW BINARY LOGS'*) printf 'bin.000001\\t10\\tNo\\nbin.000002\\t157\\tNo\\n';;
 *log_bin_basename*) echo /var/lib/mysql/bin;;
+*wsrep_mode*) cat "$LOG.mode";;
 *@@wsrep_desync*) echo 1;;
 *--stream=*) echo data;;
 *-c*) echo logs;;
@@ -77,6 +78,7 @@ def test_a_backup_is_taken(product: str, tmp_path: Path) -> None:
     client = f"{bench.tool.client} --user=root -N -B -e"
     record = f"{bench.tool.client} --user=root --default-character-set=utf8mb4 -N -B"
     assert bench.called() == [
+        f"{client} SHOW GLOBAL VARIABLES LIKE 'wsrep_mode'",
         f"{client} SET GLOBAL wsrep_desync = ON",
         f"{client} SHOW MASTER STATUS",
         f"{bench.tool.name} --backup --user=root --stream={bench.tool.stream} --galera-info --target-dir=/run/tmp",
@@ -89,6 +91,15 @@ def test_a_backup_is_taken(product: str, tmp_path: Path) -> None:
     bench.log.write_text("")
     assert bench.run(END_BACKUP, run).returncode == 0
     assert bench.called()[-1] == f"{bench.tool.client} --user=root -e SET GLOBAL wsrep_desync = OFF"
+
+
+def test_a_mode_that_blocks_the_member(tmp_path: Path) -> None:
+    """With BF_ABORT_MARIABACKUP, the backup and a replicated CREATE TABLE wait for each other. The backup does not start."""
+    bench = Bench(tmp_path, "mariadb")
+    (tmp_path / "log.mode").write_text("wsrep_mode\tSTRICT_REPLICATION,BF_ABORT_MARIABACKUP\n")
+    assert bench.run(TAKE_BACKUP, tmp_path, "", "", "yes", "cat").returncode == 1
+    assert "BF_ABORT_MARIABACKUP" in (tmp_path / "mode.log").read_text()
+    assert len(bench.called()) == 1
 
 
 def test_a_backup_is_verified(product: str, tmp_path: Path) -> None:
