@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Result, Status, role, survey
+from nornir_stack import Chain, Result, Stage, Status, role, survey
 from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks.galera.checks import is_complete
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from tests.dask_cluster import DaskCluster
@@ -23,7 +24,6 @@ from tests.integration.life import Life, well
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from nornir_stack import Chain
     from nornir_stack.execution.events import Event
     from nornir_stack.lab import Lab
 
@@ -95,6 +95,8 @@ def test_rolling_restart(life: Life, dask: DaskCluster, victim: str) -> None:
     with life.watched() as watch, life.bank() as bank:
         wait_for(lambda: len(bank.acked) > 10, 60, "10 transfers")
         run_and_kill(life, dask, rolling_restart(), victim, "restart")
+        # The host completes the restart by itself. Until then, the next run refuses to stop another member.
+        well(life.run(Chain("wait", Stage("joined", [], role("db"), after=is_complete()))))
         well(life.run(rolling_restart()))
     assert life.uuid() == uuid
     assert not before.items() & life.started().items()
