@@ -55,6 +55,8 @@ def _case(problems: ProblemList, source: Source, names: Iterable[str]) -> None:
 def check_hostnames(problems: ProblemList) -> None:
     """Warn about hosts that need a login and do not have an address. After an error, the address may only be invalid."""
     for name, host in () if problems.problems or problems.sources.hosts.problems else problems.inventory.hosts.items():
+        if host.hostname:  # the other lookups are too slow for each host of a large inventory
+            continue
         kind = host.get("connection") or "ssh"
         if kind in {"ssh", "netmiko"} and not host.get("skip") and not login_parameters(host, kind)["hostname"]:
             text = "runs cannot connect to this host. Set 'hostname' to its address or its name in DNS"
