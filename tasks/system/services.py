@@ -106,9 +106,8 @@ def service(
         if state != "started" and not enabled and masked is None:
             return node.result(current)
         _check_exists(node, current)
-    if (
-        state == "started" and current.running and current.load_state == "bad-setting"
-    ):  # such a timer is `active`, but never runs
+    # A timer with a rejected file is `active`, but never runs.
+    if state == "started" and current.running and current.load_state == "bad-setting":
         raise RefusedError(
             f"{node.name}: systemd rejected the file of {current.name}. "
             f"Check it with `systemd-analyze verify {current.name}`, then run `systemctl daemon-reload` and restart the unit."
