@@ -51,6 +51,7 @@ def _uses(name: str, parameters: Iterable[str]) -> set[str]:
 def uses_on_hosts() -> set[str]:
     """Return the chains, tasks and parameters that tests/integration and typed.txt use, in the form of `uses_of`."""
     names = {entry.target.replace(":", "."): entry.name for entry in entries()}
+    names |= {f"nornir_stack.tasks.{name}": name for name in names.values()}  # a domain's package exports it under its name
     found = {use for command, _ in typed_commands() for use in uses_of(command)}
     for path in (ROOT / "tests/integration").glob("*.py"):
         for function, keywords in called_functions(path.read_text()).items():
