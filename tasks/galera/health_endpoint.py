@@ -15,7 +15,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import endpoint
 from nornir_stack.tasks.loadbalancer.settings import check_ports, load_balancers
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.tasks.system.sysctl import sysctl
 from nornir_stack.tasks.system.templates import render
 
@@ -36,10 +36,7 @@ NOTICE_SECONDS = 3.0  # load balancers notice the flag after two health checks: 
 _ANSWER_SECONDS = 10.0
 _TCP_RETRIES = 6  # 0.2 seconds, doubled six times (tcp(7), tcp_retries2)
 _OK = 200
-# Without our own socket. systemd may listen for the socket of others.
-_LISTENERS = """systemctl -q is-active "$1" && exit
-shift
-for port; do ss -Hltnp "sport = :$port"; done"""
+_LISTENERS = 'for port; do ss -Hltnp "sport = :$port"; done'
 _TEMPLATES = Path(__file__).with_name("templates")
 
 
@@ -71,8 +68,11 @@ def health_endpoint(task: Task) -> Result[tuple[int, ...]] | Result[None]:
     if not ports:
         return node.skipped("no load balancer has this host as a backend")
     galera = settings_of(task.host, Galera)
-    listeners = sh(_LISTENERS, SOCKET, *map(str, ports), label="list the programs on the health ports")
-    if others := other_listeners(node.read(listeners, ignore_pending=True).lines, galera.address):
+    listeners = sh(_LISTENERS, *map(str, ports), label="list the programs on the health ports")
+    is_ours = service_status(
+        task, unit=SOCKET
+    ).value.running  # ss shows only systemd, which may listen for the socket of others
+    if not is_ours and (others := other_listeners(node.read(listeners, ignore_pending=True).lines, galera.address)):
         raise RefusedError(
             f"{node.name}: {', '.join(others)}. Stop that program, or set a different check_port for the listeners of the load balancer."
         )

@@ -79,8 +79,7 @@ def haproxy(task: Task) -> Result[str]:
         node.change("systemctl", "reload", unit, idempotent=True)
     elif info is not None and (written or not is_loaded):
         reload_or_restore(node, mine, unit, text, before=before)
-    if node.gate.changes or not (state.active_state == "active" and state.file_state == "enabled"):
-        node.run_task(service, unit=unit, state="started", enabled=True)
+    node.run_task(service, unit=unit, state="started", enabled=True)
     return node.result(text)
 
 

@@ -71,7 +71,7 @@ class UnitState:
 def service_status(task: Task, *, unit: str) -> Result[UnitState]:
     """Show the state of a service."""
     node = Node(task)
-    return node.result(_read_unit(node, unit))
+    return node.result(node.gate.recent(("unit", unit), lambda: _read_unit(node, unit), max_age=0))
 
 
 def list_running(node: Node, units: Sequence[str]) -> tuple[str, ...]:
@@ -101,7 +101,11 @@ def service(
         masked: Prevent every start.
     """
     node = Node(task)
-    current = _read_unit(node, unit, seconds=SETTLE_SECONDS)
+
+    def is_as_wanted(seen: UnitState) -> bool:
+        return seen.exists and seen.settled and not systemctl_verbs(seen, state=state, enabled=enabled, masked=masked)
+
+    current = node.gate.recent(("unit", unit), lambda: _read_unit(node, unit, seconds=SETTLE_SECONDS), is_usable=is_as_wanted)
     if not current.exists and not node.dry_run:
         if state != "started" and not enabled and masked is None:
             return node.result(current)

@@ -17,7 +17,7 @@ def test_a_program_on_the_health_port_is_named(bound: str, conflicts: bool) -> N
     """Many clusters have `clustercheck` by xinetd on 9200. Elasticsearch on another address is not a conflict."""
     with socket.create_server((bound, 0)) as server:
         port = server.getsockname()[1]
-        argv = ["sh", "-c", _LISTENERS, "sh", "galera-health.socket", str(port)]
+        argv = ["sh", "-c", _LISTENERS, "sh", str(port)]
         done = subprocess.run(argv, capture_output=True, text=True, check=True)
     found = other_listeners(done.stdout.splitlines(), ip_address("127.0.0.1"))
     assert [one.partition(" already")[2] for one in found] == [f" listens on port {port}"] * conflicts

@@ -10,7 +10,7 @@ import pytest
 
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection import all_hosts, hosts
 from nornir_stack.tasks.system import services
 from nornir_stack.tasks.system.services import UnitState, parse_unit_state, restart_service, service, systemctl_verbs
 
@@ -168,3 +168,14 @@ def test_a_template_needs_an_instance(nr: Nornir, monkeypatch: pytest.MonkeyPatc
         nr, dry_run=True
     )
     assert "write NAME@INSTANCE" in report.stage("start").host("one").error
+
+
+@pytest.mark.parametrize(("enabled", "reads"), [(False, 1), (True, 2)])
+def test_a_recent_state_only_confirms(nr: Nornir, monkeypatch: pytest.MonkeyPatch, *, enabled: bool, reads: int) -> None:
+    """`service` uses the state from an earlier stage if it has nothing to do. Before a change it reads the unit again."""
+    read = Mock(return_value=DOWN)
+    monkeypatch.setattr(services, "_read_unit", read)
+    monkeypatch.setattr(services, "_run_systemctl", Mock())
+    tasks = [bind(services.service_status, unit="x"), bind(service, unit="x", enabled=enabled)]
+    assert Chain("trial", *(Stage(str(at), [task], hosts("one")) for at, task in enumerate(tasks))).run(nr).ok
+    assert read.call_count == reads
