@@ -42,7 +42,8 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     if service == "neutron":
         require_server_driver(node, topology.network_driver)
     newer = wanted.debian_13 if has_debian_13(node) else ()
-    packages(task, present=(*wanted.packages, *newer, *wanted.driver_packages(topology)))
+    # With the options of its package, a service fails again and again. This keeps the host busy, and delays its restart.
+    packages(task, present=(*wanted.packages, *newer, *wanted.driver_packages(topology)), no_start=True)
     configuration = with_host_name(node, wanted.configuration(topology))
     for path, sections in configuration.items():
         edit_config(node, path, sections, own_files=wanted.own_files)
