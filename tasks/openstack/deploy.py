@@ -13,7 +13,6 @@ from nornir_stack.tasks.openstack.cinder.volume_node import service_status as ci
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.databases import databases, local_database
-from nornir_stack.tasks.openstack.deployment.downloads import download_node_packages
 from nornir_stack.tasks.openstack.deployment.https import (
     SITE,
     MovedEndpoint,
@@ -22,6 +21,7 @@ from nornir_stack.tasks.openstack.deployment.https import (
     moved_endpoints,
     public_endpoints,
 )
+from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import register_services
 from nornir_stack.tasks.openstack.deployment.service import deploy_service
@@ -174,11 +174,7 @@ def _plan_stages(deployments: Survey[Deployment], *, horizon: bool, timeout: flo
     return Chain(
         "in order",
         _databases(wanted.database_members),
-        *(
-            [Stage("download packages", [download_node_packages], hosts(*wanted.nodes), background=True)]
-            if wanted.nodes
-            else []
-        ),
+        *([Stage("node packages", [node_packages], hosts(*wanted.nodes), background=True)] if wanted.nodes else []),
         Stage(
             "keystone",
             [bind(deploy_service, service="keystone")],

@@ -93,7 +93,7 @@ def compute_node(task: Task) -> Result[None]:
     node = Node(task)
     topology = get_topology(task.nornir.inventory)
     # With the options of its package, nova-compute would wait for a RabbitMQ on this host until systemd ends it.
-    packages(task, present=compute_packages(node, topology.network_driver), no_start=True)
+    packages(task, present=(*nova_packages(node), *neutron.COMPUTE_PACKAGES[topology.network_driver]), no_start=True)
     if topology.uses_iscsi:
         node.run_task(initiator)
     present = node.read_file(nova.NOVA_CONF, ignore_pending=True) or ""
@@ -143,10 +143,9 @@ def _register_next_to_vms(node: Node) -> None:
             node.change(sh(_REGISTER), description="register nova-compute next to other VMs", idempotent=True)
 
 
-def compute_packages(node: Node, network_driver: str) -> tuple[str, ...]:
-    """List the packages of a compute node."""
-    newer = nova.COMPUTE_PACKAGES_DEBIAN_13 if has_debian_13(node) else ()
-    return (*nova.COMPUTE_PACKAGES, *newer, *neutron.COMPUTE_PACKAGES[network_driver])
+def nova_packages(node: Node) -> tuple[str, ...]:
+    """List Nova's packages for a compute node."""
+    return (*nova.COMPUTE_PACKAGES, *(nova.COMPUTE_PACKAGES_DEBIAN_13 if has_debian_13(node) else ()))
 
 
 def _edit_files(node: Node, configuration: Files) -> None:
