@@ -9,13 +9,12 @@ from tests import ROOT
 
 
 def test_each_step_names_its_command_and_its_test() -> None:
-    """The commands and tests exist. A step without a test does not count as done."""
+    """The commands and tests exist."""
     page = (ROOT / "docs/explanation/cloud-steps.md").read_text()
-    rows = re.findall(r"^\| .+ \| (`.+`) \| (.+) \| (.+) \|$", page, re.MULTILINE)
+    rows = re.findall(r"^\| .+ \| (`.+`) \| .+ \| (.+) \|$", page, re.MULTILINE)
     assert rows
-    for commands, state, test in rows:
+    for commands, test in rows:
         for name in commands.split(", "):
             registry.find(name.strip("`"))
-        if not state.startswith("not "):
-            file, function = test.strip("`").split("::")
-            assert f"def {function}(" in (ROOT / "tests/integration" / file).read_text()
+        file, function = test.strip("`").split("::")
+        assert f"def {function}(" in (ROOT / "tests/integration" / file).read_text()
