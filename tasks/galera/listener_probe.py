@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 import pymysql
 
-from nornir_stack import ConnectError, MySqlClient, Node, TimedOutError, UsageError, settings_of
+from nornir_stack import ConnectError, MySqlClient, Node, NornirStackError, TimedOutError, UsageError, settings_of
 from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.loadbalancer.haproxy_config import find_listener, list_backends
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
@@ -52,7 +52,18 @@ def probe_listener(task: Task, *, listener: str, tries: int = 0, user: str = "")
 
     Raises:
         UsageError: The inventory does not have the listener or the user.
+        NornirStackError: A connection failed.
     """
+    probe = _probe(task, listener, tries, user)
+    if probe.failures:
+        raise NornirStackError(
+            f"{task.host.name}: listener {listener}: {'; '.join(probe_problems(probe))}. Run loadbalancer.backend_status."
+            " If the members are UP, check that the load balancers can reach their database port."
+        )
+    return Node(task).result(probe)
+
+
+def _probe(task: Task, listener: str, tries: int = 0, user: str = "") -> ListenerProbe:
     node = Node(task)
     inventory = task.nornir.inventory
     balancer, settings = find_listener(inventory, listener, task.host)
@@ -76,7 +87,7 @@ def probe_listener(task: Task, *, listener: str, tries: int = 0, user: str = "")
             failures.append(str(error))
             break  # nothing listens there, and each further connection would wait for its timeout
     expected = tuple(backend.name for backend in backends if backend.weight)
-    return node.result(ListenerProbe(listener, settings.mode, expected, tuple(answered), tuple(failures)))
+    return ListenerProbe(listener, settings.mode, expected, tuple(answered), tuple(failures))
 
 
 def probe_listeners(task: Task) -> Result[tuple[ListenerProbe, ...]]:
@@ -94,8 +105,8 @@ def _probe_briefly(task: Task, listener: str) -> ListenerProbe:
     """Connect once for each member. Connect more often if other clients took the turn of a member."""
     inventory = task.nornir.inventory
     members = len(list_backends(*find_listener(inventory, listener, task.host), inventory))
-    probe = probe_listener(task, listener=listener, tries=members).value
-    return probe_listener(task, listener=listener).value if probe_problems(probe) and not probe.failures else probe
+    probe = _probe(task, listener, members)
+    return _probe(task, listener) if probe_problems(probe) and not probe.failures else probe
 
 
 def listener_problems(survey: Survey[tuple[ListenerProbe, ...]]) -> list[str]:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack.errors import UsageError
+from nornir_stack.errors import NornirStackError, UsageError
 from nornir_stack.results import Survey
 from nornir_stack.secret import Secret
+from nornir_stack.tasks.galera import listener_probe
 from nornir_stack.tasks.galera.listener_probe import (
     ListenerProbe,
     choose_user,
@@ -171,3 +173,11 @@ def test_the_right_members_answer(turns: ListenerProbe, problem: str) -> None:
     found = probe_problems(turns)
     assert len(found) == bool(problem)
     assert all(problem in text for text in found)
+
+
+def test_a_failed_connection_fails_the_probe(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A member can pass its health check while a firewall blocks its database port. Only the probe finds this."""
+    blocked = replace(WRITES, answered=(), failures=("Lost connection to MySQL server during query",))
+    monkeypatch.setattr(listener_probe, "_probe", lambda *_: blocked)
+    with pytest.raises(NornirStackError, match=r"writes: 1 of 1 connections failed: Lost connection.*database port"):
+        listener_probe.probe_listener(Mock(), listener="writes")
