@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack.tasks.galera.backups.catalog import parse_store
 from nornir_stack.tasks.galera.backups.observe import READ_SIZES, parse_sizes
 from nornir_stack.tasks.galera.backups.plan import BackupInputs, BackupPlan, choose_source
 from nornir_stack.tasks.galera.backups.run import END_BACKUP, TAKE_BACKUP
@@ -16,7 +17,7 @@ from nornir_stack.tasks.galera.backups.verify import DESCRIBE_BACKUP, UNPACK_DAT
 from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS, PRODUCTS
 from tests import ROOT
 from tests.unit.galera.shorthand import uuid
-from tests.unit.galera.test_backup import MIB, NOW, seen
+from tests.unit.galera.test_backup import FULL, MIB, NOW, seen
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -202,3 +203,13 @@ def test_restored_data_has_no_links_to_the_running_server(tmp_path: Path) -> Non
     done = bench.run(script, tmp_path, tmp_path, hashlib.sha256((backup / "files.sha256").read_bytes()).hexdigest(), "full")
     assert done.returncode == 0, done
     assert [path.name for path in (tmp_path / "data/shop").iterdir()] == ["far.ibd"]
+
+
+def test_a_link_to_a_backup_is_not_another_backup(tmp_path: Path) -> None:
+    """Each backup counts once, also for `keep_full`. A damaged manifest is still reported."""
+    for name, text in {FULL.label: FULL.as_json(), "copy": FULL.as_json(), "damaged": ""}.items():
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "manifest.json").write_text(text)
+    (tmp_path / "current").symlink_to(FULL.label)
+    store = parse_store(subprocess.check_output(["sh", ROOT / "tasks/galera/backups/read_store.sh", tmp_path], text=True))
+    assert (store.backups, len(store.unreadable)) == ((FULL,), 1)
