@@ -99,7 +99,7 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
 
 
 def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpProbe) -> None:
-    values = {"stats_socket": mine.stats_socket, "unit": get_family(node).unit("haproxy")}
+    values = {"stats_socket": mine.stats_socket, "own": pair.own, "unit": get_family(node).unit("haproxy")}
     for path in (ALIVE_SCRIPT, RELEASE_SCRIPT):
         node.write_file(path, render_template(path.rpartition("/")[2], values), mode="0755", ignore_pending=True)
     values = {

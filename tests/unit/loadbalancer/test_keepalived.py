@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from dataclasses import replace
 from typing import Any
 
@@ -13,6 +14,7 @@ from nornir_stack.results import Survey
 from nornir_stack.secret import Secret
 from nornir_stack.settings import settings_of
 from nornir_stack.tasks.loadbalancer.deploy import plan_load_balancers
+from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived import (
     VirtualIpStatus,
     change_blockers,
@@ -128,6 +130,14 @@ def test_what_keepalived_is_told() -> None:
     assert "nopreempt" not in render_keepalived(
         find_pair("lb1", inventory(balancer(preempt=True), balancer(preempt=True))), "eth0"
     )
+
+
+@pytest.mark.parametrize(("present", "code"), [("10.0.0.21", 0), ("10.0.0.20", 1)])
+def test_no_virtual_ip_without_the_own_address(present: str, code: int) -> None:
+    """A load balancer without its own address would not receive the packets of its peer. Its check fails, although HAProxy runs."""
+    programs = f'ip() {{ [ "$6" != {present} ] || echo "2: eth0 inet $6/24"; }}; socat() {{ echo "Name: HAProxy"; }}\n'
+    script = render_template("haproxy-alive", {"own": "10.0.0.21", "stats_socket": "/run/haproxy/admin.sock"})
+    assert subprocess.run(["sh", "-c", programs + script], check=False).returncode == code
 
 
 def test_who_is_understood() -> None:
