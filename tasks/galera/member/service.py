@@ -31,9 +31,11 @@ _WAIT_FOR_UPGRADE = PROCESSES + Path(__file__).with_name("wait_for_mariadb_upgra
 _FINGERPRINT = r"""
 find -H "$1" -xdev -type f ! -name galera.cache ! -name '*.err' ! -name '*.log' -printf '%s %T@ %p\n' 2>/dev/null | cksum
 """
-# The server's errors since this start. Only rsync reports a full disk. The last step of an SST has a separate log.
+# The server's errors since this start. Only rsync reports a full disk. A port in use is only a warning. The last step of an SST
+# has a separate log.
 _READ_ERRORS = r"""
-journalctl -u "$1" -n 400 --no-pager -o cat 2>/dev/null | grep -E '\[ERROR\]|FATAL|No space left on device' | tail -n 6
+journalctl -u "$1" -n 400 --no-pager -o cat 2>/dev/null |
+    grep -E '\[ERROR\]|FATAL|No space left on device|Address already in use' | tail -n 6
 grep -s 'Error: ' "$2/mariabackup.move.log"
 """
 

@@ -204,3 +204,15 @@ def test_only_processes_of_the_database_user_are_killed(shell: str) -> None:
     assert (done.returncode, alive) == (1, True)
     assert "Stop it by hand" in done.stderr
     assert subprocess.run([shell, "-c", _KILL_STALE_SST, "sh", str(other.pid)], check=False).returncode == 0
+
+
+def test_the_errors_of_a_start_name_a_port_in_use() -> None:
+    """Galera only warns if another program has the IST port. Its later error does not name the cause."""
+    log = [
+        "[Note] WSREP: IST receiver addr using ssl://10.0.0.13:4568",
+        "[Warning] WSREP: Failed to open IST listener at ssl://10.0.0.13:4568', asio error 'bind: Address already in use",
+        "[ERROR] WSREP: Will never receive state. Need to abort.",
+    ]
+    script = "journalctl() { cat; }" + unit._READ_ERRORS
+    done = subprocess.run(["sh", "-c", script], input="\n".join(log), capture_output=True, text=True, check=False)
+    assert done.stdout.splitlines() == log[1:]
