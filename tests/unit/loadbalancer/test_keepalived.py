@@ -140,6 +140,11 @@ def test_no_virtual_ip_without_the_own_address(present: str, code: int) -> None:
     assert subprocess.run(["sh", "-c", programs + script], check=False).returncode == code
 
 
+def test_the_virtual_ip_is_announced_regularly() -> None:
+    """The owner may not notice that its peer had the address too. Clients would keep the MAC address of the peer."""
+    assert "    garp_master_refresh 5\n" in render_keepalived(find_pair("lb1", inventory(balancer(), balancer())), "eth0")
+
+
 def test_who_is_understood() -> None:
     """Load balancers with different router IDs or secrets ignore each other. Other settings may differ."""
 
