@@ -37,6 +37,9 @@ _NO_SERVER = 2003  # CR_CONN_HOST_ERROR
 _SERVER_LOST = 2013  # CR_SERVER_LOST
 # PyMySQL's code for a closed connection; server gone away, connection lost, server shutdown, connection killed
 _LOST = frozenset({0, 2006, _SERVER_LOST, 1053, 1927})
+# Global values would be the defaults. With wsrep_sync_wait, a member outside the Primary component does not answer SHOW. With RSU, other
+# members do not get new users and databases.
+_GALERA_SESSION = "SET SESSION wsrep_sync_wait = 0, wsrep_OSU_method = 'TOI'"
 
 
 @cache
@@ -176,6 +179,8 @@ class MySqlConnection:
             )
             try:
                 link.connect(server)
+                with suppress(pymysql.OperationalError):  # a server without Galera does not have the variables
+                    link.query(_GALERA_SESSION)
             except BaseException:  # also on Ctrl-C: PyMySQL does not close a socket that it was given
                 server.close()
                 raise

@@ -6,7 +6,9 @@ run=$1 stage=$2 database=$3 table=$4 target=$5 comment=$6 fullest=$7 free=$8
 export LC_ALL=C
 umask 077
 cd -- "$stage" && start_server || exit
-sql() { mariadb --user=root -N -B -e "$1" 2>>"$run/sql.log"; }
+# A client of the cluster. Global values would be the defaults of its session. With RSU, other members do not get new tables.
+cluster() { mariadb --user=root --init-command='SET max_statement_time = 0, autocommit = 1, wsrep_OSU_method = TOI' "$@"; }
+sql() { cluster -N -B -e "$1" 2>>"$run/sql.log"; }
 # Print the names of the tables in the backup that match the condition $1.
 names() {
     mariadb --user=root --socket="$socket" --default-character-set=utf8mb4 -N -B --raw 2>>"$run/dump.log" <<END
@@ -43,7 +45,7 @@ END
     { mariadb-dump "$@" --user=root --socket="$socket" --single-transaction --skip-add-locks --skip-disable-keys --skip-triggers \
         --skip-no-autocommit --max-allowed-packet=1G ${history:+"$history"} -- "$database" ${table:+"$table"} 2>"$run/dump.log" ||
         : >"$run/failed"; } |
-        mariadb --user=root --max-allowed-packet=1G --init-command='SET max_statement_time = 0, autocommit = 1' "$target" 2>"$run/load.log" &&
+        cluster --max-allowed-packet=1G "$target" 2>"$run/load.log" &&
         [ ! -e "$run/failed" ]
 }
 # A view fails if it uses a function of the database, or a table that was dropped. The tables are useful without it.
@@ -52,7 +54,7 @@ load_views() {
     while IFS= read -r name; do set -- "$@" "$name"; done <views
     [ "$#" != 0 ] || return 0
     mariadb-dump --user=root --socket="$socket" --force --skip-lock-tables -- "$database" "$@" 2>/dev/null |
-        mariadb --user=root --force "$target" 2>/dev/null
+        cluster --force "$target" 2>/dev/null
     mariadb --user=root --default-character-set=utf8mb4 -N -B --raw -e 'SHOW TABLES' "$target" >copied 2>>"$run/sql.log" || return
     grep -vxF -f copied views | sed 's/.*/The view & was not copied. It may use a stored function, or a table that does not exist./'
 }

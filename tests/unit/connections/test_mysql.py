@@ -177,3 +177,13 @@ def test_nornir_alone_cannot_open_it() -> None:
     ConnectionPluginRegister.auto_register()
     with pytest.raises(UsageError, match=r"get_mysql"):
         Host("db1").get_connection("mysql", Config())
+
+
+def test_global_options_of_galera_do_not_apply(server: Server, tmp_path: Path) -> None:
+    """A session can read a member that is cut off, and its changes reach all members."""
+    with handle(server, "local", tmp_path) as first:
+        first.change("SET GLOBAL wsrep_sync_wait = 15, GLOBAL wsrep_OSU_method = 'RSU'")
+        with handle(server, "local", tmp_path) as second:
+            found = second.read("SELECT @@wsrep_sync_wait AS wait, @@wsrep_OSU_method AS method")
+        first.change("SET GLOBAL wsrep_sync_wait = 0, GLOBAL wsrep_OSU_method = 'TOI'")
+    assert found == [{"wait": 0, "method": "TOI"}]
