@@ -267,6 +267,12 @@ class MySqlClient(Client["MySqlConnection"]):
         """Return a connection of PyMySQL with these options, to test the login of another user. Pass a socket to its `connect`."""
         return _Link(defer_connect=True, **options)
 
+    @staticmethod
+    def sockets(host: Host) -> tuple[str, ...]:
+        """Return the paths at which the connection looks for the Unix socket of the host's server."""
+        socket = (host.get_connection_parameters("mysql").extras or {}).get("socket")
+        return (socket,) if socket else SOCKETS
+
     def read(self, sql: str, *args: object, ignore_pending: bool = False) -> list[dict[str, Any]]:
         """Return the rows of a statement that only reads, by column name."""
         return self._read(

@@ -7,13 +7,12 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
 
-from nornir_stack import ConnectError, Node, RefusedError, settings_of, sh
+from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, settings_of, sh
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.loadbalancer.haproxy_config import endpoint
 from nornir_stack.tasks.loadbalancer.settings import check_ports, load_balancers
-from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.tasks.system.sysctl import sysctl
@@ -80,7 +79,7 @@ def health_endpoint(task: Task) -> Result[tuple[int, ...]] | Result[None]:
     values = {
         "client": "mariadb" if mariadb else "mysql",
         "user": "mysql" if mariadb else "root",
-        "socket": get_family(node).path("mariadb-socket"),
+        "sockets": " ".join(map(quote, MySqlClient.sockets(task.host))),
         "drain_flag": DRAIN_FLAG,
         "blocks_clients": blocks_clients(galera.server_options),
         "datadir": quote(galera.datadir),

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import shutil
+import stat
 import subprocess
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -56,7 +58,7 @@ def health_script(folder: Path, client: str, full_disk: int = 0) -> str:
     (program := folder / "client").write_text(f"#!/bin/sh\n{client}")
     program.chmod(0o755)
     values = {
-        "client": program, "socket": "/s", "drain_flag": folder / "flag", "blocks_clients": blocks_clients(),
+        "client": program, "sockets": f"/s {folder}/s /t", "drain_flag": folder / "flag", "blocks_clients": blocks_clients(),
         "datadir": folder, "full_disk": full_disk, "clients": "10.0.0.1 10.0.0.9",
     }  # fmt: skip
     return render("galera-health.j2", TEMPLATE.read_text(), values)
@@ -101,6 +103,14 @@ def test_the_health_endpoint(tmp_path: Path, shell: str, rows: str, full_disk: i
 
     assert ask("10.0.0.9") == answer
     assert ask("10.0.0.99") == HealthAnswer(403, "10.0.0.99 is not a load balancer of this cluster")
+
+
+def test_the_health_endpoint_finds_the_socket(tmp_path: Path) -> None:
+    """The check uses the socket that the library uses. Otherwise a member is healthy for `galera.status`, but gets no clients."""
+    os.mknod(tmp_path / "s", stat.S_IFSOCK)
+    words = ["dash", "-c", health_script(tmp_path, f"[ \"$2\" = --socket={tmp_path}/s ] && printf '{SYNCED}'")]
+    done = subprocess.run(words, input=b"GET /\r\n\r\n", env={"REMOTE_ADDR": "10.0.0.9"}, capture_output=True, check=True)
+    assert parse_answer(done.stdout) == HealthAnswer(200, "Synced")
 
 
 def test_a_backup_that_was_killed_leaves_a_desynced_member() -> None:
