@@ -68,9 +68,8 @@ def health_endpoint(task: Task) -> Result[tuple[int, ...]] | Result[None]:
         return node.skipped("no load balancer has this host as a backend")
     galera = settings_of(task.host, Galera)
     listeners = sh(_LISTENERS, *map(str, ports), label="list the programs on the health ports")
-    is_ours = service_status(
-        task, unit=SOCKET
-    ).value.running  # ss shows only systemd, which may listen for the socket of others
+    # ss names systemd for our socket and for those of others.
+    is_ours = service_status(task, unit=SOCKET).value.running
     if not is_ours and (others := other_listeners(node.read(listeners, ignore_pending=True).lines, galera.address)):
         raise RefusedError(
             f"{node.name}: {', '.join(others)}. Stop that program, or set a different check_port for the listeners of the load balancer."
