@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from nornir_stack import CommandError, Node, RefusedError
+from nornir_stack.tasks.openstack.neutron.agents import require_own_switch
 from nornir_stack.tasks.openstack.nova.compute_node import nova_packages
 from nornir_stack.tasks.openstack.services import cinder, neutron
 from nornir_stack.tasks.openstack.services.swift import SWIFT
@@ -35,5 +36,6 @@ def node_packages(task: Task) -> Result[None]:
         if names:
             download_packages(node, tuple(dict.fromkeys(names)))
         if COMPUTE.matches(task.host):
+            require_own_switch(node, topology)
             packages(task, present=nova_packages(node), no_start=True)
     return node.result()

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
+    from nornir_stack.tasks.openstack.topology import Topology
 
 # The module may be loaded, built into the kernel, or loadable.
 _HAS_KERNEL_MODULE = "[ -d /sys/module/openvswitch ] || modprobe --quiet --dry-run openvswitch 2>/dev/null"
@@ -52,12 +53,17 @@ class Agent:
     mappings: Mapping[str, str]
 
 
-def network_node(task: Task) -> Result[None]:
-    """Install Open vSwitch with OVN or with Neutron's agents. Only network nodes connect the cloud to the outside."""
-    node, topology = Node(task), get_topology(task.nornir.inventory)
+def require_own_switch(node: Node, topology: Topology) -> None:
+    """Raise RefusedError if the host has another network driver, or belongs to another OVN installation."""
     require_node_driver(node, topology.network_driver)
     if topology.network_driver == "ovn":
         require_own_chassis(node, topology.address)
+
+
+def network_node(task: Task) -> Result[None]:
+    """Install Open vSwitch with OVN or with Neutron's agents. Only network nodes connect the cloud to the outside."""
+    node, topology = Node(task), get_topology(task.nornir.inventory)
+    require_own_switch(node, topology)
     network = task.host.has_parent_group("network")
     packages(task, present=(neutron.NETWORK_PACKAGES if network else neutron.COMPUTE_PACKAGES)[topology.network_driver])
     node.run_task(open_vswitch)

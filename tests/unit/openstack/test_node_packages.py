@@ -1,0 +1,28 @@
+"""The packages that nodes get while the controller starts."""
+
+from __future__ import annotations
+
+from unittest.mock import Mock
+
+import pytest
+
+from nornir_stack import RefusedError
+from nornir_stack.tasks.openstack.deployment import node_packages
+
+
+@pytest.mark.parametrize("refusal", [None, RefusedError("n2: this host belongs to another OVN installation")])
+def test_nova_is_not_installed_on_a_refused_host(monkeypatch: pytest.MonkeyPatch, refusal: RefusedError | None) -> None:
+    """The stage `network` reports the refusal later."""
+    topology, install = Mock(network_driver="ovn", volume_nodes=()), Mock()
+    replaced = {
+        "Node": lambda _: Mock(dry_run=False),
+        "get_topology": lambda _: topology,
+        "get_layout": lambda _: Mock(nodes=()),
+        **dict.fromkeys(("COMPUTE", "NETWORK", "download_packages", "nova_packages"), Mock()),
+        "require_own_switch": Mock(side_effect=refusal),
+        "packages": install,
+    }
+    for name, value in replaced.items():
+        monkeypatch.setattr(node_packages, name, value)
+    node_packages.node_packages(Mock())
+    assert install.called is (refusal is None)
