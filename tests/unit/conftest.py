@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from contextlib import closing
+from contextlib import ExitStack, closing
 from tempfile import mkdtemp
 from typing import TYPE_CHECKING, Any
 
@@ -13,12 +13,15 @@ from nornir_stack.connections.plugins import register_connections
 from tests import ROOT
 from tests.unit.dask_in_process import SITE, SharingRunner, cluster_in_process
 from tests.unit.fleets import fleet
+from tests.unit.scripted import scripting
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
     from nornir.core import Nornir
+
+    from tests.unit.scripted import Script
 
 
 @pytest.fixture(autouse=True)
@@ -45,6 +48,15 @@ def nr(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Nornir]:
     nr.close_connections()
 
 
+@pytest.fixture
+def scripted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Script]:
+    """Return a function that makes the hosts of an inventory answer from a script. See scripted.py."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    register_connections()
+    with ExitStack() as stack:
+        yield lambda nr: stack.enter_context(scripting(nr))
+
+
 @pytest.fixture(scope="session")
 def all_options(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Write the inventory of `nornir-stack init` with all its options: lines such as `#port: 22` without the #."""
@@ -62,7 +74,7 @@ def dask_settings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "both_runners" in metafunc.fixturenames and metafunc.config.getoption("campaign"):
-        metafunc.parametrize("both_runners", ["threads", pytest.param("dask", marks=pytest.mark.slow)], indirect=True)
+        metafunc.parametrize("both_runners", ["threads", pytest.param("dask", marks=pytest.mark.heavy)], indirect=True)
 
 
 @pytest.fixture
