@@ -16,7 +16,7 @@ from packaging.requirements import Requirement
 
 from tests import ROOT
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 _BUILD_SECONDS = 240
 _DATA = ("templates", "lists", "rules", "dashboards")  # folders with files that are not modules

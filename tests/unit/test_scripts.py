@@ -15,7 +15,7 @@ from tests import ROOT
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 
 @pytest.mark.parametrize("program", sorted((ROOT / "scripts" / "maintenance").glob("*.py")), ids=lambda path: path.stem)

@@ -16,7 +16,7 @@ from tests import ROOT
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 REFERENCE = ROOT / "docs/reference"
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.results import Result
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 HERE = "tests.unit.cli.test_ask"
 
 

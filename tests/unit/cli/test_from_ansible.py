@@ -12,7 +12,7 @@ import pytest
 from nornir_stack.cli.main import main
 from nornir_stack.inventory import load
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 INI = """\
 lonely ansible_connection=winrm

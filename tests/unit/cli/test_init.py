@@ -17,7 +17,7 @@ from nornir_stack.inventory import load
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 FILES = [
     *(".vscode/settings.json", "cron.d/nornir-stack-my-cloud", "explore.ipynb", "inventory/.schema.json"),

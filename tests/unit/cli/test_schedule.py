@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from argparse import Namespace
     from collections.abc import Callable, Mapping
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 SITE = Site(Path("/srv/cloud/inventory"), "ops", "/opt/nornir-stack/bin/nornir-stack")
 ODD = Site(Path("/srv/my 100% $cloud/inventory"), "ops", "/usr/bin/true")

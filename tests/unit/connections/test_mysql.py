@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.mysql import MySqlConnection
 
-pytestmark = [needs("mariadbd"), pytest.mark.slow]
+pytestmark = [needs("mariadbd"), pytest.mark.heavy]
 PASSWORD = "correct horse"
 # These are the steps of mariadb-install-db. The script itself needs more packages than the server.
 _SQL = Path("/usr/share/mysql")

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.local import LocalProcess
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 
 @pytest.fixture(scope="module", params=KINDS)

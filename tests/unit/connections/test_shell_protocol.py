@@ -15,7 +15,7 @@ from nornir_stack.secret import reveal
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 SHELLS = (["dash"], ["bash", "--posix"])
 

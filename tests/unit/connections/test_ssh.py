@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.shell.connection import ShellConnection
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 
 @pytest.fixture

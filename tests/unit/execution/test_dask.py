@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from nornir_stack.execution.events import Event
     from nornir_stack.results import TaskReport
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 FAR = hosts("far1")
 SECONDS = 120
 # Marks the start, and runs until the file `go` exists.

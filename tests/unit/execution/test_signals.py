@@ -14,7 +14,7 @@ from tests import ROOT
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 SCRIPT = """
 import os, signal, sys, threading

@@ -16,7 +16,7 @@ from tests.unit.readers import needs
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [needs("rclone"), pytest.mark.slow]
+pytestmark = [needs("rclone"), pytest.mark.heavy]
 PASSWORD = "-pass word \\ $HOME"
 FILES = {"data.tar.zst": b"rows", "binlogs/mysql-bin.000001": b"events", "tables/results.txt": b"", "manifest.json": b"{}"}
 

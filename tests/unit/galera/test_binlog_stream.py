@@ -203,7 +203,7 @@ class Streamed:
 
 
 @needs("rclone")
-@pytest.mark.slow
+@pytest.mark.heavy
 def test_copies_only_new_parts(tmp_path: Path) -> None:
     """Each pass copies what is new. A restore joins the parts to the same logs, and finds a missing part."""
     member = Streamed(tmp_path)
@@ -227,7 +227,7 @@ def test_copies_only_new_parts(tmp_path: Path) -> None:
 
 
 @needs("rclone")
-@pytest.mark.slow
+@pytest.mark.heavy
 def test_logs_that_do_not_continue(tmp_path: Path) -> None:
     """After a state transfer, another log can have the same name. The copy ends, and the store keeps what it has."""
     member = Streamed(tmp_path)

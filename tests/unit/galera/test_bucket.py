@@ -15,7 +15,7 @@ from tests.unit.readers import needs
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [needs("rclone"), pytest.mark.slow]
+pytestmark = [needs("rclone"), pytest.mark.heavy]
 OLD, BROKEN, NEW = "20261101T000000Z-full", "20261102T000000Z-full", "20261103T000000Z-full"
 
 

@@ -12,7 +12,7 @@ from tests.unit.galera.mutate import PAGE, RULES, explained, mutants
 SAMPLE = 4
 
 
-@pytest.mark.slow
+@pytest.mark.heavy
 def test_a_sample_of_mutants(seed: int, *, campaign: bool) -> None:
     """A test fails if one place in the rules changes. With --campaign all mutants are tried."""
     words = ["--all"] if campaign else ["--seed", str(seed), "--sample", str(SAMPLE)]

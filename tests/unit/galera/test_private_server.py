@@ -15,7 +15,7 @@ from tests.unit.readers import needs
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [needs("mariadbd", "mariadb", "mariadb-admin"), pytest.mark.slow]
+pytestmark = [needs("mariadbd", "mariadb", "mariadb-admin"), pytest.mark.heavy]
 # The server runs as the user of the test, with a time limit for statements and folders of a running server as its only options.
 SCRIPT = """
 chown() { :; }

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytestmark = [needs("mariadbd", "mariadb"), pytest.mark.slow]
+pytestmark = [needs("mariadbd", "mariadb"), pytest.mark.heavy]
 FOLDER = ROOT / "tasks/galera/backups"
 RECORD = f'client=mariadb run=.\n{(FOLDER / "record_tables.sh").read_text()}record_tables "$1"\n'
 # The private server runs already, and stays.

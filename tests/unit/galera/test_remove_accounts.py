@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import BoundTask
 
-pytestmark = [needs("mariadbd", "mariadb"), pytest.mark.slow]
+pytestmark = [needs("mariadbd", "mariadb"), pytest.mark.heavy]
 COLUMNS = "SELECT (id, name) ON shop.users"
 
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.validation import DataPath
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 FILES = ("hosts", "groups", "defaults")
 CASES = {path.stem: YAML(typ="safe").load(path) for path in sorted((CASES_DIR / "inventory").glob("*.yaml"))}

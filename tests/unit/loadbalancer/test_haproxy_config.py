@@ -241,7 +241,7 @@ def test_socat_reads_the_path_of_the_socket(path: str) -> None:
     assert f'"{path}"' in done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.heavy
 @needs("haproxy")
 def test_haproxy_accepts_the_configuration() -> None:
     """The path of the socket is as long as the settings allow."""

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 SAFE = ":/?#[]@!$&'()*+,;=\"\\{}<>|^`"  # stay as they are, also those that a URL should not have
 
 
-@pytest.mark.slow
+@pytest.mark.heavy
 @needs("amtool")
 @given(email=st.lists(accepted(EmailAddress), max_size=2), server=accepted(Server), token=st.text())
 def test_alertmanager_reads_the_receivers(
@@ -88,7 +88,7 @@ def alertmanager(tmp_path: Path) -> Iterator[tuple[str, queue.Queue[EmailMessage
             server.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.heavy
 @needs("amtool", "prometheus-alertmanager")
 def test_a_mail_says_what_is_wrong_and_what_helps(alertmanager: tuple[str, queue.Queue[EmailMessage]]) -> None:
     """The subject is the problem. The text has what still works, and the command. A second mail says that it is solved."""

@@ -101,7 +101,7 @@ def test_ifupdown_has_the_options_of_open_vswitch() -> None:
     assert {"ovs_type OVSPatchPort", "ovs_patch_peer ex2-to-ex"} <= set(stanzas["allow-br-ex ex-to-ex2"])
 
 
-@pytest.mark.slow
+@pytest.mark.heavy
 @needs("ifquery")
 @given(name=accepted(Device))
 def test_ifupdown_reads_the_links(tmp_path_factory: pytest.TempPathFactory, name: str) -> None:
@@ -439,7 +439,7 @@ ODD_NETPLAN = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.heavy
 @needs("netplan")
 @pytest.mark.parametrize("case", ODD_NETPLAN)
 def test_netplan_reads_what_our_parser_refuses(task: Task, case: str) -> None:
@@ -452,7 +452,7 @@ def test_netplan_reads_what_our_parser_refuses(task: Task, case: str) -> None:
         netplan._readable(Node(task), "/etc/netplan/60-more.yaml", "network: {ethernets: [")
 
 
-@pytest.mark.slow
+@pytest.mark.heavy
 @needs("netplan")
 @given(name=accepted(Device).filter(lambda name: name != "renderer"))  # netplan has an option of this name beside the links
 def test_netplan_reads_the_links(tmp_path_factory: pytest.TempPathFactory, name: str) -> None:

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 pytest.importorskip("openstack")
 # openstacksdk warns about deprecated calls in its own code
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+pytestmark = [pytest.mark.heavy, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 
 
 class Server(BaseHTTPRequestHandler):

@@ -150,7 +150,7 @@ Chain("trial", Stage("first", [work], all_hosts), Stage("second", [work], all_ho
 """
 
 
-@pytest.mark.slow
+@pytest.mark.heavy
 def test_the_stop_button_of_a_real_kernel(tmp_path: Path) -> None:
     """One press lets the running step finish, and starts no other. The cell shows the report, and one line instead of a traceback."""
     manager, client = start_new_kernel(cwd=str(ROOT))

@@ -54,7 +54,7 @@ cat /var/lib/nfs/etab
 
 
 @needs_mounts
-@pytest.mark.slow
+@pytest.mark.heavy
 @needs("exportfs")
 @given(client=accepted(Client), options=accepted(Options))
 def test_exportfs_reads_clients_and_options(tmp_path_factory: pytest.TempPathFactory, client: str, options: str) -> None:

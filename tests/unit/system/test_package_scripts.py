@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.commands import Command
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.heavy
 
 # `installed` has a line `NAME SOURCE` for each package. The first call of apt-get or dnf finds a lock.
 STUBS = {
