@@ -1,0 +1,153 @@
+"""Remove each safety check of the dangerous modules, and see that a test fails.
+
+    python -m tests.guards [PATH...]     all modules of the list, or those whose path begins with a PATH
+
+The program prints the mutants that survive, and the share of those that were killed. The exit code is 1 if the list does not
+explain a survivor, or if it explains a mutant that a test kills.
+
+pytest collects the tests once. Each mutant exists only in the memory of a forked process, which runs the tests that reach its lines.
+"""
+
+from __future__ import annotations
+
+import gc
+import importlib
+import inspect
+import multiprocessing
+import os
+import signal
+import sys
+from collections import Counter
+from types import CodeType
+from typing import TYPE_CHECKING, Any
+
+import coverage
+import pytest
+from _pytest.runner import runtestprotocol
+
+from tests import ROOT
+from tests.guards import list_dangerous
+from tests.guards.mutants import list_mutants
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from multiprocessing.connection import Connection
+
+    from tests.guards import DangerousModule
+    from tests.guards.mutants import Mutant
+
+_HANG_SECONDS = 60  # for one test. A mutant that makes it hang is killed
+_KILLED, _SURVIVED, _NOT_REACHED = "killed", "survived", "not reached"
+
+
+def _in_child(function: Callable[..., Any], *arguments: Any) -> Any:
+    """Call a function in a forked process, and return its result. Return None if the process dies."""
+
+    def call(pipe: Connection) -> None:
+        pipe.send(function(*arguments))
+        os._exit(0)  # without waiting for threads that a mutant left
+
+    context = multiprocessing.get_context("fork")
+    reader, writer = context.Pipe(duplex=False)
+    child = context.Process(target=call, args=(writer,))
+    child.start()
+    writer.close()
+    with reader:
+        try:
+            return reader.recv()
+        except EOFError:
+            return None
+        finally:
+            child.join()
+
+
+def _passes(test: pytest.Item, following: pytest.Item | None) -> bool:
+    signal.alarm(_HANG_SECONDS)
+    return not any(report.failed for report in runtestprotocol(test, log=False, nextitem=following))
+
+
+def _measure(path: str, tests: Sequence[pytest.Item]) -> dict[int, list[str]] | str:
+    """Run the tests on the unchanged module. Return the numbers of the tests that reach each line, or the test that fails."""
+    meter = coverage.Coverage(data_file=None, config_file=False, include=[str(ROOT / path)])
+    with meter.collect():
+        for number, (test, following) in enumerate(zip(tests, [*tests[1:], None], strict=True)):
+            meter.switch_context(str(number))
+            if not _passes(test, following):
+                return test.nodeid
+    return meter.get_data().contexts_by_lineno(str(ROOT / path))
+
+
+def _survives(path: str, mutant: Mutant, tests: Sequence[pytest.Item]) -> bool:
+    """Replace the code of the mutant's function, so that all who imported it call the mutant. Then run the tests."""
+    name = path.removesuffix(".py").removeprefix("nornir_stack/").replace("/", ".")
+    function: Any = importlib.import_module(f"nornir_stack.{name}")
+    code = compile(mutant.build(), path, "exec", dont_inherit=True)
+    for part in mutant.function.split("."):
+        function = vars(function)[part]
+        code = [inner for inner in code.co_consts if isinstance(inner, CodeType) and inner.co_name == part][-1]
+    function = getattr(function, "fget", None) or getattr(function, "func", function)  # a property
+    original = inspect.unwrap(function)
+    original.__code__ = code.replace(co_filename=original.__code__.co_filename)
+    return all(_passes(test, following) for test, following in zip(tests, [*tests[1:], None], strict=True))
+
+
+class _Mutation:
+    """A plugin of pytest that runs the collected tests on mutants."""
+
+    def __init__(self, modules: Sequence[DangerousModule]) -> None:
+        self.modules = modules
+        self.counts: Counter[str] = Counter()
+        self.problems: list[str] = []
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> bool:
+        if session.testsfailed:
+            self.problems.append("pytest cannot collect the tests.")
+            return True
+        session.config._tmp_path_factory.getbasetemp()  # type: ignore[attr-defined]  # one folder for all children
+        gc.freeze()
+        for module in self.modules:
+            # In the order of the list, which has the files first that are most likely to fail.
+            tests = [test for file in module.tests for test in session.items if test.path == ROOT / file]
+            self._mutate(module, tests)
+        return True
+
+    def _mutate(self, module: DangerousModule, tests: Sequence[pytest.Item]) -> None:
+        reached = _in_child(_measure, module.path, tests)
+        if not isinstance(reached, dict):
+            self.problems.append(f"{module.path}: {reached or 'a test'} fails without a mutant.")
+            return
+        survivors = []
+        mutants = list(list_mutants((ROOT / module.path).read_text()))
+        for mutant in mutants:
+            numbers = {int(number) for line in mutant.lines for number in reached.get(line, ()) if number}
+            chosen = [tests[number] for number in sorted(numbers)]
+            if chosen and not _in_child(_survives, module.path, mutant, chosen):
+                continue
+            survivors.append(mutant.label)
+            if mutant.label not in module.survivors:
+                result = _SURVIVED if chosen else _NOT_REACHED
+                self.problems.append(f"{module.path}:{mutant.lines.start}: {result}: {mutant.label}")
+        for label in module.survivors.keys() - survivors:
+            self.problems.append(f"{module.path}: remove from the survivors: {label}")
+        self.counts.update({_KILLED: len(mutants) - len(survivors), _SURVIVED: len(survivors)})
+        print(f"{module.path}: {len(mutants) - len(survivors)} of {len(mutants)} killed", flush=True)  # noqa: T201
+
+
+def main(paths: Sequence[str]) -> int:
+    modules = [module for module in list_dangerous() if module.path.startswith(tuple(paths) or "")]
+    if not modules:
+        sys.exit(f"tests/guards does not list a module in {', '.join(paths)}.")
+    files = sorted({str(ROOT / file) for module in modules for file in module.tests})
+    mutation = _Mutation(modules)
+    # Only the tests of `scripts/test` count. Forked processes cannot share the files that capture descriptors.
+    options = ["-qq", "-p", "no:randomly", "-p", "no:cacheprovider", "--capture=sys", "-m", "not heavy"]
+    pytest.main([*options, *files], plugins=[mutation])
+    killed, total = mutation.counts[_KILLED], mutation.counts.total()
+    summary = f"{killed} of {total} mutants killed ({killed / max(total, 1):.1%}), {len(mutation.problems)} problems"
+    print(*mutation.problems, summary, sep="\n")  # noqa: T201
+    return bool(mutation.problems or not total)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
