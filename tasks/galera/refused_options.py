@@ -34,7 +34,7 @@ REFUSED: Mapping[str, str] = {
 
 WARNED: Mapping[str, str] = {
     "innodb_doublewrite": "if this is off, a torn page after a power cut makes the data of the member useless.",
-    # source: MariaDB's page "Binary Log Group Commit and InnoDB Flushing Performance"; measured by test_durability
+    # source: MariaDB's page "Binary Log Group Commit and InnoDB Flushing Performance"; measured by test_galera_recover_durability
     "sync_binlog": "unless this is 1, a power cut of all members loses the last commits, even with innodb_flush_log_at_trx_commit = 1.",
     "wsrep_osu_method": "with RSU the members differ during a schema change. TOI is the safe default.",
     "query_cache_type": "the query cache is not consistent between members.",

@@ -19,7 +19,7 @@ from nornir_stack.tasks.openstack.nova.node_status import (
     raise_for_status,
 )
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
-from tests.integration import care_repo
+from tests.integration import security_updates
 from tests.integration.cloud_lab import asked, enter, well
 
 if TYPE_CHECKING:
@@ -138,7 +138,7 @@ def patched(lab: Lab, nr: Nornir) -> None:
     """
     alone(nr)
     boot(nr, "stays", "n2")
-    care_repo.make(lab, "n2", care_repo.ASKS_FOR_A_BOOT)
+    security_updates.make(lab, "n2", security_updates.ASKS_FOR_A_BOOT)
     try:
         plan = patch(nodes=["n2"]).run(nr, dry_run=True)
         assert plan.exit_code == 3, plan
@@ -151,7 +151,7 @@ def patched(lab: Lab, nr: Nornir) -> None:
         assert each.changed == ()
         assert where(nr)["stays"] == ("n2", "ACTIVE")
     finally:
-        care_repo.take(lab, "n2")
+        security_updates.take(lab, "n2")
     alone(nr)
 
 

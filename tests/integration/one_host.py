@@ -19,7 +19,7 @@ from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.vm_image import apt_sources
 from tests import ROOT
 from tests.integration.cloud_lab import enter
-from tests.integration.test_cloud_instance import CLOUD_INIT, TAPS
+from tests.integration.test_site_deploy_cloud_real_instance import CLOUD_INIT, TAPS
 from tests.vm.image import write_disk
 
 if TYPE_CHECKING:

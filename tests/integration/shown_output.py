@@ -1,6 +1,6 @@
 """The outputs that README and docs show are real: each line is one that the runs of a test printed, in this order.
 
-A page names the test above the block: `<!-- output of tests/integration/test_roll.py::test_a_change -->`. Figures, times and IDs may
+A page names the test above the block: `<!-- output of tests/integration/test_x.py::test_y -->`. Figures, times and IDs may
 differ. Lines may be left out, also where the block has the line `…`. To see what a test prints, set NORNIR_STACK_TEST_OUTPUT to a folder
 and run it.
 """

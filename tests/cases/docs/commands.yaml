@@ -3,7 +3,7 @@
 # These tests run the command with their own names, addresses and paths.
 run_by:
   tests/integration/test_demo.py::test_the_demo: [./scripts/demo]
-  tests/integration/test_schedule.py::test_timers_run_the_jobs: [sudo nornir-stack schedule install]
+  tests/integration/test_cli_schedule.py::test_timers_run_the_jobs: [sudo nornir-stack schedule install]
   tests/integration/test_tutorial.py::test_commands_of_the_other_pages:
     - nornir-stack exec 'ip route replace default via
     - nornir-stack lab up -i
@@ -14,15 +14,15 @@ run_by:
     - tar -tzf
     - tar -xzf
   tests/unit/cli/test_from_ansible.py::test_hosts_have_the_values_that_ansible_uses: [nornir-stack init cloud --from-ansible]
-  tests/integration/test_init.py::test_a_hypervisor_stays_as_it_is: [nornir-stack init cloud --from-libvirt]
-  tests/integration/test_adopt.py::test_an_inventory_of_the_running_cluster: [nornir-stack init cloud --from-galera]
-  tests/integration/test_cloud_plane.py::test_an_inventory_of_the_running_cloud: [nornir-stack init cloud --from-openstack]
+  tests/integration/test_cli_init.py::test_a_hypervisor_stays_as_it_is: [nornir-stack init cloud --from-libvirt]
+  tests/integration/test_galera_adopt.py::test_an_inventory_of_the_running_cluster: [nornir-stack init cloud --from-galera]
+  tests/integration/test_openstack_deploy.py::test_an_inventory_of_the_running_cloud: [nornir-stack init cloud --from-openstack]
   tests/unit/cli/test_init_cloud.py::test_an_inventory_without_a_terminal: [nornir-stack init my-cloud --cloud, cd my-cloud]
-  tests/integration/test_confirmed.py::test_the_controller_killed_before_it_confirmed: [cat /var/lib/nornir-stack/rolled-back/log]
+  tests/integration/test_apply_with_rollback.py::test_the_controller_killed_before_it_confirmed: [cat /var/lib/nornir-stack/rolled-back/log]
   tests/dask_cluster.py::DaskCluster: [openssl req -x509 -newkey ed25519, options="--protocol tls, dask scheduler, dask worker]
   # These tasks are a step of the chain in the test.
-  tests/integration/test_care_horizon.py::tune: [nornir-stack run horizon.check_login]
-  tests/integration/test_logical.py::volume_groups: [nornir-stack run storage.volume_group]
+  tests/integration/test_horizon_tune.py::tune: [nornir-stack run horizon.check_login]
+  tests/integration/test_vm_create_on_lvm.py::volume_groups: [nornir-stack run storage.volume_group]
 
 # No test runs these commands. The key is the reason.
 not_run:

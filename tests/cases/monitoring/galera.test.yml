@@ -1,4 +1,4 @@
-# promtool test rules. tests/integration/test_monitoring.py runs it on the monitoring host, next to the rules.
+# promtool test rules. tests/integration/test_monitoring_deploy.py runs it on the monitoring host, next to the rules.
 rule_files: [galera.rules.yml, hosts.rules.yml]
 evaluation_interval: 15s
 tests:

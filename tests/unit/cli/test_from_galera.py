@@ -1,4 +1,4 @@
-"""`nornir-stack init --from-galera`. tests/integration/test_adopt.py has a running cluster."""
+"""`nornir-stack init --from-galera`. tests/integration/test_galera_adopt.py has a running cluster."""
 
 from __future__ import annotations
 

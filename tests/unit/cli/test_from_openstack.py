@@ -1,4 +1,4 @@
-"""`nornir-stack init --from-openstack`. tests/integration/test_cloud_plane.py has a running cloud."""
+"""`nornir-stack init --from-openstack`. tests/integration/test_openstack_deploy.py has a running cloud."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The alert rules and dashboards as data. tests/integration/test_monitoring.py lets Prometheus evaluate them."""
+"""The alert rules and dashboards as data. tests/integration/test_monitoring_deploy.py lets Prometheus evaluate them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The files of each network manager. tests/integration/test_managers.py reads them with the managers' own parsers."""
+"""The files of each network manager. tests/integration/test_networking_deploy_managers.py reads them with the managers' own parsers."""
 
 from __future__ import annotations
 

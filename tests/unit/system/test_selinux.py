@@ -1,4 +1,4 @@
-"""SELinux with stub programs in the PATH of a real shell. tests/integration/test_selinux.py has a real host."""
+"""SELinux with stub programs in the PATH of a real shell. tests/integration/test_system_selinux_mode.py has a real host."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.change_address import change_address
 from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.cluster_lab import CONFIG, DB, inside
 from tests.integration.life import refusal, well
-from tests.integration.test_roll import Balanced, under_load
+from tests.integration.test_galera_rolling_restart import Balanced, under_load
 
 if TYPE_CHECKING:
     from collections.abc import Callable

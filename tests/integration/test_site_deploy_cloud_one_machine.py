@@ -28,7 +28,7 @@ from tests.integration.one_host import (
     prepare_machine,
     replace_vms,
 )
-from tests.integration.test_cloud_ovn import OFFERED
+from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 from tests.unit.reports.browser import DESKTOP, open_browser
 from tests.vm.qemu import EMULATION_PARAMETERS, KERNEL_PARAMETERS, free_port
 

@@ -14,7 +14,7 @@ from nornir_stack.tasks.maintenance.health.checks.memory import MEMORY
 from nornir_stack.tasks.maintenance.health.checks.packages import PACKAGES
 from nornir_stack.tasks.maintenance.health.collect import make_sample
 from nornir_stack.tasks.maintenance.health.trends import read_history
-from tests.integration import care_repo
+from tests.integration import security_updates
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ def mended(lab: Lab) -> Iterator[None]:
     """Remove all problems after each test, also after a failed one."""
     yield
     inside(lab, f"{MENDED}; rm -rf /var/log/huge.log")
-    care_repo.take(lab, "look1")
+    security_updates.take(lab, "look1")
 
 
 @pytest.fixture(scope="module")
@@ -136,7 +136,7 @@ def test_problems_are_sorted_by_severity(lab: Lab) -> None:
 
 def test_security_updates(lab: Lab) -> None:
     """apt reports which updates come from a security archive. The check does not change the host."""
-    care_repo.make(lab, "look1")
+    security_updates.make(lab, "look1")
     report = run(lab)
     updates = seen(report).readings.get(PACKAGES)
     assert updates is not None

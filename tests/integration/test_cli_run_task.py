@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.integration.cluster_lab import inside
-from tests.integration.test_firewall import NFT
+from tests.integration.test_system_firewall import NFT
 
 if TYPE_CHECKING:
     from collections.abc import Callable

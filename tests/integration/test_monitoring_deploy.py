@@ -103,7 +103,7 @@ def test_a_dead_member_is_an_alert_until_it_returns(lab: Lab, nr: Nornir) -> Non
     wait_for_alerts(lab, [])
     lab.kill("db2")
     (alert,) = wait_for_alerts(lab, ["GaleraMemberDown"])
-    (shown,) = shown_blocks()["tests/integration/test_monitoring.py"]
+    (shown,) = shown_blocks()["tests/integration/test_monitoring_deploy.py"]
     assert alert["annotations"] == dict(re.findall(r"(\w+): +(.+)", shown))
     lab.start("db2")
     report = recover().run(nr)

@@ -15,7 +15,7 @@ from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.loadbalancer.deploy import deploy
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status, set_server
 from nornir_stack.tasks.maintenance.patch import patch
-from tests.integration import care_repo
+from tests.integration import security_updates
 from tests.integration.balancers import LB, SECRET, Holding, Twins
 from tests.integration.cluster_lab import DB, inside, measured
 from tests.integration.life import refusal, well
@@ -357,7 +357,7 @@ def test_both_are_patched(twins: Twins) -> None:
     twins.everywhere("systemctl reset-failed")
     for name in LB:
         inside(twins.lab, name, "systemctl reset-failed")
-        care_repo.make(twins.lab, name)
+        security_updates.make(twins.lab, name)
     try:
         with moved(twins, "both patched"):
             report = well(twins.run(patch(nodes=LB, reboot=False)))
@@ -367,7 +367,7 @@ def test_both_are_patched(twins: Twins) -> None:
         assert well(twins.run(patch(nodes=LB, reboot=False))).changed == ()
     finally:
         for name in LB:
-            care_repo.take(twins.lab, name)
+            security_updates.take(twins.lab, name)
 
 
 def all_say_drained(seen: Survey[HaproxyState]) -> list[str]:

@@ -25,7 +25,7 @@ from nornir_stack.tasks.openstack.neutron.provider_networks import provider_netw
 from nornir_stack.tasks.openstack.nova.console import console_url, deploy_console
 from nornir_stack.tasks.openstack.nova.instances import deploy_instances, instance
 from nornir_stack.tasks.openstack.nova.undeclared import delete_instances
-from tests.integration import care_trials, compute_trials, ldap_trials, notebooks, octavia_trials, screen_trials
+from tests.integration import compute_trials, ldap_trials, maintenance_trials, notebooks, octavia_trials, screen_trials
 from tests.integration.cloud_lab import ADMIN, address, asked, cloud, endpoints, enter, renewed, well
 from tests.integration.cloud_site import (
     ALICE,
@@ -220,16 +220,16 @@ def test_what_the_survey_says_of_a_cloud(up: Report, lab: Lab, tmp_path: Path) -
     nr = site(lab, tmp_path, {"public": PUBLIC})
     well(deploy_networks().run(nr))
     well(deploy_projects().run(nr))
-    enter(lab, "c1", care_trials.AGED)
-    told = care_trials.surveyed(nr)
+    enter(lab, "c1", maintenance_trials.AGED)
+    told = maintenance_trials.surveyed(nr)
     assert list(told) == ["keys"]
     assert "was 50 days ago. Run keystone.rotate_keys" in told["keys"]
-    care_trials.keys_rotated(lab, cloud(lab, tmp_path, {"controller": ["c1", "n1"]}))
+    maintenance_trials.keys_rotated(lab, cloud(lab, tmp_path, {"controller": ["c1", "n1"]}))
 
 
 def test_who_logs_in_to_horizon(up: Report, lab: Lab) -> None:
     """A login with the cookie of an expired session works. It does not end with error 500."""
-    care_trials.logged_in(lab)
+    maintenance_trials.logged_in(lab)
 
 
 SHOP: dict[str, object] = {
@@ -303,7 +303,7 @@ def test_an_instance_with_a_floating_address_and_a_volume(
     """deploy_instances creates the declared instance with its image, flavor, key pair, floating IP and volume.
 
     A second run changes nothing. An image with the same name and other content is refused. Nova and Cinder use fake drivers
-    here. test_cloud_instance.py boots a real instance.
+    here. test_site_deploy_cloud_real_instance.py boots a real instance.
     """
     (tmp_path / "little.raw").write_bytes(b"\0" * 1024)
     wanted = {
@@ -517,7 +517,7 @@ def test_deleted_rows_go_for_good(up: Report, nr: Nornir, lab: Lab) -> None:
     for number in (1, 2):
         asked(nr, booted(f"gone{number}"))
     asked(nr, deleted("gone1", "gone2"))
-    asked(nr, care_trials.made_and_deleted)
+    asked(nr, maintenance_trials.made_and_deleted)
     assert well(purge().run(nr)).changed == ()
     before = [int(word) for word in enter(lab, "c1", LEFT).split()]
     assert before[0] >= 2

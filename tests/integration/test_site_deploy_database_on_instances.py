@@ -23,7 +23,7 @@ from nornir_stack.lab.spec import MIRRORED_PACKAGES
 from tests.integration.cloud_lab import ADMIN, address, enter, well, write_clouds
 from tests.integration.cloud_site import MASTER
 from tests.integration.cluster_lab import measured
-from tests.integration.test_cloud_ovn import OFFERED
+from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -25,7 +25,7 @@ from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import flavor, im
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node
 from nornir_stack.tasks.openstack.services import cinder, neutron, nova
 from nornir_stack.tasks.storage.lvm import volume_groups
-from tests.integration import boot_sector, care_repo, usermode
+from tests.integration import boot_sector, security_updates, usermode
 from tests.integration.cloud_lab import asked, cloud, enter, well
 from tests.integration.cloud_site import SETTINGS
 
@@ -241,7 +241,7 @@ def comes_and_goes(nr: Nornir, server: str, root: str) -> str:
 
 def kept_from_booting(nr: Nornir) -> None:
     """The chain installs packages that need a reboot. It does not reboot the VM, and the warning names the instance."""
-    on_v1(nr, care_repo.MAKE, care_repo.ASKS_FOR_A_BOOT)
+    on_v1(nr, security_updates.MAKE, security_updates.ASKS_FOR_A_BOOT)
     before = on_v1(nr, BOOT)
     report = well(patch(nodes=["v1"]).run(nr))
     assert "+iputils-ping" in report.to_json()

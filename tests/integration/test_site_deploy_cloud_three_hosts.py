@@ -1,6 +1,6 @@
 """`inventory/three-host-cloud` on three hosts with Debian 13, by the command line, and real clients of this cloud.
 
-Nova and Cinder use their fake drivers. test_cloud_ovn.py has real instances.
+Nova and Cinder use their fake drivers. test_site_deploy_cloud_ovn.py has real instances.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from tests import ROOT
 from tests.integration.cloud_lab import ADMIN, address, enter, well
 from tests.integration.cloud_site import MASTER
-from tests.integration.test_cloud_ovn import OFFERED
+from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.maintenance.patch import patch
-from tests.integration import care_repo
+from tests.integration import security_updates
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
@@ -35,11 +35,11 @@ def lab(boot: Callable[..., Lab]) -> Lab:
 def newer(lab: Lab) -> Iterator[None]:
     """Offer a newer iputils-ping to each test."""
     for name in NODES:
-        care_repo.make(lab, name)
+        security_updates.make(lab, name)
     yield
     for name in NODES:
         inside(lab, name, MENDED)
-        care_repo.take(lab, name)
+        security_updates.take(lab, name)
 
 
 def inside(lab: Lab, name: str, script: str) -> str:

@@ -14,7 +14,7 @@ from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.cluster_lab import CONFIG, DB, measured
 from tests.integration.killed import Controllers, chosen
 from tests.integration.life import well
-from tests.integration.test_roll import Balanced
+from tests.integration.test_galera_rolling_restart import Balanced
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -19,7 +19,7 @@ from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.pending_updates import pending_updates
 from nornir_stack.tasks.maintenance.power import shutdown, startup
 from nornir_stack.tasks.maintenance.service_state import service_state
-from tests.integration import care_repo, usermode
+from tests.integration import security_updates, usermode
 from tests.integration.cluster_lab import GALERA
 from tests.integration.conftest import nornir
 from tests.integration.hypervisors import problem
@@ -92,7 +92,7 @@ def test_member_reboots_if_its_packages_need_it(nr: Nornir, machine: subprocess.
     before = survey(nr, pending_updates, shell_hosts)
     starts = survey(nr, member_status, DB_ROLE)
     assert not any(one.packages or one.reboot_reason for _, one in before.items()), before
-    said(nr, care_repo.MAKE, care_repo.ASKS_FOR_A_BOOT)
+    said(nr, security_updates.MAKE, security_updates.ASKS_FOR_A_BOOT)
 
     plan = patch().run(nr, dry_run=True)
     assert plan.exit_code == 3, plan

@@ -363,7 +363,7 @@ def test_a_server_that_cannot_be_asked(cluster: Life) -> None:
         inside(cluster.lab, "db2", f"mariadb -pother <<'END'\n{alone}; {login};\nEND")
 
 
-@pytest.mark.campaign("one that hangs is in test_faults_members")
+@pytest.mark.campaign("one that hangs is in test_galera_recover_members")
 def test_a_member_that_hangs(cluster: Life) -> None:
     """A paused server (SIGSTOP) may be Primary. The recovery refuses until the server continues."""
     cluster.killed("db3")

@@ -12,7 +12,7 @@ from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.selinux import file_context, selinux_mode
 from tests.integration import usermode
 from tests.integration.conftest import nornir
-from tests.integration.test_kernel import good, inside, one, twice
+from tests.integration.test_system_with_own_kernel import good, inside, one, twice
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -9,8 +9,8 @@ import pytest
 from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.cloud_lab import asked, cloud, well
 from tests.integration.cloud_site import CINDER, PROJECTS, PUBLIC, SETTINGS
-from tests.integration.test_cloud_ovn import OFFERED
-from tests.integration.test_cloud_packages import ROLES
+from tests.integration.test_site_deploy_cloud_empty_host import ROLES
+from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 
 if TYPE_CHECKING:
     from collections.abc import Callable

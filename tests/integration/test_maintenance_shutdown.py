@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.vendors import DB as DB_ROLE
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.power import shutdown, startup
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
-from tests.integration import care_repo
+from tests.integration import security_updates
 from tests.integration.cluster_lab import GALERA
 from tests.integration.conftest import nornir
 
@@ -101,7 +101,7 @@ def test_a_member_is_patched(lab: Lab) -> None:
 
     The second run changes nothing.
     """
-    care_repo.make(lab, "db2")
+    security_updates.make(lab, "db2")
     others = [inside(lab, name, "systemctl show -p MainPID --value mariadb") for name in ("db1", "db3")]
     with fleet(lab) as nr:
         done = patch().run(nr)

@@ -24,7 +24,7 @@ from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.cloud_lab import address, asked, cloud, enter, well
 from tests.integration.cloud_site import MASTER, PROJECTS, PUBLIC, SETTINGS
 from tests.integration.cluster_lab import measured
-from tests.integration.test_cloud_instance import LIBVIRT, OUTSIDE, TAPS
+from tests.integration.test_site_deploy_cloud_real_instance import LIBVIRT, OUTSIDE, TAPS
 from tests.vm.qemu import EMULATION_PARAMETERS, KERNEL_PARAMETERS
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.cluster_lab import DB, changed_between, inside
 from tests.integration.life import refusal, well
 from tests.integration.next_release import Repository, repository
-from tests.integration.test_roll import Balanced, under_load
+from tests.integration.test_galera_rolling_restart import Balanced, under_load
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -304,7 +304,7 @@ import sys
 from ipaddress import IPv4Network
 from nornir_stack.lab import Lab, LabSpec, HostSpec
 from tests.integration.conftest import nornir
-from tests.integration.test_confirmed import do, ip
+from tests.integration.test_apply_with_rollback import do, ip
 network, first, second = sys.argv[1:4]
 lab = Lab(LabSpec(sys.argv[4], IPv4Network(network), (HostSpec("n1", first), HostSpec("n2", second))))
 def forever(node):

@@ -26,9 +26,9 @@ from nornir_stack.tasks.system.package_managers.transaction import PackageTransa
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.repositories import package_mirror, package_proxy, remove_repository, repository
 from nornir_stack.tasks.system.services import service, service_status
-from tests.integration import rpm_repo, test_system
+from tests.integration import rpm_repo, test_system_tasks
 from tests.integration.conftest import nornir
-from tests.integration.test_system import error, nornir_beside, on_node, run, status
+from tests.integration.test_system_tasks import error, nornir_beside, on_node, run, status
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -93,7 +93,7 @@ def stack(nr: Nornir) -> dict[str, Any]:
 
 
 def converges(nr: Nornir, function: Callable[..., Any], **arguments: Any) -> Report:
-    return test_system.converges(nr, function, drift=DRIFT, **arguments)
+    return test_system_tasks.converges(nr, function, drift=DRIFT, **arguments)
 
 
 def diff(report: Report) -> list[str]:
