@@ -21,6 +21,9 @@ if TYPE_CHECKING:
 
 AdminState: TypeAlias = Literal["ready", "drain", "maint"]
 _ANSWER_SECONDS = 10.0
+_SHOW_BACKENDS = "show stat; show servers state"
+# A health check takes at most 5 seconds (`timeout check`), and the next one starts a second later (`downinter`).
+_CHECK_READS, _CHECK_PAUSE = 30, 0.2
 # Bits of srv_admin_state in `show servers state` (management guide 9.3): forced, inherited, from the configuration.
 _MAINT, _DRAIN = 0x01 | 0x02 | 0x04 | 0x20 | 0x40, 0x08 | 0x10
 
@@ -78,8 +81,21 @@ def backend_status(task: Task) -> Result[HaproxyState]:
         for name, listener in mine.listeners.items()
         for backend in list_backends(mine, listener, inventory)
     )
-    output = read_socket(node, mine, "show stat; show servers state")
+    output = read_socket(node, mine, _SHOW_BACKENDS)
+    for _ in range(_CHECK_READS):
+        if output is None or not _hides_a_reason(output):
+            break
+        node.gate.wait(_CHECK_PAUSE, "the result of a health check")
+        output = read_socket(node, mine, _SHOW_BACKENDS)
     return node.result(HaproxyState(output is not None, () if output is None else parse_backends(output), declared))
+
+
+def _hides_a_reason(output: str) -> bool:
+    """Return whether a backend has failed its last health check, and HAProxy does not show the backend's answer.
+
+    While the next check runs, HAProxy marks the old result with `*`, and has already erased its HTTP status and text.
+    """
+    return ",* L7STS," in output
 
 
 def set_server(task: Task, *, server: str, state: AdminState) -> Result[tuple[str, ...]]:
@@ -102,7 +118,7 @@ def set_server(task: Task, *, server: str, state: AdminState) -> Result[tuple[st
         raise UsageError(f"state: {state!r} is invalid. Use ready, drain or maint.")
     node = Node(task)
     mine = settings_of(task.host, LoadBalancer)
-    output = read_socket(node, mine, "show stat; show servers state")
+    output = read_socket(node, mine, _SHOW_BACKENDS)
     if output is None:
         raise RefusedError(f"{node.name}: HAProxy does not answer at {mine.stats_socket}.", run="loadbalancer.deploy")
     known = parse_backends(output)
@@ -214,7 +230,9 @@ def admin_state(admin: int, status: str) -> AdminState:
 
 def _check_result(row: dict[str, str]) -> str:
     text = row.get("last_chk") or row.get("check_desc") or ""
-    return " ".join(filter(None, [row.get("check_status", "").lstrip("* "), row.get("check_code", ""), text])).strip()
+    status = row.get("check_status", "").lstrip("* ")
+    code = row.get("check_code", "").lstrip("0")  # 0 while the next check runs
+    return " ".join(filter(None, [status, code, text])).strip()
 
 
 def read_socket(node: Node, mine: LoadBalancer, line: str, *, ignore_pending: bool = False) -> str | None:

@@ -240,7 +240,8 @@ def test_a_stopped_member_gets_no_traffic_and_comes_back(deployed: Nornir) -> No
     try:
         assert value(deployed, "db3", check_health).message == "the database server does not answer"
         wait_until(deployed, lambda now: now["reads", "db3"].status == "DOWN", "db3 down")
-        assert "does not answer" in servers(deployed)["reads", "db3"].check_result
+        # The last check may be from a moment in which the server was still shutting down.
+        wait_until(deployed, lambda now: "does not answer" in now["reads", "db3"].check_result, "the reason of db3")
         assert set(through(deployed, "reads").answered) == {"db1", "db2"}
     finally:
         on(deployed, "db3", "systemctl start mariadb")
