@@ -152,8 +152,14 @@ class Container:
         self._signal_and_wait(_POWEROFF, "power off")
 
     def kill(self) -> None:
-        """Kill all processes of the host, as in a power cut. Unlike there, the page cache survives."""
+        """Kill all processes of the host. The kernel closes their connections, unless `unplug` was called before."""
         self._signal_and_wait(signal.SIGKILL, "end")
+
+    def unplug(self) -> None:
+        """Take all links of the host down. Its next boot creates new ones."""
+        links = [self.link, *(self._veth_name(nic) for nic, _ in self.host.nics)]
+        for link in filter(None, links):
+            run("ip", "link", "set", link, "down", check=False)  # a host that does not run has no links
 
     def _signal_and_wait(self, number: int, what: str) -> None:
         """Send a signal to the host's init, and wait until systemd-nspawn has cleaned up."""

@@ -162,9 +162,20 @@ class Lab:
 
     # faults
 
+    def _booted(self, names: Sequence[str]) -> list[Container]:
+        """Return the containers of these hosts. Refuse if this user cannot see them, because nothing would happen to them."""
+        containers = [self.container(name) for name in names]
+        host_system.require_root("Changing the hosts of a lab")
+        if not self.spec.state.exists():
+            raise UsageError(
+                f"The lab '{self.spec.name}' does not exist in {self.spec.state}. Run: nornir-stack lab up. If you booted it as"
+                " another user than root, keep your home folder with 'sudo -E'."
+            )
+        return containers
+
     def start(self, *names: str) -> None:
         """Boot hosts that were stopped or killed, with their old files, and wait until sshd answers."""
-        containers = [self.container(name) for name in names]
+        containers = self._booted(names)
         with self._locked():
             self._create_bridges()
             if stopped := [container for container in containers if not container.running]:
@@ -174,13 +185,17 @@ class Lab:
 
     def stop(self, *names: str) -> None:
         """Shut hosts down, one after the other."""
-        for container in [self.container(name) for name in names]:
+        for container in self._booted(names):
             container.stop()
 
     def kill(self, *names: str) -> None:
-        """Kill all processes of these hosts at the same time."""
-        containers = [self.container(name) for name in names]
+        """Cut the power of these hosts at the same time. Unlike in a real power cut, the page cache survives.
+
+        The links go down first. Otherwise the kernel would close the hosts' connections, and their peers would not need a timeout.
+        """
+        containers = self._booted(names)
         with ThreadPoolExecutor(max(1, len(containers))) as pool:
+            list(pool.map(lambda container: container.unplug(), containers))
             list(pool.map(lambda container: container.kill(), containers))
 
     def reset(self, *names: str) -> None:
@@ -215,7 +230,7 @@ class Lab:
 
     def disconnect(self, *names: str) -> None:
         """Disconnect hosts from all other hosts and from this machine."""
-        for link in [self._link(name) for name in names]:
+        for link in [self._link(container.host.name) for container in self._booted(names)]:
             run("ip", "link", "set", link, "down")
 
     def partition(self, *groups: Sequence[str]) -> None:

@@ -55,12 +55,20 @@ def test_a_damaged_key_pair_is_repaired(tmp_path: Path, lost: str) -> None:
     assert path.stat().st_mode & 0o777 == 0o600
 
 
-@pytest.mark.parametrize("verb", ["down", "reconnect"])
+@pytest.mark.parametrize("verb", ["down", "reconnect", "start", "stop", "kill", "reset", "disconnect"])
 def test_changes_of_a_lab_need_root(verb: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Other users do not see root's containers, and would report success."""
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     with pytest.raises(UsageError, match=r"needs root\. Run the command with sudo\."):
         getattr(Lab(LabSpec("none", IPv4Network("10.99.0.0/24"), ())), verb)()
+
+
+def test_the_lab_of_another_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Under sudo the home folder is root's. `kill` does not report success for hosts that it cannot find there."""
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    lab = Lab(LabSpec("none", IPv4Network("10.99.0.0/24"), (HostSpec("db1", "10.99.0.11/24"),), tmp_path / "none"))
+    with pytest.raises(UsageError, match="keep your home folder with 'sudo -E'"):
+        lab.kill("db1")
 
 
 def test_cleaning_up_removes_only_the_hosts_own_link(monkeypatch: pytest.MonkeyPatch) -> None:
