@@ -95,7 +95,7 @@ class LabSpec:
     network: IPv4Network
     hosts: tuple[HostSpec, ...]
     state: Path = Path()
-    suite: str = "bookworm"
+    suite: str = "trixie"
     mirror: tuple[str, ...] = MIRRORED_PACKAGES
     secrets: tuple[Path, ...] = ()
 
@@ -144,7 +144,7 @@ def lab_of_inventory(inventory: Inventory) -> LabSpec:
     """Return the lab that the inventory's defaults describe: `data: {lab: {name: demo, network: data}}`.
 
     It has all hosts whose hostname is an address in that network. A host can have more options:
-    `lab: {image: db, disk_mib: 512, suite: trixie, nics: {ex1: outside}}`. The lab creates
+    `lab: {image: db, disk_mib: 512, suite: bookworm, nics: {ex1: outside}}`. The lab creates
     secrets of the inventory that are files in its folder. Raise UsageError if the inventory does not describe a lab.
     """
     described: object = inventory.defaults.data.get("lab")

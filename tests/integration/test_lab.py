@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -57,6 +58,17 @@ def test_a_killed_node_comes_back_with_its_files(lab: Lab) -> None:
     assert not lab.status()[0].running
     assert lab.up() is True
     assert lab.enter("n1", "cat", "/root/kept").stdout == "kept\n"
+
+
+def test_a_killed_node_does_not_close_its_connections(lab: Lab) -> None:
+    """As after a power cut, its peer gets no packet, and still has the connection."""
+    with socket.create_connection((lab.container("n1").address, 22)) as connection:
+        assert connection.recv(4096).startswith(b"SSH-")
+        lab.kill("n1")
+        connection.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            connection.recv(1)
+    lab.start("n1")
 
 
 def test_reset_gives_a_virgin_node(lab: Lab) -> None:
@@ -229,7 +241,7 @@ def test_partitions_of_a_nodes_disk(boot: Callable[..., Lab]) -> None:
 
 def test_more_cards_and_another_debian(boot: Callable[..., Lab]) -> None:
     """NICs in one segment reach only each other, also after a reboot. Each host can have another Debian release."""
-    lab = boot("a", "b", suite={"b": "trixie"}, nics={"a": {"ex1": "outside"}, "b": {"ex1": "outside", "ex2": "inner"}})
+    lab = boot("a", "b", suite={"a": "bookworm", "b": "trixie"}, nics={"a": {"ex1": "outside"}, "b": {"ex1": "outside", "ex2": "inner"}})
     assert [lab.enter(n, "cut", "-d.", "-f1", "/etc/debian_version").stdout.strip() for n in "ab"] == ["12", "13"]
     lab.kill("b")
     lab.start("b")
