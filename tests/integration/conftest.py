@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import fcntl
 import itertools
 import os
-import random
-import time
 from collections import Counter
+from contextlib import ExitStack, suppress
 from ipaddress import ip_network
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -22,142 +22,20 @@ from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.history import list_runs
 from nornir_stack.lab import HostSpec, Lab, LabSpec, why_unsupported
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
-from tests.conftest import SEED
 from tests.integration.cluster_lab import MEASURED
-from tests.integration.killed import shares
 from tests.integration.shown_output import printed_by, shown_blocks, unprinted_lines
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-# The third number of a lab's network. Parallel workers (pytest-xdist) use different numbers.
-_FIRST = 200 + 10 * int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-_NUMBERS = range(_FIRST, _FIRST + 10)
+_NUMBERS = range(200, 250)  # the third number of a lab's network
+_RESERVATIONS = Path("/run/lock/nornir-stack-tests")
 _SLOW_SECONDS = 60  # files that take longer are listed at the end
 _MADE: list[Nornir] = []  # of one module
-_NOT_RUN = "no hosts can be booted on this machine"
-_LATE = "no time left (scripts/test --minutes)"
-# Files that take several minutes. Workers get them first, so that none of them runs alone at the end. Not all files with
-# emulated VMs are among the first ones, because each VM uses a whole processor.
-_LONG = (
-    "test_vm_deploy_debian",
-    "test_openstack_deploy",
-    "test_site_deploy_cloud_one_host",
-    "test_system_with_own_kernel",
-    "test_galera_recover",
-    "test_galera_other_releases",
-    "test_vm_create_on_lvm",
-    "test_hosts_set_up_by_others",
-    "test_demo",
-    "test_loadbalancer_deploy_pair",
-    "test_galera_deploy",
-    "test_galera_rolling_restart",
-    "test_galera_deploy_killed",
-    "test_galera_recover_members",
-    "test_galera_upgrade",
-    "test_galera_backup",
-    "test_galera_rolling_restart_killed",
-    "test_ceilometer_compact_mongodb",
-    "test_monitoring_deploy",
-    "test_galera_enable_tls",
-    "test_galera_recover_killed",
-    "test_tutorial",
-    "test_networking_deploy",
-)
-# Slow files take turns: a run of all tests has one file of each group, drawn by the seed. With --campaign it has all.
-_TURNS = (
-    (
-        "test_vm_deploy_debian",
-        "test_system_with_own_kernel",
-        "test_galera_other_releases",
-        "test_galera_upgrade",
-        "test_galera_recover_members",
-        "test_vm_create_on_lvm",
-    ),
-    (
-        "test_loadbalancer_deploy_pair",
-        "test_ceilometer_compact_mongodb",
-        "test_networking_deploy",
-        "test_monitoring_deploy",
-        "test_tutorial",
-        "test_galera_enable_tls",
-        "test_galera_deploy_killed",
-        "test_galera_recover_killed",
-        "test_galera_rolling_restart_killed",
-    ),
-    (
-        "test_system_packages_dnf",
-        "test_swift_fix_endpoint",
-        "test_networking_deploy_managers",
-        "test_system_firewall",
-        "test_lab",
-        "test_vm_libvirt",
-        "test_vm_deploy",
-    ),
-    (
-        "test_galera_deploy_arbitrator",
-        "test_maintenance_shutdown",
-        "test_horizon_tune",
-        "test_cli_bad_input",
-        "test_vm_deploy_uplinks",
-    ),
-    ("test_galera_adopt", "test_apply_with_rollback", "test_system_data_disk", "test_networking_ovs_bridge"),
-)
-# A run of all tests has a fifth of the tests of these files, drawn by the seed. None of them needs another one.
-_SAMPLED = ("test_galera_deploy", "test_galera_recover", "test_galera_rolling_restart", "test_galera_backup")
-
-
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Create one test for each part of a campaign if the test takes a `share`.
-
-    `pytest -n 3 --campaign` runs the parts in parallel.
-    """
-    if "share" in metafunc.fixturenames:
-        metafunc.parametrize("share", shares(campaign=metafunc.config.getoption("campaign")), ids=str)
-
-
-@pytest.hookimpl(trylast=True)  # after `-k` and `-m`
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Mark all tests below this folder as tests on hosts. Skip them if this machine cannot boot hosts.
-
-    `campaign("why")` marks a test that only runs with --campaign. `campaign` without a reason marks a test that runs a sample
-    by default.
-    """
-    ours = [item for item in items if Path(__file__).parent in item.path.parents]
-    items.sort(key=lambda item: _LONG.index(item.path.stem) if item.path.stem in _LONG else len(_LONG))
-    reason = why_unsupported() if ours else None
-    files = {item.path.stem for item in ours}
-    draw = random.Random(config.stash[SEED])  # noqa: S311  a sample
-    waiting = {file for group in _TURNS if files.issuperset(group) for file in draw.sample(group, len(group) - 1)}
-    sampled = [[item for item in ours if item.path.stem == file] for file in _SAMPLED if files.issuperset(_SAMPLED)]
-    waiting_tests = {item for tests in sampled for item in draw.sample(tests, len(tests) * 4 // 5)}
-    for item in ours:
-        item.add_marker(pytest.mark.hosts)
-        if item.path.stem in waiting or item in waiting_tests:
-            item.add_marker(pytest.mark.campaign("another slow test has its turn"))
-        if reason:
-            item.add_marker(pytest.mark.skip(reason=f"{_NOT_RUN}: {reason}"))
-        for why in (mark.args[0] for mark in item.iter_markers("campaign") if mark.args):
-            if not config.getoption("campaign"):
-                item.add_marker(pytest.mark.skip(reason=f"{why}: only with --campaign"))
-
-
-def pytest_runtest_setup() -> None:
-    """Skip the remaining tests when the time is up (`scripts/test --minutes`). A run that is killed reports nothing."""
-    end = os.environ.get("NORNIR_STACK_TESTS_END")
-    if end and time.time() > float(end):
-        pytest.skip(_LATE)
-
-
-def pytest_sessionfinish(session: pytest.Session) -> None:
-    """Fail a run that had no time for all tests."""
-    reporter = session.config.pluginmanager.get_plugin("terminalreporter")  # workers have none
-    if reporter and any(_LATE in str(report.longrepr) for report in reporter.stats.get("skipped", [])):
-        session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Print the measurements of passed tests, which pytest hides, the slowest files, and in red which tests did not run."""
+    """Print the measurements of passed tests, which pytest hides, and the slowest files."""
     passed = [(report.nodeid.rpartition("/")[2], report.capstdout) for report in terminalreporter.stats.get("passed", [])]
     figures = [
         f"{test}: {line.removeprefix(MEASURED)}"
@@ -175,16 +53,6 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     if slow := [f"{number / 60:5.1f} min  {path}" for path, number in seconds.most_common() if number > _SLOW_SECONDS]:
         terminalreporter.write_sep("=", "slow files")
         terminalreporter.write_line("\n".join(slow))
-    reasons: dict[str, Counter[str]] = {}
-    for report in terminalreporter.stats.get("skipped", []):
-        reason = str(report.longrepr[2]).removeprefix("Skipped: ")
-        if reason.endswith("only with --campaign"):
-            continue  # The user did not ask for these tests. All others should have run.
-        reasons.setdefault(reason, Counter())[report.nodeid.partition("::")[0]] += 1
-    for reason, files in reasons.items():
-        terminalreporter.write_sep("!", f"NOT RUN: {files.total()} tests on real nodes", red=True, bold=True)
-        terminalreporter.write_line(reason, red=True, bold=True)
-        terminalreporter.write_line(", ".join(f"{path} ({count})" for path, count in files.items()), red=True)
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -193,6 +61,8 @@ def state_folder() -> Iterator[Path]:
 
     Pytest's temporary folders are unsuitable: pytest deletes them with their mounts.
     """
+    if reason := why_unsupported():
+        pytest.fail(reason, pytrace=False)
     with TemporaryDirectory(prefix="nornir-stack-tests-", dir="/var/tmp") as folder, pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", folder)
         yield Path(folder)
@@ -234,15 +104,28 @@ def ended() -> Iterator[None]:
             host.close_connections()
 
 
+def reserve_number(reservations: ExitStack) -> int:
+    """Return the number of a free network. Other workers and other runs on this machine do not get it until the stack closes."""
+    _RESERVATIONS.mkdir(parents=True, exist_ok=True)
+    for number in _NUMBERS:
+        with ExitStack() as attempt, suppress(BlockingIOError):
+            fcntl.flock(attempt.enter_context((_RESERVATIONS / str(number)).open("w")), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if not Path(f"/sys/class/net/ns-t{number}").exists():  # a run that was killed leaves its lab
+                reservations.enter_context(attempt.pop_all())
+                return number
+    pytest.fail("All networks for tests are in use. Remove the bridges ns-t* that earlier runs left.")
+
+
 @pytest.fixture(scope="module")
-def boot(state_folder: Path) -> Iterator[Callable[..., Lab]]:
+def boot(state_folder: Path, pytestconfig: pytest.Config) -> Iterator[Callable[..., Lab]]:
     """Return a function that starts a lab: `boot("db1", "db2", image="db", disk_mib=0)`. Delete the labs when the module ends.
 
     `image` and `suite` apply to all hosts, or map host names to values. `nics` maps a host to its additional NICs, and each NIC
     to its network segment. `offered` lists the packages that hosts can install.
     """
     del state_folder  # must be set before a lab is created
-    labs: list[Lab] = []
+    default_suite = pytestconfig.getoption("suite")
+    cleanup = ExitStack()
 
     def make(
         *names: str,
@@ -252,7 +135,7 @@ def boot(state_folder: Path) -> Iterator[Callable[..., Lab]]:
         nics: Mapping[str, Mapping[str, str]] | None = None,
         offered: tuple[str, ...] = MIRRORED_PACKAGES,
     ) -> Lab:
-        number = next(n for n in _NUMBERS if not Path(f"/sys/class/net/ns-t{n}").exists())
+        number = reserve_number(cleanup)
         network = ip_network(f"10.77.{number}.0/24")
         images = dict.fromkeys(names, image) if isinstance(image, str) else {**dict.fromkeys(names, "base"), **image}
         suites = dict.fromkeys(names, suite) if isinstance(suite, str) else {**dict.fromkeys(names, ""), **suite}
@@ -261,14 +144,13 @@ def boot(state_folder: Path) -> Iterator[Callable[..., Lab]]:
             HostSpec(name, f"10.77.{number}.{11 + i}/24", images[name], disk_mib, suites[name], cards[name])
             for i, name in enumerate(names)
         )
-        lab = Lab(LabSpec(f"t{number}", network, nodes, mirror=offered))  # type: ignore[arg-type]
-        labs.append(lab)
+        lab = Lab(LabSpec(f"t{number}", network, nodes, suite=default_suite, mirror=offered))  # type: ignore[arg-type]
+        cleanup.callback(lab.down)
         lab.up()
         return lab
 
-    yield make
-    for lab in labs:
-        lab.down()
+    with cleanup:
+        yield make
 
 
 def nornir(lab: Lab, roles: Mapping[str, list[str]], data: Mapping[str, Mapping[str, Any]] | None = None) -> Nornir:

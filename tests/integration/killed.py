@@ -10,15 +10,16 @@ import threading
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+import pytest
+
 if TYPE_CHECKING:
-    import random
     from collections.abc import Sequence
     from pathlib import Path
 
     from tests.integration.cluster_lab import Cluster
 
 END_SECONDS = 400.0
-PARTS = 3  # parts of a campaign
+PARTS = 2  # of a campaign: as many as labs may run at the same time
 
 
 @dataclass(frozen=True)
@@ -36,10 +37,7 @@ class Share:
         return f"part {self.part + 1} of {self.parts}"
 
 
-def shares(*, campaign: bool) -> list[Share]:
-    """Return the parts of a campaign. A sample has one part."""
-    parts = PARTS if campaign else 1
-    return [Share(part, parts) for part in range(parts)]
+in_shares = pytest.mark.parametrize("share", [Share(part, PARTS) for part in range(PARTS)], ids=str)
 
 
 @dataclass
@@ -102,17 +100,6 @@ class Controllers:
         return said
 
 
-def chosen(events: Sequence[dict[str, Any]], number: int, draw: random.Random, share: Share, *, campaign: bool) -> list[int]:
-    """Choose the event numbers at which runs are killed: a sample, or all events of a share in random order.
-
-    An interrupted campaign is therefore also a sample. A sample draws one event from each of several parts of the chain, so
-    that a part with many events is not drawn more often.
-    """
-    if campaign:
-        numbers = share.of(range(1, len(events) + 1))
-        return draw.sample(numbers, len(numbers))
-    parts: dict[str, list[int]] = {}
-    for at, event in enumerate(events, 1):
-        parts.setdefault(event["path"], []).append(at)
-    names = draw.sample(sorted(parts), min(number, len(parts)))
-    return sorted(draw.choice(parts[part]) for part in names)
+def chosen(events: Sequence[dict[str, Any]], share: Share) -> Sequence[int]:
+    """Return the numbers of the events at which the runs of a share are killed."""
+    return share.of(range(1, len(events) + 1))

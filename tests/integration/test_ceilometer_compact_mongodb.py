@@ -258,7 +258,6 @@ def test_a_program_is_killed(filled: Lab, program: str, victim: str) -> None:
     assert lost(filled) == set()
 
 
-@pytest.mark.campaign("installs Ceilometer")
 def test_retention_with_ceilometers_own_driver(filled: Lab, tmp_path: Path) -> None:
     """Ceilometer reads the age that `retention` wrote. Then MongoDB deletes the older samples by itself."""
     pip = (sys.executable, "-m", "pip", "--python", f"{tmp_path}/bin/python", "install", "-q")

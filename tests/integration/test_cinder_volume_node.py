@@ -42,7 +42,6 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("a quarter hour"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 CLOUD = role("cloud")

@@ -1,18 +1,15 @@
-"""The demo in a VM where systemd is PID 1 and cgroups are v2. An emulated VM is slow, so it only runs with --campaign."""
+"""The demo in a VM where systemd is PID 1 and cgroups are v2."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 
-import pytest
-
 from tests import ROOT
 
 _SECONDS = 3 * 3600
 
 
-@pytest.mark.campaign("the demo in a virtual machine")
 def test_the_demo_runs_where_systemd_is_pid_1() -> None:
     """The demo works without a network. A second run changes nothing, and `--down` removes everything."""
     done = subprocess.run(

@@ -256,7 +256,6 @@ def test_restore_drill(cluster: Kept) -> None:
     assert inside(cluster.lab, "db3", f"ls -d {DATADIR}.* 2>/dev/null; pidof mariadbd | wc -w").split() == ["1"]
 
 
-@pytest.mark.campaign("minutes")
 def test_the_backup_program(cluster: Kept) -> None:
     """scripts/maintenance/back_up_cluster.py prints nothing if all is well. The second run warns about the first one's place."""
     program = [sys.executable, str(ROOT / "scripts" / "maintenance" / "back_up_cluster.py"), str(cluster.folder)]
@@ -288,7 +287,6 @@ def test_database_beside_the_present_one(cluster: Kept) -> None:
     assert set(cluster.rows(ROWS).values()) == {"one\ntwo\n"}
 
 
-@pytest.mark.campaign("minutes")
 def test_all_members_lost_under_load(cluster: Kept) -> None:
     """All members and their disks are lost while clients write. The storage host has all commits but those of the last seconds.
 
@@ -337,7 +335,6 @@ def bucket(cluster: Kept, tmp_path: Path) -> Iterator[None]:
         yield
 
 
-@pytest.mark.campaign("minutes")
 @pytest.mark.skipif(not shutil.which("micromamba"), reason="the S3 server comes from conda-forge, by micromamba")
 @pytest.mark.usefixtures("bucket")
 def test_copies_in_a_bucket(cluster: Kept) -> None:

@@ -66,7 +66,6 @@ def life(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> 
     return cluster
 
 
-@pytest.mark.campaign("minutes")
 def test_another_address_under_load(life: Moving) -> None:
     """The address changes without a lost transfer, and the other members do not restart.
 

@@ -65,7 +65,6 @@ def cluster(life: Three) -> Three:
     return life
 
 
-@pytest.mark.campaign("two losses are in the short run")
 def test_restart_of_members_with_an_arbitrator(cluster: Three) -> None:
     """With an arbitrator, members can be restarted one at a time under load. A second run and a recovery change nothing."""
     assert well(cluster.run(deploy_arbitrator())).changed == ()
@@ -114,7 +113,6 @@ def test_the_arbitrator_is_lost(cluster: Three) -> None:
     cluster.audited(bank)
 
 
-@pytest.mark.campaign("two losses are in the short run")
 def test_a_member_and_the_arbitrator_are_lost(cluster: Three) -> None:
     """The survivor has one of three votes, so it is non-Primary.
 
@@ -130,7 +128,6 @@ def test_a_member_and_the_arbitrator_are_lost(cluster: Three) -> None:
     wait_for(lambda: cluster.sizes() == ["3", "3"], 60, "the arbitrator back")
 
 
-@pytest.mark.campaign("two losses are in the short run")
 def test_both_members_crash(cluster: Three) -> None:
     """The arbitrator cannot form a cluster alone. Recovery starts the members, and the arbitrator joins them by itself."""
     with cluster.bank() as bank:
@@ -141,7 +138,6 @@ def test_both_members_crash(cluster: Three) -> None:
     cluster.audited(bank)
 
 
-@pytest.mark.campaign("two losses are in the short run")
 def test_a_third_member_comes_and_goes(cluster: Three) -> None:
     """Adding or removing a member updates garbd's configuration without a restart. A second run changes nothing."""
     garbd = "systemctl show -p ExecMainStartTimestampMonotonic garb"
@@ -163,7 +159,6 @@ def test_a_third_member_comes_and_goes(cluster: Three) -> None:
     assert inside(cluster.lab, "arb1", garbd) == begun
 
 
-@pytest.mark.campaign("the conversion without an arbitrator is in the short run")
 def test_a_cluster_with_an_arbitrator_is_encrypted(life: Three) -> None:
     """galera.enable_tls refuses while garbd runs, and names the steps. With them, members and arbitrator encrypt."""
     life.lab.reset(*PAIR, "arb1")

@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.lab import Lab
 
-pytestmark = pytest.mark.campaign("minutes")
 # A donor waits 10 seconds before it sends. So the view with this member is part of the SST of the other joiner.
 START_LATER = r"""
 mkdir -p /run/systemd/system/mariadb.service.d

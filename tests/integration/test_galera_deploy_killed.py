@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.integration.cluster_lab import DATADIR, DB, NO_CLUSTER, Cluster, inside, measured
-from tests.integration.killed import Controllers, chosen
+from tests.integration.killed import Controllers, chosen, in_shares
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -18,8 +18,7 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
     from tests.integration.killed import Share
 
-EVENTS, MOMENTS = 1, 1  # cases of a sample
-ALL_MOMENTS = 60  # cases of a campaign
+MOMENTS = 60
 _HISTORY = f"sed -n 's/^uuid: *//p' {DATADIR}/grastate.dat 2>/dev/null; true"
 _LOOK = "mariadb -e 'SHOW FULL PROCESSLIST; SHOW STATUS LIKE \"wsrep_l%\"'; journalctl -u mariadb -n 40 --no-pager"
 
@@ -67,21 +66,17 @@ def survived(cluster: Cluster, folder: Path, kill: Callable[[Controllers], str])
     return ""
 
 
-@pytest.mark.campaign
+@in_shares
 def test_killed_at_an_event(
     cluster: Cluster,
     whole: tuple[list[dict[str, Any]], float],
     tmp_path: Path,
-    seed: int,
     share: Share,
-    *,
-    campaign: bool,
 ) -> None:
     """The controller is killed with SIGKILL at any event of its log. One more run ends with one cluster of three members."""
     events, seconds = whole
-    draw = random.Random(seed)  # noqa: S311  a sample
-    numbers = chosen(events, EVENTS, draw, share, campaign=campaign)
-    measured(f"{share}: {len(events)} events in {seconds:.1f} s; killed at {numbers} (NORNIR_STACK_SEED={seed})")
+    numbers = chosen(events, share)
+    measured(f"{share}: {len(events)} events in {seconds:.1f} s")
     failures = []
     for number in numbers:
 
@@ -93,15 +88,13 @@ def test_killed_at_an_event(
     assert not failures, "\n\n".join(failures)
 
 
-@pytest.mark.campaign
+@in_shares
 def test_killed_at_a_moment(
     cluster: Cluster,
     whole: tuple[list[dict[str, Any]], float],
     tmp_path: Path,
     seed: int,
     share: Share,
-    *,
-    campaign: bool,
 ) -> None:
     """The controller is killed at a random time, mostly during a remote command. One more run ends with one cluster.
 
@@ -109,7 +102,7 @@ def test_killed_at_a_moment(
     """
     _, seconds = whole
     draw = random.Random(seed)  # noqa: S311  a sample
-    moments = [[draw.uniform(0, seconds) for _ in range(2 - case % 2)] for case in range(ALL_MOMENTS if campaign else MOMENTS)]
+    moments = [[draw.uniform(0, seconds) for _ in range(2 - case % 2)] for case in range(MOMENTS)]
     measured(f"{share}: killed after {moments} s of {seconds:.1f} (NORNIR_STACK_SEED={seed})")
 
     failures = []

@@ -26,7 +26,7 @@ ON_DISK = "mariadb -e 'FLUSH LOCAL ENGINE LOGS'"
 
 @pytest.fixture(scope="module")
 def life(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Life:
-    cluster = Life(boot(*DB, image="db", suite="trixie"), tmp_path_factory.mktemp("release") / "inventory")
+    cluster = Life(boot(*DB, image="db"), tmp_path_factory.mktemp("release") / "inventory")
     well(cluster.form())
     return cluster
 
@@ -62,7 +62,6 @@ def test_all_killed(cluster: Life) -> None:
     cluster.audited(bank)
 
 
-@pytest.mark.campaign("MariaDB 10.11 is in the short run")
 def test_a_survivor_is_made_primary(cluster: Life) -> None:
     """Two of three members are killed. The recovery makes the survivor Primary without a restart, also a second time.
 
@@ -84,7 +83,6 @@ def test_a_survivor_is_made_primary(cluster: Life) -> None:
     cluster.until_primary("db1", "Primary")
 
 
-@pytest.mark.campaign("MariaDB 10.11 is in the short run")
 def test_all_cut_from_each_other(cluster: Life) -> None:
     """After a partition into three, no member is Primary. The recovery makes one cluster."""
     cluster.lab.partition(["db1"], ["db2"], ["db3"])
@@ -106,7 +104,7 @@ def test_an_option_that_would_bootstrap(cluster: Life) -> None:
 @pytest.fixture(scope="module")
 def mixed(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Life:
     """Return a cluster whose bootstrap member has 10.11. The two others have 11.8 and joined by an SST."""
-    lab = boot(*DB, image="db", suite={"db2": "trixie", "db3": "trixie"})
+    lab = boot(*DB, image="db", suite={"db1": "bookworm"})
     cluster = Life(lab, tmp_path_factory.mktemp("mixed") / "inventory")
     well(cluster.form())
     return cluster
@@ -149,7 +147,6 @@ def test_members_of_two_releases(mixed: Life) -> None:
     assert "cannot take an SST from a newer donor" in refusal(cluster.run(replace_member(member="db1")))
 
 
-@pytest.mark.campaign("an upgrade is in the short run")
 def test_the_older_one_is_back_by_an_upgrade(mixed: Life) -> None:
     """galera.upgrade brings the older member to the new release. It then joins by an SST."""
     with repository(mixed.lab) as newer:

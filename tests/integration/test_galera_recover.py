@@ -109,16 +109,9 @@ def test_system_tables_are_being_upgraded(cluster: Life) -> None:
     assert inside(cluster.lab, "db2", "pgrep -x mariadb-upgrade; true") == ""
 
 
-def test_stopped_cleanly_one_after_the_other(cluster: Life, seed: int) -> None:
-    """Members are stopped in a random order. The recovery bootstraps the last one, and all members have the last writes."""
-    order = random.Random(seed).choice(list(itertools.permutations(DB)))  # noqa: S311  a sample
-    stopped_in(cluster, order)
-
-
-@pytest.mark.campaign("one order is drawn")
 @pytest.mark.parametrize("order", list(itertools.permutations(DB)), ids="-".join)
 def test_stopped_cleanly_in_every_order(cluster: Life, order: tuple[str, ...]) -> None:
-    """The same as above, for each order."""
+    """Members stop one after the other. The recovery bootstraps the last one, and all members have the last writes."""
     stopped_in(cluster, order)
 
 
@@ -363,7 +356,6 @@ def test_a_server_that_cannot_be_asked(cluster: Life) -> None:
         inside(cluster.lab, "db2", f"mariadb -pother <<'END'\n{alone}; {login};\nEND")
 
 
-@pytest.mark.campaign("one that hangs is in test_galera_recover_members")
 def test_a_member_that_hangs(cluster: Life) -> None:
     """A paused server (SIGSTOP) may be Primary. The recovery refuses until the server continues."""
     cluster.killed("db3")
@@ -387,17 +379,16 @@ def test_a_killed_controller(cluster: Life) -> None:
 
 
 FAULTS = {"stop": "systemctl stop mariadb", "crash": "", "empty view": EMPTY_VIEW, "flag": FLAG, "wipe": WIPE}
-CASES, ALL_CASES = 1, 15
+CASES = 15
 
 
-@pytest.mark.campaign
-def test_what_comes_together(life: Life, seed: int, *, campaign: bool) -> None:
+def test_what_comes_together(life: Life, seed: int) -> None:
     """Members get random faults: stopped, crashed, flagged, an empty view, or no data. The recovery always makes one cluster.
 
     At most two members lose their data.
     """
     draw = random.Random(seed)  # noqa: S311  a sample
-    for _ in range(ALL_CASES if campaign else CASES):
+    for _ in range(CASES):
         life.whole()
         drawn = {name: draw.choice(list(FAULTS)) for name in DB}
         if list(drawn.values()).count("wipe") == len(DB):

@@ -25,9 +25,7 @@ if TYPE_CHECKING:
 
 COMMITS = 60  # acknowledged commits before the end, at least
 CUTS = int(os.environ.get("NORNIR_STACK_CUTS", "3"))  # power cuts for each setting
-pytestmark = [
-    pytest.mark.campaign("figures"),
-]
+pytestmark = []
 
 
 @pytest.fixture(scope="module")

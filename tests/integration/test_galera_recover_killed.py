@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import time
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
@@ -11,7 +10,7 @@ import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from tests.integration.cluster_lab import DB, measured, primaries
-from tests.integration.killed import Controllers, chosen
+from tests.integration.killed import Controllers, chosen, in_shares
 from tests.integration.life import Life, well
 
 if TYPE_CHECKING:
@@ -21,7 +20,6 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
     from tests.integration.killed import Share
 
-CASES = 1  # cases of a sample
 BANK_EVERY = 3  # clients write in the first of every three cases
 
 
@@ -76,17 +74,14 @@ def survived(life: Life, folder: Path, number: int, *, bank: bool) -> str:
     return ""
 
 
-@pytest.mark.campaign
-def test_killed_at_an_event(
-    life: Life, whole: list[dict[str, Any]], tmp_path: Path, seed: int, share: Share, *, campaign: bool
-) -> None:
+@in_shares
+def test_killed_at_an_event(life: Life, whole: list[dict[str, Any]], tmp_path: Path, share: Share) -> None:
     """The controller is killed at any event. One more run ends with the same cluster.
 
     No second member is bootstrapped, and no acknowledged transfer is lost.
     """
-    draw = random.Random(seed)  # noqa: S311  a sample
-    numbers = chosen(whole, CASES, draw, share, campaign=campaign)
-    measured(f"{share}: {len(whole)} events; killed at {numbers} (NORNIR_STACK_SEED={seed})")
+    numbers = chosen(whole, share)
+    measured(f"{share}: {len(whole)} events")
     failures = []
     for case, number in enumerate(numbers):
         failure = survived(life, tmp_path / str(number), number, bank=case % BANK_EVERY == 0)

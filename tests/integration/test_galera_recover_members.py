@@ -103,7 +103,6 @@ def test_transactions_that_nobody_ended(cluster: Life) -> None:
     free_of_xa(cluster)
 
 
-@pytest.mark.campaign("the harder case is in the short run")
 def test_one_of_them_beside_a_cluster_that_serves(cluster: Life) -> None:
     """A crashed member with a prepared XA transaction gets an SST.
 

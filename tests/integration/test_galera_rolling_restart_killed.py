@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import time
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +11,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.cluster_lab import CONFIG, DB, measured
-from tests.integration.killed import Controllers, chosen
+from tests.integration.killed import Controllers, chosen, in_shares
 from tests.integration.life import well
 from tests.integration.test_galera_rolling_restart import Balanced
 
@@ -22,8 +21,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.lab import Lab
     from tests.integration.killed import Share
-
-CASES = 1  # cases of a sample
 
 
 @pytest.fixture(scope="module")
@@ -81,14 +78,11 @@ def serving(before: set[int], now: Callable[[], set[int]]) -> None:
     wait_for(lambda: len(now()) > len(before) + 10, 60, "10 more transfers")
 
 
-@pytest.mark.campaign
-def test_killed_at_an_event(
-    life: Balanced, whole: list[dict[str, Any]], tmp_path: Path, seed: int, share: Share, *, campaign: bool
-) -> None:
+@in_shares
+def test_killed_at_an_event(life: Balanced, whole: list[dict[str, Any]], tmp_path: Path, share: Share) -> None:
     """The controller is killed at any event. Clients continue to write, and one more run restarts the remaining members."""
-    draw = random.Random(seed)  # noqa: S311  a sample
-    numbers = chosen(whole, CASES, draw, share, campaign=campaign)
-    measured(f"{share}: {len(whole)} events; killed at {numbers} (NORNIR_STACK_SEED={seed})")
+    numbers = chosen(whole, share)
+    measured(f"{share}: {len(whole)} events")
     failures = []
     for number in numbers:
         failure = survived(life, tmp_path / str(number), number)

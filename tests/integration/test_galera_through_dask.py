@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from nornir_stack.execution.events import Event
     from nornir_stack.lab import Lab
 
-pytestmark = [pytest.mark.campaign("minutes"), pytest.mark.parametrize("victim", ["worker", "scheduler"])]
+pytestmark = [pytest.mark.parametrize("victim", ["worker", "scheduler"])]
 
 
 @pytest.fixture(scope="module")

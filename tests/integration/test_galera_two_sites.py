@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import pytest
-
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator
 from nornir_stack.tasks.loadbalancer.deploy import deploy
@@ -16,9 +14,10 @@ from tests.integration.served import Served, wait_for_transfers
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    import pytest
+
     from nornir_stack.lab import Lab
 
-pytestmark = pytest.mark.campaign("minutes")
 HERE, THERE = ("db1", "db2"), ("db3", "db4")
 CUT = """
 nft add table inet cut

@@ -31,8 +31,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.lab import Lab
 
-pytestmark = pytest.mark.campaign("minutes")
-
 
 class Site(Served, Kept):
     """A cluster with a load balancer and a storage host."""
@@ -44,7 +42,7 @@ class Site(Served, Kept):
 
 @pytest.fixture(scope="module")
 def cluster(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Site:
-    site = Site(boot(*DB, STORE, "lb1", image="db", suite="trixie"), tmp_path_factory.mktemp("load") / "inventory")
+    site = Site(boot(*DB, STORE, "lb1", image="db"), tmp_path_factory.mktemp("load") / "inventory")
     well(site.form())
     well(site.run(deploy()))
     assert site.rows("SELECT VERSION()")["db1"].startswith("11.8.")

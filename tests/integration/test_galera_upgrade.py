@@ -29,7 +29,7 @@ BAD = "/etc/mysql/mariadb.conf.d/a-bad.cnf"
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    return boot(*DB, "lb1", image="db")
+    return boot(*DB, "lb1", image="db", suite="bookworm")
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,6 @@ The script runs on each host, as `sh PROFILE ADDRESS/PREFIX GATEWAY NAMES`.
 
 from __future__ import annotations
 
-import random
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -172,10 +171,9 @@ def inside(lab: Lab, name: str, script: str, *words: str) -> str:
 
 
 @pytest.fixture(scope="module")
-def one_host(boot: Callable[..., Lab], seed: int, *, campaign: bool) -> Site:
+def one_host(boot: Callable[..., Lab]) -> Site:
     """A lab for profiles of one host. Its second host is a backend for load balancers."""
-    profiles = PROFILES if campaign else [profile for profile, _ in sample(seed)]
-    packages = {package for profile in profiles for package in profile.head("Packages")}
+    packages = {package for profile in PROFILES for package in profile.head("Packages")}
     offered = tuple(sorted(packages | {"haproxy", "logrotate"}))
     lab = boot("host", "peer", offered=offered, nics={"host": {"eth2": "inner", "eth3": "office"}})
     inside(lab, "peer", ENDPOINT)
@@ -231,23 +229,9 @@ def lost(before: Sequence[str], now: Sequence[str], plans: Sequence[Report]) -> 
 PAIRS = [(profile, domain) for profile in PROFILES for domain in profile.domains]
 
 
-def sample(seed: int) -> set[tuple[Profile, str]]:
-    """Choose each domain once, on as few profiles as possible, because preparing a profile takes most of the time."""
-    order = random.Random(seed).sample(PROFILES, len(PROFILES))  # noqa: S311  a sample
-    drawn: dict[str, tuple[Profile, str]] = {}
-    for profile in order:
-        for domain in profile.domains:
-            drawn.setdefault(domain.partition(".")[0], (profile, domain))
-    return set(drawn.values())
-
-
 @pytest.mark.parametrize(("profile", "domain"), PAIRS, ids=lambda value: getattr(value, "name", value))
-def test_hosts_keep_what_they_had(
-    request: pytest.FixtureRequest, profile: Profile, domain: str, seed: int, *, campaign: bool
-) -> None:
+def test_hosts_keep_what_they_had(request: pytest.FixtureRequest, profile: Profile, domain: str) -> None:
     """The hosts keep all that they had, also after a reboot. A dry run and a second run change nothing."""
-    if not campaign and (profile, domain) not in sample(seed):
-        pytest.skip("a sample: only with --campaign")
     site: Site = request.getfixturevalue("cluster" if profile.is_cluster else "one_host")
     site.prepare(profile)
     before = site.kept(profile)

@@ -241,7 +241,12 @@ def test_partitions_of_a_nodes_disk(boot: Callable[..., Lab]) -> None:
 
 def test_more_cards_and_another_debian(boot: Callable[..., Lab]) -> None:
     """NICs in one segment reach only each other, also after a reboot. Each host can have another Debian release."""
-    lab = boot("a", "b", suite={"a": "bookworm", "b": "trixie"}, nics={"a": {"ex1": "outside"}, "b": {"ex1": "outside", "ex2": "inner"}})
+    lab = boot(
+        "a",
+        "b",
+        suite={"a": "bookworm", "b": "trixie"},
+        nics={"a": {"ex1": "outside"}, "b": {"ex1": "outside", "ex2": "inner"}},
+    )
     assert [lab.enter(n, "cut", "-d.", "-f1", "/etc/debian_version").stdout.strip() for n in "ab"] == ["12", "13"]
     lab.kill("b")
     lab.start("b")

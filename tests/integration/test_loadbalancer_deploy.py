@@ -435,7 +435,6 @@ def test_a_reload_that_was_cut_is_made_up_for(deployed: Nornir) -> None:
     assert not run(deployed, "lb1", haproxy).changed
 
 
-@pytest.mark.campaign("a rare state of a host")
 def test_deleted_folders_are_created_again(deployed: Nornir) -> None:
     """A cleanup deleted HAProxy's folders, but not its package. The next run creates them."""
     on(deployed, "lb1", "systemctl stop haproxy && rm -rf /etc/haproxy /var/lib/haproxy")

@@ -19,6 +19,7 @@ from tests.integration import security_updates
 from tests.integration.balancers import LB, SECRET, Holding, Twins
 from tests.integration.cluster_lab import DB, inside, measured
 from tests.integration.life import refusal, well
+from tests.integration.served import wait_for_transfers
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -190,6 +191,17 @@ def test_host_dies(twins: Twins) -> None:
     assert twins.holders() == ("lb2",)
 
 
+def test_the_writer_loses_its_power(twins: Twins) -> None:
+    """Clients continue on the next member, although the first one never closed their connections."""
+    with twins.writing() as bank:
+        wait_for_transfers(bank)
+        twins.lab.kill("db1")
+        wait_for_transfers(bank)
+    measured(f"power cut of the writer: longest gap of a client {bank.longest_gap:.1f} s")
+    twins.audited(bank, ["db2", "db3"])
+    twins.whole()
+
+
 def test_host_is_disconnected(twins: Twins) -> None:
     """A disconnected balancer gives up the virtual IP, and the other takes it. After a reconnect only one has it."""
     home(twins)
@@ -202,7 +214,6 @@ def test_host_is_disconnected(twins: Twins) -> None:
     assert twins.holders() == ("lb2",)
 
 
-@pytest.mark.campaign("a trial more of the address")
 def test_balancers_without_vrrp_packets(twins: Twins) -> None:
     """Balancers that receive no VRRP packets from each other both take the virtual IP. The chain reports this.
 
@@ -241,7 +252,6 @@ table inet filter {
 """
 
 
-@pytest.mark.campaign("a trial more of the address")
 def test_a_packet_filter_lets_vrrp_through(twins: Twins) -> None:
     """The chain adds a firewall rule for VRRP, which survives a reload. A second run changes nothing."""
     home(twins)
@@ -287,7 +297,6 @@ def test_change_reaches_one_balancer_at_a_time(twins: Twins) -> None:
     well(twins.run(deploy()))
 
 
-@pytest.mark.campaign("a trial more of the address")
 def test_new_virtual_router_id(twins: Twins) -> None:
     """With a new virtual_router_id the standby balancer leaves VRRP until the other has the new ID too.
 
@@ -378,7 +387,6 @@ def all_say_drained(seen: Survey[HaproxyState]) -> list[str]:
     ]
 
 
-@pytest.mark.campaign("a trial more of the address")
 def test_preemption_by_choice(twins: Twins) -> None:
     """With `preempt: true` the first declared balancer takes the virtual IP back as soon as it can."""
     home(twins)

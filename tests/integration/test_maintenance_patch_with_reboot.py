@@ -35,9 +35,7 @@ if TYPE_CHECKING:
     from nornir_stack.results import Result
     from tests.integration.usermode import Machine
 
-pytestmark = [
-    pytest.mark.campaign("ten minutes"),
-]
+pytestmark = []
 CONTAINERS = ["db1", "db2"]
 MEMBERS = [*CONTAINERS, "db3"]
 PACKAGES = ("galera-4", "iputils-ping", "iproute2", "mariadb-backup", "mariadb-server", "rsync", "socat")

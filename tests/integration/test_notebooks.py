@@ -27,7 +27,6 @@ def test_a_first_look(cluster: Cluster) -> None:
     execute("first-look.ipynb", cluster.folder.parent)
 
 
-@pytest.mark.campaign("minutes")
 def test_the_life_of_a_cluster(cluster: Cluster) -> None:
     """One cluster is created, repaired and upgraded. After each notebook, all members are one cluster."""
     execute("create-cluster.ipynb", cluster.folder.parent)

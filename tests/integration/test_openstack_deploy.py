@@ -60,10 +60,9 @@ EXTERNAL = {"public": PUBLIC, "second": SECOND, "tagged": TAGGED}
 
 
 @pytest.fixture(scope="module")
-def lab(boot: Callable[..., Lab], pytestconfig: pytest.Config) -> Lab:
+def lab(boot: Callable[..., Lab]) -> Lab:
     cards = {"ex1": "outside", "ex2": "second"}
-    outside = "directory" if pytestconfig.getoption("--campaign") else "base"
-    trees = {**dict.fromkeys(("c1", "n1", "n2"), "cloud"), "out1": outside}
+    trees = {**dict.fromkeys(("c1", "n1", "n2"), "cloud"), "out1": "directory"}
     lab = boot(*trees, image=trees, nics={"n1": cards, "out1": cards, "n2": {"ex2": "second"}})
     enter(lab, "out1", OUTSIDE)
     return lab
@@ -169,8 +168,8 @@ def test_no_password_is_in_a_databases_cells(up: Report, lab: Lab) -> None:
     assert "{password}" in said
 
 
-def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, lab: Lab, *, campaign: bool) -> None:
-    """Routers of three projects reach the gateways of their provider networks, with --campaign also after a reboot of their host.
+def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, lab: Lab) -> None:
+    """Routers of three projects reach the gateways of their provider networks, even after a reboot of their host.
 
     A second run only corrects what somebody changed: DHCP in a provider network. `delete_network` needs the token. It deletes a
     network with its router, and keeps the VLAN on the same bridge.
@@ -190,7 +189,7 @@ def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, 
     limits = asked(nr, lambda c: c.get_compute_quotas("test"))
     assert limits["instances"] == 7
     enter(lab, "n2", TAGGED_END)
-    for boot in range(2 if campaign else 1):
+    for boot in range(2):
         if boot:
             lab.stop("n1")
             lab.start("n1")
@@ -558,7 +557,6 @@ def test_a_screen_of_an_instance(up: Report, lab: Lab, nr: Nornir) -> None:
         asked(nr, deleted("screen"))  # other tests count the instances of a compute node
 
 
-@pytest.mark.campaign("minutes")
 def test_two_nodes_that_are_asked_at_one_address(up: Report, lab: Lab, nr: Nornir) -> None:
     """deploy_console corrects a compute node that has the console address of another one."""
     screen_trials.a_file_that_was_copied(lab, nr)
@@ -569,7 +567,6 @@ def test_a_compute_nodes_packages(up: Report, lab: Lab, nr: Nornir) -> None:
     compute_trials.patched(lab, nr)
 
 
-@pytest.mark.campaign("minutes")
 def test_a_compute_node_is_emptied(up: Report, nr: Nornir) -> None:
     """drain_node refuses without free memory on another compute node. A dry run lists the instances that migrate.
 
@@ -579,14 +576,12 @@ def test_a_compute_node_is_emptied(up: Report, nr: Nornir) -> None:
     compute_trials.added(nr)
 
 
-@pytest.mark.campaign("minutes")
 def test_a_compute_node_leaves_and_comes_back(up: Report, lab: Lab, nr: Nornir) -> None:
     """One compute node replaces another, which disappears from Nova, Placement and Neutron. Then it is added again."""
     compute_trials.replaced_and_added(lab, nr)
     compute_trials.somebody_else(nr)
 
 
-@pytest.mark.campaign("minutes")
 def test_a_dead_compute_node_is_evacuated(up: Report, lab: Lab, nr: Nornir) -> None:
     """A compute node is only evacuated if it is certainly down. It can be added again, or removed."""
     compute_trials.quick(nr)
@@ -595,14 +590,12 @@ def test_a_dead_compute_node_is_evacuated(up: Report, lab: Lab, nr: Nornir) -> N
     compute_trials.dead_for_good(lab, nr)
 
 
-@pytest.mark.campaign("minutes")
 def test_a_directorys_user_logs_in(up: Report, lab: Lab, tmp_path: Path) -> None:
     """A user of an LDAP directory logs in to a Keystone domain through TLS."""
     people = {"ldap_domains": {"people": ldap_trials.directory(lab)}}
     ldap_trials.logs_in(lab, site(lab, tmp_path, {}, keystone=people, neutron={}))
 
 
-@pytest.mark.campaign("minutes")
 def test_a_load_balancer_of_the_clouds_own(up: Report, lab: Lab, tmp_path: Path) -> None:
     """deploy_load_balancers creates a load balancer of Octavia. Later runs keep its IDs and change its members in place."""
 

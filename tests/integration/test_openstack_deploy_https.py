@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("minutes"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 PAGE = "curl -s -o /dev/null -w '%{http_code}' --cacert $1 $2/horizon/auth/login/"

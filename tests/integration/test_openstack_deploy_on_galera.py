@@ -1,7 +1,4 @@
-"""A cloud with its databases on a Galera cluster behind a load balancer, and its objects on two storage hosts.
-
-It takes minutes on two busy cores, so it only runs with --campaign.
-"""
+"""A cloud with its databases on a Galera cluster behind a load balancer, and its objects on two storage hosts."""
 
 from __future__ import annotations
 
@@ -30,7 +27,6 @@ if TYPE_CHECKING:
 # openstacksdk warns about its own calls and defaults
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("minutes"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 DB, NODES = ("db1", "db2", "db3"), ("c1", "n1", "n2")

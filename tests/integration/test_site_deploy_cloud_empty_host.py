@@ -29,7 +29,6 @@ DEBIAN_13 = (*NEUTRON.debian_13, *COMPUTE_PACKAGES_DEBIAN_13)
 INSTALLED = "dpkg-query -W -f '${db:Status-Abbrev} ${Package}\\n' | sed -n 's/^ii *//p'"
 
 
-@pytest.mark.campaign("minutes")
 @pytest.mark.parametrize("suite", ["bookworm", "trixie"])
 def test_a_plain_debian_becomes_a_cloud(boot: Callable[..., Lab], tmp_path: Path, suite: str) -> None:
     """site.deploy_cloud installs all roles on one host, and creates a network and a project. A second run changes nothing."""

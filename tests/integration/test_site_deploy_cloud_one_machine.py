@@ -40,7 +40,6 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("an hour"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 CONTROLLER = "172.16.99.11"

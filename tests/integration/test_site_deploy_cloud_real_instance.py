@@ -35,7 +35,6 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("minutes"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 ROLES = {"controller": ["c1"], "network": ["c1"], "compute": ["c1"]}

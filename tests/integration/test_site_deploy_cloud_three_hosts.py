@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("minutes"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 NAME = "cloud.example.net"

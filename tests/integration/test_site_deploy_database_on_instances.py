@@ -33,7 +33,6 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.cloud,
-    pytest.mark.campaign("minutes"),
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 MEMBERS = {"db1": "10.1.0.11", "db2": "10.1.0.12", "db3": "10.1.0.13"}

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
     from nornir_stack.results import Result
 
-pytestmark = pytest.mark.campaign("minutes")
 PACKAGES = ("policycoreutils-python-utils", "selinux-policy-default")
 
 

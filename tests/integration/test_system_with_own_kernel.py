@@ -234,7 +234,6 @@ def test_what_locks_out_brings_bond_and_vlan_back(nr: Nornir) -> None:
     assert answered(nr)
 
 
-@pytest.mark.campaign("another mode is in the short run")
 def test_a_bond_of_another_mode(nr: Nornir) -> None:
     """The bond changes to LACP, which the switch does not answer. It uses one link, and the VLAN keeps working."""
     for name in NODES:
@@ -260,7 +259,6 @@ def cut(task: Task, *, former: str, within: float) -> Result[None]:
     return node.result()
 
 
-@pytest.mark.campaign("minutes in a virtual machine without hardware support")
 def test_a_slow_and_lossy_line(nr: Nornir) -> None:
     """A change is confirmed over a connection with a delay of 300 ms and 5 % packet loss.
 
@@ -353,7 +351,6 @@ until [ -e /run/serving ]; do sleep 0.2; done
 """
 
 
-@pytest.mark.campaign("minutes in a virtual machine without hardware support")
 def test_a_data_disk_by_iscsi(nr: Nornir) -> None:
     """A disk by iSCSI is refused if the host does not log in to its target at boot.
 
@@ -385,7 +382,6 @@ ENDED = "cat /srv/data/ended || journalctl -b -1 -u server -u srv-data.mount -u 
 REBOOT = "systemd-run --quiet --on-active=1 systemctl reboot"  # after this command's answer
 
 
-@pytest.mark.campaign("minutes in a virtual machine without hardware support")
 def test_after_a_boot(nr: Nornir) -> None:
     """After a reboot, both VMs have the declared state from their own files.
 
@@ -429,9 +425,7 @@ END
 systemctl enable networking
 """,
 }
-MORE = [
-    pytest.mark.campaign("another manager"),
-]
+MORE = []
 
 
 @pytest.fixture(scope="module", params=[pytest.param(name, marks=MORE) for name in INSTALLED])

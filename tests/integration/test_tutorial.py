@@ -17,6 +17,7 @@ import pytest
 
 from tests import ROOT
 from tests.integration.shown_output import shown_blocks, unprinted_lines
+from tests.integration.stories.test_demo import prepare_home
 from tests.unit.shown_commands import typed_commands
 
 if TYPE_CHECKING:
@@ -118,7 +119,6 @@ def save_snippets() -> str:
     return "mkdir ~/snippets ~/cloud\n" + "".join(f"cat >~/{name} <<'END'\n{code}END\n" for name, code in files.items())
 
 
-@pytest.mark.campaign("minutes")
 def test_commands_of_the_other_pages(shell: Callable[[str], str]) -> None:
     """Each command of tests/cases/docs/typed.txt has its exit code, and the outputs are those on the pages."""
     shell(save_snippets())
@@ -133,3 +133,16 @@ def test_commands_of_the_other_pages(shell: Callable[[str], str]) -> None:
         printed = re.sub(pattern, shown, printed)
     blocks = shown_blocks()["tests/cases/docs/typed.txt"]
     assert [line for block in blocks for line in unprinted_lines(block, printed)] == []
+
+
+def test_the_tests_of_a_reader() -> None:
+    """The tests of docs/write-your-own/test.md pass in a new project, also the one that boots the hosts of the demo."""
+    page = (ROOT / "docs/write-your-own/test.md").read_text()
+    conftest, *tests = re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
+    with TemporaryDirectory(prefix="nornir-stack-reader-", dir="/var/tmp") as home:
+        environment = prepare_home(Path(home))
+        (Path(home) / "conftest.py").write_text(conftest)
+        (Path(home) / "test_page.py").write_text("".join(tests))
+        command = [sys.executable, "-m", "pytest", "-q"]
+        done = subprocess.run(command, cwd=home, env=environment, check=False, capture_output=True, text=True)
+    assert "3 passed" in done.stdout, done.stdout + done.stderr

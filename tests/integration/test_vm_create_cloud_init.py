@@ -6,8 +6,6 @@ import subprocess
 from ipaddress import ip_interface
 from typing import TYPE_CHECKING
 
-import pytest
-
 from nornir_stack.lab.keys import create_key_pair
 from nornir_stack.tasks.system.known_hosts import generate_host_key
 from nornir_stack.tasks.vm.seed_disk import GuestIdentity, GuestNic, nocloud
@@ -20,9 +18,7 @@ if TYPE_CHECKING:
 
 # cloud-init reads this folder before disks with the label CIDATA, which a container does not have (its manual, "NoCloud").
 SEED = "var/lib/cloud/seed/nocloud"
-pytestmark = [
-    pytest.mark.campaign("an image of its own"),
-]
+pytestmark = []
 LOOK = "hostname; ip -o -4 address show scope global; ip -4 route show default"
 
 

@@ -506,7 +506,6 @@ def test_hypervisor_is_reached_by_ssh(site: Site, tmp_path: Path, monkeypatch: p
             opened(str(tmp_path / "knows_nobody"))
 
 
-@pytest.mark.campaign("a rare state of a pool")
 def test_pool_without_a_definition_gets_one(site: Site) -> None:
     """A pool of `virsh pool-create` cannot start with libvirt."""
     folder = site.folder / "hv1-pool"
@@ -517,7 +516,6 @@ def test_pool_without_a_definition_gets_one(site: Site) -> None:
         assert (pool.isPersistent(), pool.autostart()) == (1, 1)
 
 
-@pytest.mark.campaign("a rare state of a pool")
 def test_vm_that_was_removed_by_hand_is_created_again(site: Site) -> None:
     """The pool lists deleted files until its next refresh."""
     made(site)

@@ -22,7 +22,7 @@ SETTINGS = {
 }
 
 
-@pytest.mark.parametrize("suite", [pytest.param("bookworm", marks=pytest.mark.campaign("minutes")), "trixie"])
+@pytest.mark.parametrize("suite", ["bookworm", "trixie"])
 def test_a_plain_debian_becomes_a_hypervisor(boot: Callable[..., Lab], suite: str) -> None:
     """The chain installs libvirt, and creates the networks and pools. A second run changes nothing."""
     lab = boot("h1", offered=PACKAGES, suite=suite)

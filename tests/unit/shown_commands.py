@@ -53,7 +53,7 @@ def uses_on_hosts() -> set[str]:
     names = {entry.target.replace(":", "."): entry.name for entry in entries()}
     names |= {f"nornir_stack.tasks.{name}": name for name in names.values()}  # a domain's package exports it under its name
     found = {use for command, _ in typed_commands() for use in uses_of(command)}
-    for path in (ROOT / "tests/integration").glob("*.py"):
+    for path in (ROOT / "tests/integration").rglob("*.py"):
         for function, keywords in called_functions(path.read_text()).items():
             if function in names:
                 found |= _uses(names[function], keywords)

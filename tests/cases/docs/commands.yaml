@@ -2,7 +2,7 @@
 
 # These tests run the command with their own names, addresses and paths.
 run_by:
-  tests/integration/test_demo.py::test_the_demo: [./scripts/demo]
+  tests/integration/stories/test_demo.py::test_the_demo: [./scripts/demo]
   tests/integration/test_cli_schedule.py::test_timers_run_the_jobs: [sudo nornir-stack schedule install]
   tests/integration/test_tutorial.py::test_commands_of_the_other_pages:
     - nornir-stack exec 'ip route replace default via
@@ -32,7 +32,8 @@ not_run:
     - export OS_CACERT=
     - PATH=/opt/nornir-stack/bin:$PATH
   They start tests or benchmarks:
-    - .venv/bin/pytest --campaign
+    - ./scripts/test
+    - scripts/proofs
     - python benchmarks/fleet.py
     - python benchmarks/scale.py
     - sudo .venv/bin/python benchmarks/round_trips.py
