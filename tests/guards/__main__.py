@@ -141,7 +141,7 @@ def main(paths: Sequence[str]) -> int:
     files = sorted({str(ROOT / file) for module in modules for file in module.tests})
     mutation = _Mutation(modules)
     # Only the tests of `scripts/test` count. Forked processes cannot share the files that capture descriptors.
-    options = ["-qq", "-p", "no:randomly", "-p", "no:cacheprovider", "--capture=sys", "-m", "not heavy"]
+    options = ["-qq", "-p", "no:randomly", "-p", "no:cacheprovider", "--capture=sys", "-m", "not heavy and not campaign"]
     pytest.main([*options, *files], plugins=[mutation])
     killed, total = mutation.counts[_KILLED], mutation.counts.total()
     summary = f"{killed} of {total} mutants killed ({killed / max(total, 1):.1%}), {len(mutation.problems)} problems"

@@ -1,0 +1,52 @@
+"""The list in tests/guards is complete. The proof `guards` shows that the tests of the list notice each removed guard."""
+
+from __future__ import annotations
+
+import ast
+import re
+
+import pytest
+
+from tests import ROOT
+from tests.guards import list_dangerous, list_harmless
+from tests.guards.mutants import list_mutants
+
+CHANGES_A_HOST = re.compile(r"\.change\(|remove_file\(|apply_with_rollback\(")
+TASK = """
+def wipe(node, disks):
+    if node.is_busy or node.is_full:
+        raise RefusedError("no")
+    require_backup(node)
+    node.change("wipe", *[disk for disk in disks if disk.is_empty])
+"""
+
+
+def test_each_module_that_changes_a_host_is_listed() -> None:
+    """It is either dangerous and has tests, or harmless for a reason."""
+    listed = {module.path for module in list_dangerous()} | set(list_harmless())
+    acting = {str(path.relative_to(ROOT)) for path in (ROOT / "tasks").rglob("*.py") if CHANGES_A_HOST.search(path.read_text())}
+    assert acting - listed == set(), "Add these modules to a file of tests/guards."
+    assert [path for path in listed if not (ROOT / path).is_file()] == []
+
+
+def test_the_listed_tests_belong_to_scripts_test() -> None:
+    """Each dangerous module has some."""
+    for module in list_dangerous():
+        assert module.tests, module.path
+        assert [file for file in module.tests if not (file.startswith("tests/unit/") and (ROOT / file).is_file())] == []
+
+
+@pytest.mark.parametrize(
+    ("label", "gone"),
+    [
+        ("wipe: no call: require_backup(node)", "require_backup"),
+        ("wipe: no refusal: raise RefusedError('no')", "raise"),
+        ("wipe: no reason: node.is_full", "is_full"),
+        ("wipe: no filter: disk.is_empty", "is_empty"),
+    ],
+)
+def test_a_mutant_lacks_one_guard(label: str, gone: str) -> None:
+    """It keeps all others."""
+    (mutant,) = [mutant for mutant in list_mutants(TASK) if mutant.label == label]
+    source = ast.unparse(mutant.build())
+    assert [word for word in ("require_backup", "raise", "is_full", "is_busy", "is_empty") if word not in source] == [gone]
