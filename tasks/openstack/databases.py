@@ -12,6 +12,7 @@ from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, TimedOut
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import database_user, get_topology
 from nornir_stack.tasks.system.packages import packages
 
@@ -34,6 +35,7 @@ _REVISIONS = Path(__file__).with_name("alembic_revisions.sh").read_text()
 def local_database(task: Task) -> Result[None]:
     """Install MariaDB on the controller, for a cloud without a Galera cluster."""
     node = Node(task)
+    require_debian_13(node)
     topology = get_topology(task.nornir.inventory)
     packages(task, present=("mariadb-server",))
     options = f"[mysqld]\nbind-address = {topology.address}\nmax_connections = 1000\n"

@@ -39,7 +39,7 @@ from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
 from nornir_stack.tasks.openstack.swift.rings import RingState, SwiftLayout, get_layout, plan_rings, ring_status
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
-from nornir_stack.tasks.openstack.systems import check_systems, read_system
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, check_systems, read_system
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 
 if TYPE_CHECKING:
@@ -100,7 +100,7 @@ def deploy(*, horizon: bool = True, timeout: float = 180.0) -> Chain:
     The chain installs Keystone, Glance, Placement, Nova, Neutron and Swift, each on the hosts of its role. It adds Cinder if a host
     has `cinder: volume_group`, Gnocchi and Ceilometer with `openstack: telemetry`, and Octavia with `openstack: balancer_driver`.
     Without hosts of the roles network and compute, the chain installs Keystone and Swift only. The databases are on the
-    inventory's Galera cluster, behind its load balancer. Without a cluster they are on the controller.
+    inventory's Galera cluster, behind its load balancer. Without a cluster they are on the controller. The hosts need Debian 13.
 
     Args:
         horizon: Install the dashboard too.
@@ -109,7 +109,7 @@ def deploy(*, horizon: bool = True, timeout: float = 180.0) -> Chain:
     plan = partial(_plan_stages, horizon=horizon, timeout=timeout)
     return Chain(
         "openstack.deploy",
-        Plan("systems", read_system, check_systems, CONTROLLER | NETWORK | COMPUTE),
+        Plan("systems", read_system, check_systems, OPENSTACK_HOSTS),
         Plan("inventory", read_deployment, plan, CONTROLLER),
     )
 

@@ -69,7 +69,7 @@ class OpenStackSettings:
     workers: PositiveInt | None = None  # processes of each API; None: the packages' default
     compute_driver: Literal["kvm", "qemu", "fake"] = "kvm"
     telemetry: bool = False  # install Gnocchi and Ceilometer
-    # ovn needs Debian 13. openvswitch uses Neutron's agents. An existing cloud cannot change its driver.
+    # openvswitch uses Neutron's agents. An existing cloud cannot change its driver.
     network_driver: Literal["openvswitch", "ovn"] = "openvswitch"
     balancer_driver: Literal["ovn", "fake"] | None = None  # install Octavia; fake: load balancers exist in the database only
     keymap: Keymap | None = None  # of SPICE consoles; None: QEMU's default

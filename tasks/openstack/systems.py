@@ -1,25 +1,38 @@
-"""The systems on which `openstack.deploy` works."""
+"""The system on which this library installs OpenStack: Debian 13, which has OpenStack 2025.1 (Epoxy).
+
+Commands that repair or maintain a cloud do not use these checks, because they also support older releases.
+"""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError
+from nornir_stack import Chain, Node, RefusedError, Selector, settings_of
+from nornir_stack.tasks.openstack.settings import CinderSettings, SwiftSettings
+from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.facts import read_facts
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from nornir.core.inventory import Host
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
 
-# Debian release to its release of OpenStack
-RELEASES = {"12": "Zed", "13": "2025.1 (Epoxy)"}
+SYSTEM, SUITE = ("debian", "13"), "trixie"
 
 
-def has_debian_13(node: Node) -> bool:
-    """Return whether the host has the packages of Debian 13."""
-    return read_facts(node).version == "13"
+def _stores_for_cloud(host: Host) -> bool:
+    """Tell whether a host gets Swift or Cinder. Another storage host only keeps backups, and may have any system."""
+    if not STORAGE.matches(host):
+        return False
+    return bool(settings_of(host, SwiftSettings).devices or settings_of(host, CinderSettings).volume_group)
+
+
+# The hosts that get packages of OpenStack.
+OPENSTACK_HOSTS = CONTROLLER | NETWORK | COMPUTE | Selector("storage of the cloud", _stores_for_cloud)
 
 
 def read_system(task: Task) -> Result[tuple[str, str]]:
@@ -33,21 +46,22 @@ def check_systems(survey: Survey[tuple[str, str]]) -> Chain:
     """Refuse systems without the right packages before any change.
 
     Raises:
-        RefusedError: A host does not have Debian 12 or 13, or the hosts have different releases.
+        RefusedError: A host does not have Debian 13.
     """
-    wrong = [
-        f"{host} has {name} {version}"
-        for host, (name, version) in survey.items()
-        if name != "debian" or version not in RELEASES
-    ]
+    _refuse_other_systems(survey)
+    return Chain("systems")
+
+
+def require_debian_13(node: Node) -> None:
+    """Raise RefusedError if the host does not have Debian 13. Tasks that install a service call this first."""
+    facts = read_facts(node)
+    _refuse_other_systems({node.name: (facts.os, facts.version)})
+
+
+def _refuse_other_systems(systems: Mapping[str, tuple[str, str]]) -> None:
+    wrong = [f"{host} has {' '.join(system)}" for host, system in systems.items() if system != SYSTEM]
     if wrong:
         raise RefusedError(
-            f"{join_words(wrong)}. openstack.deploy installs Debian's packages of OpenStack: use Debian {' or '.join(RELEASES)}."
+            f"{join_words(wrong)}. This library installs OpenStack only on Debian 13. Build a new cloud on hosts with Debian 13."
+            " Do not upgrade the hosts of an older cloud: the commands for repair and maintenance still support it."
         )
-    found = {version: host for host, (_, version) in survey.items()}
-    if len(found) > 1:
-        hosts = [f"{host} has Debian {version}" for version, host in found.items()]
-        raise RefusedError(
-            f"{join_words(hosts)}. All hosts of a cloud need the same release, because OpenStack's releases differ."
-        )
-    return Chain("systems")

@@ -24,17 +24,19 @@ from nornir_stack.tasks.openstack.nova.instances import deploy_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3, find_s3_url
-from nornir_stack.tasks.openstack.systems import check_systems, read_system
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, check_systems, read_system
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
 from nornir_stack.tasks.vm.migration.location import list_domains
+from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.tasks.vm.uplinks import deploy_uplinks
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from nornir.core.inventory import Inventory
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
@@ -55,6 +57,7 @@ class DeclaredSite:
         instances: Names of the instances.
         downloads: Names of the images that have a source.
         missing_images: Files of other images that this machine does not have.
+        other_suites: VM to its release of Debian, if the VM gets OpenStack and its image is not Debian 13.
     """
 
     vms: bool = False
@@ -66,6 +69,7 @@ class DeclaredSite:
     instances: tuple[str, ...] = ()
     downloads: tuple[str, ...] = ()
     missing_images: tuple[str, ...] = ()
+    other_suites: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -84,7 +88,7 @@ def deploy_cloud() -> Chain:
     `swift.deploy_s3`, `neutron.deploy_networks`, `neutron.deploy_projects` and `nova.deploy_instances`, each if the inventory declares
     something for it. You can run each of them alone. After a failure, run the chain again: it continues where it ended.
     """
-    existing = (HYPERVISORS | CONTROLLER | NETWORK | COMPUTE) - VMS
+    existing = (HYPERVISORS | OPENSTACK_HOSTS) - VMS
     return Chain(
         "site.deploy_cloud",
         Plan("systems", read_system, check_systems, existing),
@@ -127,18 +131,35 @@ def read_site(task: Task) -> Result[DeclaredSite]:
         instances=tuple(declared_instances(inventory)),
         downloads=tuple(name for name, image in nova.images.items() if image.source),
         missing_images=tuple(path for path in files if not Path(path).is_file()),
+        other_suites=_other_suites(inventory),
     )
     return Node(task).result(site)
+
+
+def _other_suites(inventory: Inventory) -> dict[str, str]:
+    """Read the declared images. The release of a finished image is unknown until `openstack.deploy` asks its VM."""
+    suites = {}
+    for name in (OPENSTACK_HOSTS & VMS).resolve(inventory):
+        vm = settings_of(inventory.hosts[name], VmSettings)
+        image = settings_of(inventory.hosts[vm.hypervisor], HypervisorSettings).images.get(vm.image)
+        if image and not image.source and image.suite != SUITE:
+            suites[name] = image.suite
+    return suites
 
 
 def plan_site(survey: Survey[DeclaredSite]) -> Chain:
     """Choose the chains for what the inventory declares.
 
     Raises:
-        RefusedError: The file of an image is missing. Without this check, the run would fail at its end.
+        RefusedError: The file of an image is missing, or a VM would not have Debian 13. Otherwise the run would fail late.
     """
     survey.require_all()
     site = next(iter(survey.values()), DeclaredSite())
+    if site.other_suites:
+        vms = ", ".join(f"{vm} has an image of {suite}" for vm, suite in site.other_suites.items())
+        raise RefusedError(
+            f"{vms}. This library installs OpenStack only on Debian 13. Set 'suite: {SUITE}' in 'hypervisor: images'."
+        )
     if site.missing_images:
         raise RefusedError(
             f"This machine does not have {', '.join(site.missing_images)}. Download it, or correct nova: images."

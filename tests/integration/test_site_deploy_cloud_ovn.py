@@ -17,8 +17,7 @@ from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.nova.describe import list_cloud_hosts
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, remove_node
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
-from nornir_stack.tasks.openstack.services.neutron import NEUTRON, OVN_HOST, OVN_WORKER
-from nornir_stack.tasks.openstack.services.nova import COMPUTE_PACKAGES_DEBIAN_13
+from nornir_stack.tasks.openstack.services.neutron import OVN_HOST, OVN_WORKER
 from nornir_stack.tasks.openstack.services.octavia import OVN_PACKAGES
 from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.cloud_lab import address, asked, cloud, enter, well
@@ -40,7 +39,7 @@ pytestmark = [
 ]
 ROLES = {"controller": ["c1"], "network": ["n1"], "compute": ["n2"]}
 OFFERED = (
-    *("ovn-central", OVN_HOST, OVN_WORKER, *OVN_PACKAGES, *NEUTRON.debian_13, *COMPUTE_PACKAGES_DEBIAN_13),
+    *("ovn-central", OVN_HOST, OVN_WORKER, *OVN_PACKAGES, "neutron-periodic-workers", "qemu-system-modules-spice"),
     *("busybox-static", "linux-image-cloud-amd64", "ethtool"),
 )
 OVN = {**SETTINGS, "compute_driver": "qemu", "telemetry": False, "network_driver": "ovn", "balancer_driver": "ovn"}

@@ -11,6 +11,7 @@ from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.settings import CinderSettings
+from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
 
@@ -46,6 +47,7 @@ def volume_node(task: Task) -> Result[None]:
     settings, topology = settings_of(task.host, CinderSettings), get_topology(task.nornir.inventory)
     if settings.volume_group is None:
         return node.skipped("cinder: volume_group is not declared")
+    require_debian_13(node)
     packages(task, present=cinder.VOLUME_PACKAGES)
     if settings.backend == "lvm":
         _require_volume_group(node, settings.volume_group)

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import CommandError, Node, RefusedError
 from nornir_stack.tasks.openstack.neutron.agents import require_own_switch
-from nornir_stack.tasks.openstack.nova.compute_node import nova_packages
-from nornir_stack.tasks.openstack.services import cinder, neutron
+from nornir_stack.tasks.openstack.services import cinder, neutron, nova
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, get_topology
@@ -37,5 +36,5 @@ def node_packages(task: Task) -> Result[None]:
             download_packages(node, tuple(dict.fromkeys(names)))
         if COMPUTE.matches(task.host):
             require_own_switch(node, topology)
-            packages(task, present=nova_packages(node), no_start=True)
+            packages(task, present=nova.COMPUTE_PACKAGES, no_start=True)
     return node.result()

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack import Node, Secret, sh
+from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
@@ -22,6 +23,7 @@ _SET_USER = Path(__file__).with_name("set_rabbitmq_user.sh").read_text()
 def rabbitmq(task: Task) -> Result[None]:
     """Install RabbitMQ, and create the services' user."""
     node = Node(task)
+    require_debian_13(node)
     packages(task, present=("rabbitmq-server",))
     node.run_task(service, unit="rabbitmq-server.service", state="started", enabled=True)
     password = get_topology(task.nornir.inventory).password("messages")

@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.deployment.first_start import PREPARE
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.openstack.systems import has_debian_13
+from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.text import did_you_mean
@@ -39,11 +39,11 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
         known = [name for name, one in SERVICES.items() if one.configuration]
         raise UsageError(f"Unknown service {service!r}{did_you_mean(service, known)}")
     node, topology = Node(task), get_topology(task.nornir.inventory)
+    require_debian_13(node)
     if service == "neutron":
         require_server_driver(node, topology.network_driver)
-    newer = wanted.debian_13 if has_debian_13(node) else ()
     # With the options of its package, a service fails again and again. This keeps the host busy, and delays its restart.
-    packages(task, present=(*wanted.packages, *newer, *wanted.driver_packages(topology)), no_start=True)
+    packages(task, present=(*wanted.packages, *wanted.driver_packages(topology)), no_start=True)
     configuration = with_host_name(node, wanted.configuration(topology))
     for path, sections in configuration.items():
         edit_config(node, path, sections, own_files=wanted.own_files)
@@ -59,6 +59,6 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     if service in PREPARE:
         PREPARE[service](node, topology)
     files = [*configuration, *wanted.own_files, *([wanted.uwsgi] if wanted.uwsgi else [])]
-    for unit in (*wanted.units, *newer, *wanted.driver_units(topology)):
+    for unit in (*wanted.units, *wanted.driver_units(topology)):
         node.run_task(restart_if_stale, unit=f"{unit}.service", files=files)
     return node.result()

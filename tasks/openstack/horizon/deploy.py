@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import Node
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
-from nornir_stack.tasks.openstack.systems import has_debian_13
+from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.packages import packages
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.topology import Topology
 
 _APACHE = "/etc/apache2"
-# python3-cryptography works only in the first interpreter of a process (PyO3). Otherwise Horizon answers HTTP 500 on Debian 13.
+# python3-cryptography works only in the first interpreter of a process (PyO3). Otherwise Horizon answers HTTP 500.
 _WSGI = f"{_APACHE}/conf-enabled/nornir-stack-wsgi.conf"
 _WSGI_OPTION = "<Location /horizon>\n    WSGIApplicationGroup %{GLOBAL}\n</Location>\n"  # other applications stay as they are
 _SETTINGS = "/etc/openstack-dashboard/local_settings.d/_0100_nornir_stack.py"
@@ -41,16 +41,14 @@ def dashboard_settings(topology: Topology) -> str:
 def deploy_horizon(task: Task) -> Result[None]:
     """Install the dashboard on the controller."""
     node = Node(task)
+    require_debian_13(node)
     topology = get_topology(task.nornir.inventory)
     packages(task, present=("openstack-dashboard-apache",))
     node.write_file(_SETTINGS, dashboard_settings(topology), ignore_pending=True)
-    files = [_SETTINGS, SESSIONS]
-    if has_debian_13(node):
-        node.write_file(_WSGI, _WSGI_OPTION, ignore_pending=True)
-        files.append(_WSGI)
+    node.write_file(_WSGI, _WSGI_OPTION, ignore_pending=True)
     share_sessions(node)
     remove_default_site(node)
-    node.run_task(restart_if_stale, unit="apache2.service", files=files)
+    node.run_task(restart_if_stale, unit="apache2.service", files=[_SETTINGS, SESSIONS, _WSGI])
     return node.result()
 
 

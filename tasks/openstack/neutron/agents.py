@@ -18,6 +18,7 @@ from nornir_stack.tasks.openstack.neutron.ovn import join_chassis, require_own_c
 from nornir_stack.tasks.openstack.services import neutron
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
+from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, address_of, controller_settings, get_topology
 from nornir_stack.tasks.system.packages import packages
 
@@ -63,6 +64,7 @@ def require_own_switch(node: Node, topology: Topology) -> None:
 def network_node(task: Task) -> Result[None]:
     """Install Open vSwitch with OVN or with Neutron's agents. Only network nodes connect the cloud to the outside."""
     node, topology = Node(task), get_topology(task.nornir.inventory)
+    require_debian_13(node)
     require_own_switch(node, topology)
     network = task.host.has_parent_group("network")
     packages(task, present=(neutron.NETWORK_PACKAGES if network else neutron.COMPUTE_PACKAGES)[topology.network_driver])

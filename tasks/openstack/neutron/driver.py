@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from nornir_stack import RefusedError
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT
-from nornir_stack.tasks.openstack.systems import has_debian_13
 
 if TYPE_CHECKING:
     from nornir_stack import Node
@@ -44,5 +43,3 @@ def _require_driver(node: Node, declared: str, present: str) -> None:
             f"{node.name}: the cloud uses the network driver '{present}', not '{declared}'. A change would disconnect all"
             f" instances. Set openstack.network_driver to '{present}', or build a new cloud."
         )
-    if declared == "ovn" and not has_debian_13(node):
-        raise RefusedError(f"{node.name}: OVN needs Debian 13. Set openstack.network_driver to 'openvswitch'.")

@@ -15,7 +15,7 @@ from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.databases import query_as_service
 from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
-from nornir_stack.tasks.openstack.systems import has_debian_13
+from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
@@ -91,9 +91,10 @@ def compute_node(task: Task) -> Result[None]:
     On a hypervisor Nova keeps the memory of the declared VMs free, unless nova.conf sets this memory already.
     """
     node = Node(task)
+    require_debian_13(node)
     topology = get_topology(task.nornir.inventory)
     # With the options of its package, nova-compute would wait for a RabbitMQ on this host until systemd ends it.
-    packages(task, present=(*nova_packages(node), *neutron.COMPUTE_PACKAGES[topology.network_driver]), no_start=True)
+    packages(task, present=(*nova.COMPUTE_PACKAGES, *neutron.COMPUTE_PACKAGES[topology.network_driver]), no_start=True)
     if topology.uses_iscsi:
         node.run_task(initiator)
     present = node.read_file(nova.NOVA_CONF, ignore_pending=True) or ""
@@ -137,15 +138,9 @@ def _register_next_to_vms(node: Node) -> None:
     Since 2023.1, a new nova-compute does not start if libvirt has any VM. Nova treats VMs as instances that its database has lost.
     This protection stays for a host that has an instance of Nova.
     """
-    if has_debian_13(node):
-        owners = node.read(sh(_OWNERS, label="list the VMs, if nova-compute does not run")).lines
-        if set(owners) == {"other"}:
-            node.change(sh(_REGISTER), description="register nova-compute next to other VMs", idempotent=True)
-
-
-def nova_packages(node: Node) -> tuple[str, ...]:
-    """List Nova's packages for a compute node."""
-    return (*nova.COMPUTE_PACKAGES, *(nova.COMPUTE_PACKAGES_DEBIAN_13 if has_debian_13(node) else ()))
+    owners = node.read(sh(_OWNERS, label="list the VMs, if nova-compute does not run")).lines
+    if set(owners) == {"other"}:
+        node.change(sh(_REGISTER), description="register nova-compute next to other VMs", idempotent=True)
 
 
 def _edit_files(node: Node, configuration: Files) -> None:

@@ -32,6 +32,7 @@ from nornir_stack.tasks.openstack.nova.node_rules import (
     unknown_node_blockers,
 )
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
+from nornir_stack.tasks.openstack.systems import SYSTEM, check_systems, read_system
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.tasks.system.services import restart_service, service_status
 
@@ -47,6 +48,8 @@ _AGENT_SECONDS = 180.0
 
 def add_node(*, node: str) -> Chain:
     """Install a compute node and enable it, or return a drained or evacuated one to service.
+
+    A new node and the controller need Debian 13. A node of an older cloud returns to service with the packages that it has.
 
     Args:
         node: A host with the role `compute`.
@@ -130,13 +133,20 @@ def _plan_add(survey: Survey[ComputeNodes], *, node: str) -> Chain:
     find_problems = partial(agent_problems, expected=((node, nodes.switch_agent), (node, "nova-compute")))
     return Chain(
         "add",
-        Stage("network", [network_node], hosts(node)),
-        Stage("compute", [compute_node], hosts(node)),
+        Plan("install", read_system, partial(_plan_install, node=node, known=bool(found)), hosts(node) | CONTROLLER),
         *(after_evacuation if found and found.forced_down else ()),
         Stage("agents", [agent_status], CLOUD, after=Check(agent_status, find_problems, CLOUD, timeout=_AGENT_SECONDS)),
         Stage("cell", [discover_hosts], CONTROLLER),
         Stage("enable", [bind(enable_node, node=node)], CLOUD),
     )
+
+
+def _plan_install(systems: Survey[tuple[str, str]], *, node: str, known: bool) -> Chain:
+    systems.require_all()
+    if known and SYSTEM not in systems.values():
+        return Chain("install", reasons=(f"{node} belongs to an older cloud, and keeps its packages and files.",))
+    check_systems(systems)
+    return Chain("install", Stage("network", [network_node], hosts(node)), Stage("compute", [compute_node], hosts(node)))
 
 
 def _plan_drain(survey: Survey[ComputeNodes], *, node: str) -> Chain:

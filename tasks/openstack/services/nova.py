@@ -33,9 +33,8 @@ NOVA_CONF = "/etc/nova/nova.conf"
 RESUME = "resume_guests_state_on_host_boot"
 CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
 CONSOLE_PATH = "console"  # of the proxy behind Apache
-# genisoimage: Nova creates config drives with it, and Nova's packages only recommend it.
-COMPUTE_PACKAGES = ("nova-compute", "nova-compute-qemu", "genisoimage")
-COMPUTE_PACKAGES_DEBIAN_13 = ("qemu-system-modules-spice",)  # only recommended there
+# Nova creates config drives with genisoimage, and consoles need QEMU's module for SPICE. The other packages only recommend both.
+COMPUTE_PACKAGES = ("nova-compute", "nova-compute-qemu", "genisoimage", "qemu-system-modules-spice")
 # A template, so that no password is on a command line or twice in a database (Nova's manual, "Template URLs for cell mappings").
 _CELL_URL = "{scheme}://{username}:{password}@{hostname}:{port}/{path}"
 _CELL = ("nova-manage", "cell_v2")

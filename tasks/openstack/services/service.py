@@ -127,7 +127,6 @@ class Service:
         restart_rules: Which units read which files.
         needed: Tells whether `openstack.deploy` installs the service on the controller of a cloud.
         packages: Packages on the controller.
-        debian_13: Packages that only Debian 13 has. Each has a unit of the same name.
         units: Units on the controller, without `.service`, in the order in which they start.
         driver_packages: Returns the further packages that the cloud's driver needs.
         driver_units: Returns the units of these packages.
@@ -145,7 +144,6 @@ class Service:
     restart_rules: tuple[RestartRule, ...]
     needed: Callable[[Topology], bool] = lambda _: False
     packages: tuple[str, ...] = ()
-    debian_13: tuple[str, ...] = ()
     units: tuple[str, ...] = ()
     driver_packages: Callable[[Topology], tuple[str, ...]] = lambda _: ()
     driver_units: Callable[[Topology], tuple[str, ...]] = lambda _: ()

@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
+from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
@@ -73,6 +74,7 @@ def storage_node(task: Task) -> Result[None]:
     topology, wanted, address = get_topology(inventory), get_layout(inventory), address_of(task.host)
     if node.name not in wanted.nodes:
         return node.skipped("it has no devices for Swift (swift: devices)")
+    require_debian_13(node)
     alone = wanted.nodes == (node.name,)
     if not alone and not node.dry_run and set(SERVERS) - set(have := ring_status(task).value.rings):
         lacking = ", ".join(kind for kind in SERVERS if kind not in have)

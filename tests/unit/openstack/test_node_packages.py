@@ -18,7 +18,7 @@ def test_nova_is_not_installed_on_a_refused_host(monkeypatch: pytest.MonkeyPatch
         "Node": lambda _: Mock(dry_run=False),
         "get_topology": lambda _: topology,
         "get_layout": lambda _: Mock(nodes=()),
-        **dict.fromkeys(("COMPUTE", "NETWORK", "download_packages", "nova_packages"), Mock()),
+        **dict.fromkeys(("COMPUTE", "NETWORK", "download_packages"), Mock()),
         "require_own_switch": Mock(side_effect=refusal),
         "packages": install,
     }
