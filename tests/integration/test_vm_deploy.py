@@ -15,12 +15,11 @@ from typing import TYPE_CHECKING, Any
 import libvirt
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chain import Chain, Stage
 from nornir_stack.connections.libvirt import LibvirtConnection, _ssh_program, libvirt_uri
 from nornir_stack.errors import ConnectError, LibvirtError
 from nornir_stack.selection import hosts, role
 from nornir_stack.tasks.vm.create import create
-from nornir_stack.tasks.vm.default_network import default_network
 from nornir_stack.tasks.vm.deploy import create_images, deploy
 from nornir_stack.tasks.vm.hotplug import attach_disk, attach_nic, detach_disk, detach_nic
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
@@ -34,7 +33,7 @@ from nornir_stack.tasks.vm.pools import pools
 from nornir_stack.tasks.vm.snapshots import revert, snapshot
 from nornir_stack.tasks.vm.teardown import teardown
 from nornir_stack.testing.ssh_server import serving
-from tests.integration.hypervisors import BRIDGE, CONTROL, DEFAULT, Site, problem, sockets, token_in
+from tests.integration.hypervisors import BRIDGE, CONTROL, Site, problem, sockets, token_in
 from tests.integration.libvirtd import reason_against
 
 if TYPE_CHECKING:
@@ -196,25 +195,6 @@ def test_reservations_change_while_a_vm_runs(site: Site) -> None:
         after = link.networkLookupByName("control").XMLDesc()
     assert (f"{CONTROL}.22" in before, f"{CONTROL}.22" in after) == (False, True)
     assert not site.task("hv1", networks).changed
-
-
-def test_default_network_is_created_and_started(site: Site) -> None:
-    """The default network is created and started. If it was stopped, it is started with its old definition."""
-    words = {"cidr": f"{DEFAULT}.0/24", "bridge": f"{BRIDGE}-default"}
-    assert site.run(Chain("dry", Stage("dry", [bind(default_network, **words)], role("hypervisor"))), dry_run=True).changed
-    assert site.told("hv1") == ""
-    report = site.task("hv1", default_network, **words)
-    assert report.value(default_network, "hv1") == f"{BRIDGE}-default", problem(report)
-    before = site.told("hv1")
-    assert not site.task("hv1", default_network, **words).changed
-    with site.libvirt("hv1") as link:
-        network = link.networkLookupByName("default")
-        assert (network.isActive(), network.autostart()) == (1, 0)
-        network.destroy()  # an installer also stops it first
-    assert len(site.task("hv1", default_network).changed) == 1
-    assert site.told("hv1") == before
-    site.hypervisors["hv1"]["networks"]["default"] = {"bridge": f"{BRIDGE}-default"}
-    assert "the inventory declares a network 'default'" in problem(site.task("hv1", default_network))
 
 
 def test_network_in_use_restarts_only_if_named(site: Site) -> None:

@@ -27,14 +27,7 @@ if TYPE_CHECKING:
 VOLUME_GROUP = "cinder-volumes"
 _INSTALL = re.compile(r"CONFIG_([A-Z]+)_INSTALL")
 # Services on the controller. By default packstack installs them on the host that runs packstack.
-_ON_CONTROLLER = (
-    "CONFIG_CONTROLLER_HOST",
-    "CONFIG_AMQP_HOST",
-    "CONFIG_REDIS_HOST",
-    "CONFIG_REDIS_MASTER_HOST",
-    "CONFIG_MONGODB_HOST",
-    "CONFIG_SAHARA_HOST",
-)
+_ON_CONTROLLER = ("CONFIG_CONTROLLER_HOST", "CONFIG_AMQP_HOST", "CONFIG_REDIS_HOST")
 # Passwords of other systems. packstack generates all other passwords, and so does this module.
 _FOREIGN_PASSWORDS = re.compile(
     r"CONFIG_(DEFAULT_PASSWORD|MARIADB_PW|KEYSTONE_LDAP_.*|VCENTER_.*|RH_.*|SATELLITE_.*|CINDER_(NETAPP|SOLIDFIRE)_.*"

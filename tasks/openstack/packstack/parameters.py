@@ -34,7 +34,7 @@ class Parameter:
         name: Such as `CONFIG_NOVA_INSTALL`.
         kind: text, secret, whole, number, port, or one or some of `options`.
         options: The possible values.
-        default: None if packstack generates the value, such as a password, or if the list does not know it.
+        default: None if packstack generates the value, such as a password.
     """
 
     name: str

@@ -22,9 +22,6 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result, Survey
 
-# Kilo's manifest deletes libvirt's network `default`, and fails if the network does not exist. 26.0.0 checks first
-# (puppet/modules/packstack/manifests/nova/compute/libvirt.pp).
-NEEDS_DEFAULT_NETWORK = ("kilo",)
 _READ_FACTS = Path(__file__).with_name("read_host_facts.sh").read_text()
 _TIMEOUT = 300.0
 
@@ -39,7 +36,6 @@ class HostFacts:
         hostname: Its own name.
         addresses: Addresses to which its own name resolves.
         volume_groups: Its volume groups.
-        virtual_networks: libvirt's networks.
         program: The host has packstack.
         key: root has an SSH key.
         reaches: Addresses at which root can log in by SSH. Only on the controller.
@@ -50,7 +46,6 @@ class HostFacts:
     hostname: str = ""
     addresses: tuple[str, ...] = ()
     volume_groups: tuple[str, ...] = ()
-    virtual_networks: tuple[str, ...] = ()
     program: bool = False
     key: bool = False
     reaches: tuple[str, ...] = ()
@@ -65,7 +60,6 @@ class Requirements:
         addresses: Host to address.
         nics: Host to the NICs that it must have.
         volume_group: Hosts that must have Cinder's volume group.
-        default_network: Hosts that must have libvirt's network `default`.
         program: Path of packstack.
     """
 
@@ -73,7 +67,6 @@ class Requirements:
     addresses: Mapping[str, str]
     nics: Mapping[str, tuple[str, ...]]
     volume_group: tuple[str, ...]
-    default_network: tuple[str, ...]
     program: str
 
 
@@ -110,7 +103,6 @@ def parse_facts(text: str) -> HostFacts:
         hostname="".join(found.get("hostname", ())),
         addresses=tuple(dict.fromkeys(found.get("address", ()))),
         volume_groups=tuple(found.get("group", ())),
-        virtual_networks=tuple(found.get("virtual", ())),
         program="program" in found,
         key="key" in found,
         reaches=tuple(found.get("reaches", ())),
@@ -134,7 +126,6 @@ def get_requirements(inventory: Inventory) -> Requirements:
             for name in STORAGE.resolve(inventory)
             if VOLUME_GROUP in settings_of(inventory.hosts[name], Storage).volume_groups
         ),
-        default_network=compute if own.version in NEEDS_DEFAULT_NETWORK else (),
         program=own.program,
     )
 
@@ -159,8 +150,6 @@ def _host_problems(host: str, facts: HostFacts, required: Requirements) -> Itera
             yield f"{nic} does not exist (found: {names}). packstack needs the same NIC name on all hosts. Rename the NIC."
     if host in required.volume_group and VOLUME_GROUP not in facts.volume_groups:
         yield f"the volume group {VOLUME_GROUP} does not exist. Run storage.volume_group."
-    if host in required.default_network and "default" not in facts.virtual_networks:
-        yield "libvirt does not have the network 'default', which this packstack deletes. Run vm.default_network."
     if host == required.controller:
         yield from _controller_problems(facts, required)
 

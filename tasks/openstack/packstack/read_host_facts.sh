@@ -9,7 +9,6 @@ for nic in /sys/class/net/*; do echo "nic ${nic##*/}"; done
 echo "hostname $(uname -n)"
 getent ahostsv4 "$(uname -n)" | sed -n 's/^\([^ ]*\) *STREAM.*/address \1/p'
 if command -v vgs >/dev/null; then vgs --noheadings -o vg_name 2>/dev/null | sed 's/^ */group /'; fi
-if command -v virsh >/dev/null; then virsh net-list --all --name 2>/dev/null | sed -n 's/^\(..*\)$/virtual \1/p'; fi
 [ "$program" != - ] || exit 0
 [ -x "$program" ] && echo program
 [ -s /root/.ssh/id_rsa.pub ] && echo key

@@ -24,10 +24,8 @@ Service = Literal[
     "ironic",
     "magnum",
     "manila",
-    "nagios",
     "neutron",
     "nova",
-    "sahara",
     "swift",
     "trove",
 ]
@@ -39,7 +37,7 @@ class PackstackSettings:
 
     key: ClassVar[str] = "packstack"
 
-    version: Literal["26.0.0", "kilo"] = "26.0.0"
+    version: Literal["26.0.0"] = "26.0.0"
     # Cinder and Swift depend on the settings of the storage host.
     services: tuple[Service, ...] = ("glance", "nova", "neutron", "horizon", "client")
     tunnel_nic: Device | None = None  # the NIC for traffic between instances; must have the same name on all hosts

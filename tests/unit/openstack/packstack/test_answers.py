@@ -82,13 +82,14 @@ def test_the_cloud_of_the_operators_notebook() -> None:
     }
 
 
-def test_parameters_of_kilo() -> None:
-    """Kilo gets only parameters that it has, and all services explicitly, because its list has no defaults."""
-    found = plain(inventory(packstack={"version": "kilo"}))
-    assert found["CONFIG_NAGIOS_INSTALL"] == found["CONFIG_CINDER_INSTALL"] == "n"
-    assert found["CONFIG_MONGODB_HOST"] == found["CONFIG_REDIS_MASTER_HOST"] == "172.16.1.11"
-    assert not {"CONFIG_AODH_INSTALL", "CONFIG_NOVA_LIBVIRT_VIRT_TYPE"} & set(found)
-    assert set(get_answers(inventory(packstack={"version": "kilo"}))) <= set(parameters("kilo"))
+def test_kilo_is_refused(tmp_path: Path) -> None:
+    """`inventory check` names the supported release."""
+    (tmp_path / "hosts.yaml").write_text(
+        "ctl: {hostname: 172.16.1.11, groups: [controller], data: {packstack: {version: kilo}}}\n"
+    )
+    (tmp_path / "groups.yaml").write_text("controller: {}\n")
+    with pytest.raises(UsageError, match=r"hosts\.yaml:1: ctl: packstack\.version: .*26\.0\.0"):
+        load(tmp_path).nornir()
 
 
 def test_two_external_networks_one_of_them_a_vlan() -> None:
@@ -158,7 +159,7 @@ def test_clouds_that_packstack_cannot_install() -> None:
             "does not have this parameter. Did you mean 'CONFIG_NEUTRON_OVS_TUNNEL_IF'",
         ),
         ("26.0.0", "CONFIG_NAGIOS_INSTALL", "n", "packstack 26.0.0 does not have this parameter"),
-        ("kilo", "CONFIG_NAGIOS_INSTALL", "yes", "'yes' is not one of y, n"),
+        ("26.0.0", "CONFIG_HEAT_INSTALL", "yes", "'yes' is not one of y, n"),
         ("26.0.0", "CONFIG_NEUTRON_ML2_TYPE_DRIVERS", "vxlan,vlna", "is not a list of local, flat, vlan, gre, vxlan, geneve"),
         ("26.0.0", "CONFIG_NEUTRON_OVS_VXLAN_UDP_PORT", 70000, "'70000' is not a port"),
         ("26.0.0", "CONFIG_SWIFT_STORAGE_ZONES", "two", "'two' is not a whole number"),
@@ -198,11 +199,10 @@ def test_the_line_of_a_wrong_answer(tmp_path: Path) -> None:
     assert "hosts.yaml:8: ctl: packstack.answers.CONFIG_NAGIOS_INSTALL: packstack 26.0.0 does not have" in str(caught.value)
 
 
-def test_lists_of_parameters_are_complete() -> None:
-    """Each list has all parameters of its source, and each default is a valid option."""
-    assert (len(parameters("26.0.0")), len(parameters("kilo"))) == (292, 251)
+def test_each_default_is_a_valid_option() -> None:
+    """The list of parameters agrees with itself. A release without a list is refused."""
     for one in parameters("26.0.0").values():
         if one.default and one.options:
             assert set(one.default.split(",")) <= set(one.options), one
-    with pytest.raises(UsageError, match=r"Known: 26\.0\.0, kilo"):
+    with pytest.raises(UsageError, match=r"Known: 26\.0\.0\.$"):
         parameters("juno")

@@ -37,7 +37,6 @@ WANTED = Requirements(
     {"ctl": "172.16.1.11", "net": "172.16.1.12", "sto": "172.16.1.13", "host": "172.16.1.14"},
     {"net": ("eth2", "eth1"), "host": ("eth1",)},
     ("sto",),
-    ("host",),
     "/usr/bin/packstack",
 )
 NIC = ("eth0", "eth1", "eth2", "lo")
@@ -45,7 +44,7 @@ NODES = {
     "ctl": HostFacts(addresses=("172.16.1.11",), program=True, key=True, reaches=tuple(WANTED.addresses.values())),
     "net": HostFacts(addresses=("172.16.1.12",), nics=NIC),
     "sto": HostFacts(addresses=("172.16.1.13",), volume_groups=("cinder-volumes",)),
-    "host": HostFacts(addresses=("172.16.1.14",), nics=NIC, virtual_networks=("default",)),
+    "host": HostFacts(addresses=("172.16.1.14",), nics=NIC),
 }
 
 
@@ -98,7 +97,6 @@ def test_hosts_that_are_ready() -> None:
             "its name 'net' resolves to 127.0.1.1, not to 172.16.1.12",
         ),
         ("sto", HostFacts(addresses=("172.16.1.13",)), "sto: the volume group cinder-volumes does not exist"),
-        ("host", HostFacts(addresses=("172.16.1.14",), nics=NIC), "host: libvirt does not have the network 'default'"),
         ("sto", HostFacts(("active", "enabled"), addresses=("172.16.1.13",)), "sto: NetworkManager is active and enabled"),
         (
             "ctl",
@@ -126,17 +124,13 @@ def test_an_unreachable_host_prevents_the_run() -> None:
 
 
 def test_requirements() -> None:
-    """Only Kilo needs libvirt's network `default`. Network and compute nodes need the tunnel's NIC."""
-    own = {"tunnel_nic": "eth1"}
-    assert get_requirements(inventory(packstack={**own, "version": "kilo"}, storage=GROUP)) == WANTED
-    assert get_requirements(inventory(packstack=own)).default_network == ()
+    """Network and compute nodes need the tunnel's NIC."""
+    assert get_requirements(inventory(packstack={"tunnel_nic": "eth1"}, storage=GROUP)) == WANTED
 
 
 def test_parse_facts() -> None:
     """The script's output becomes the facts of a host."""
-    lines = (
-        "networkmanager enabled|nic eth0|nic lo|hostname ctl|address 10.0.0.1|address 10.0.0.1|group vg0|virtual default|key"
-    )
+    lines = "networkmanager enabled|nic eth0|nic lo|hostname ctl|address 10.0.0.1|address 10.0.0.1|group vg0|key"
     text = f"{lines}|reaches 10.0.0.2|".replace("|", "\n")
     assert parse_facts(text) == HostFacts(
         ("enabled",),
@@ -144,7 +138,6 @@ def test_parse_facts() -> None:
         "ctl",
         ("10.0.0.1",),
         ("vg0",),
-        ("default",),
         program=False,
         key=True,
         reaches=("10.0.0.2",),
