@@ -17,6 +17,7 @@ from nornir_stack.tasks.galera.settings import PARSEC_RELEASE
 from nornir_stack.tasks.galera.setup.accounts import account_differences, sync_accounts
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.install import (
+    check_percona_release,
     check_secrets,
     enable_service,
     install_packages,
@@ -54,7 +55,11 @@ def deploy(*, lost: Sequence[str] = ()) -> Chain:
         Plan("preflight", member_status, partial(_preflight, lost=lost), DB),
         tls_preflight(lost),
         Plan("clients", observe_new_config, refuse_lost_clients, members),
-        Stage("prepare", [last_member_status, check_secrets, hosts_file, install_packages, open_galera_ports], members),
+        Stage(
+            "prepare",
+            [last_member_status, check_secrets, check_percona_release, hosts_file, install_packages, open_galera_ports],
+            members,
+        ),
         certificates(lost),
         Stage("configure", [write_config], members),
         Plan("cluster", member_status_for_start, partial(build_chain, context=context), DB),

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.galera.planning.member import Member
 
-# Configuration files, and folders with `*.cnf` in them: my.cnf(5) of MariaDB and Percona, on Red Hat and on Debian.
-_CONFIG = ("/etc/my.cnf", "/etc/my.cnf.d", "/etc/percona-xtradb-cluster.conf.d", "/etc/mysql")
+# Configuration files, and folders with `*.cnf` in them: my.cnf(5), on Red Hat and on Debian.
+_CONFIG = ("/etc/my.cnf", "/etc/my.cnf.d", "/etc/mysql")
 _PROBE = Path(__file__).with_name("restart_preflight.sh").read_text()
 
 

@@ -40,6 +40,7 @@ _IPV4 = 4
 TESTED_RELEASES = ("10.11", "11.8")
 OLDEST_RELEASE = (10, 11)  # older ones do not start with two addresses in bind_address
 PARSEC_RELEASE = (11, 6)
+PERCONA_RELEASE = (8, 4)  # 8.0 reached its end of life on 30 April 2026
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,10 +80,6 @@ class Release:
 
     version: Annotated[str, matching(r"\d+\.\d+", "a release such as '11.8', in quotes")]
     repository: Repository | None = None
-
-    def __post_init__(self) -> None:
-        if tuple(map(int, self.version.split("."))) < OLDEST_RELEASE:
-            raise ValueError(f"MariaDB {self.version} is not supported. Use {' or '.join(TESTED_RELEASES)}")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -124,7 +121,7 @@ class Galera:
     cluster_name: Annotated[str, matching(_CLUSTER, "a cluster's name: up to 32 letters, digits, _, ., - and blanks inside")]
     address: Address  # IPv4 address of this member; by default its hostname
     network: Text = "data"
-    product: Literal["mariadb", "percona"] = "mariadb"
+    product: Literal["mariadb", "percona"] = "mariadb"  # percona: Percona XtraDB Cluster 8.4, on Debian
     release: Release | None = None  # None: the release in the repositories of the hosts
     datadir: AbsolutePath = "/var/lib/mysql/mysql_data"
     data_mount: AbsolutePath | None = None  # a mount point above datadir, which must be mounted before the server starts
@@ -159,6 +156,12 @@ class Galera:
             )
         if self.product == "percona" and any(user.plugin for user in self.users):
             raise ValueError("users: 'plugin' is only valid for MariaDB")
+        if self.product == "percona" and self.release:
+            raise ValueError(
+                "'release' is only valid for MariaDB. Percona XtraDB Cluster must be 8.4: add its repository with system.repository"
+            )
+        if self.release and tuple(map(int, self.release.version.split("."))) < OLDEST_RELEASE:
+            raise ValueError(f"release: MariaDB {self.release.version} is not supported. Use {' or '.join(TESTED_RELEASES)}")
         if self.data_mount and PurePosixPath(self.data_mount) not in PurePosixPath(self.datadir).parents:
             raise ValueError(f"datadir {self.datadir} must be a folder below data_mount {self.data_mount}")
 

@@ -1,11 +1,11 @@
-"""The names and paths of MariaDB and Percona XtraDB Cluster on each Linux family, and the members of a cluster."""
+"""The names and paths of MariaDB on each Linux family and of Percona XtraDB Cluster 8.4 on Debian, and the members of a cluster."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack import role, settings_of
+from nornir_stack import RefusedError, role, settings_of
 from nornir_stack.tasks.galera.settings import Galera
 
 if TYPE_CHECKING:
@@ -86,19 +86,22 @@ PRODUCTS: Mapping[tuple[str, str], Product] = {
         "wsrep_applier_threads",
         ("systemctl", "start", "mysql@bootstrap.service"),
         "mysql@bootstrap.service",
-        backup="percona-xtrabackup-80",
-    ),
-    ("percona", "redhat"): Product(
-        ("percona-xtradb-cluster", "socat"),
-        "mysqld.service",
-        f"/etc/percona-xtradb-cluster.conf.d/{_CONFIG_NAME}",
-        "/usr/lib64/galera4/libgalera_smm.so",
-        "wsrep_applier_threads",
-        ("systemctl", "start", "mysql@bootstrap.service"),
-        "mysql@bootstrap.service",
-        backup="percona-xtrabackup-80",
+        backup="percona-xtrabackup-84",
     ),
 }
+
+
+def product_on(host: str, product: str, family: str) -> Product:
+    """Return the names and paths of a product on a host of this Linux family.
+
+    Raises:
+        RefusedError: The product is Percona XtraDB Cluster, and the family is not Debian.
+    """
+    if (product, family) not in PRODUCTS:
+        raise RefusedError(
+            f"{host}: Percona XtraDB Cluster is supported only on Debian. Use hosts with Debian, or set galera.product to 'mariadb'."
+        )
+    return PRODUCTS[product, family]
 
 
 def get_product(inventory: Inventory) -> str:

@@ -10,7 +10,7 @@ db:
     galera:
       cluster_name: cloud
       #network: replication # a network of defaults.yaml. The default is `data`
-      #product: mariadb # or percona (then sst_method: xtrabackup-v2)
+      #product: mariadb # or percona (8.4 on Debian; then sst_method: xtrabackup-v2)
       #release: {version: "11.8"} # galera.upgrade installs this release. Without it, members have the release of their package sources
       #data_mount: /srv/mysql # MariaDB does not start if this is not mounted
       #datadir: /srv/mysql/data # a folder on that mount

@@ -11,7 +11,7 @@ from nornir_stack.tasks.galera.backups.observe import server_start_id
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.repository import install_without_server_upgrade
-from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS, DB, PRODUCTS, get_product
+from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS, DB, get_product, product_on
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
@@ -57,7 +57,7 @@ def install_tools(task: Task, *, receiver: str = "", remedy: str = "") -> Result
         if node.name in DB.resolve(inventory):
             install_without_server_upgrade(task, get_member_settings(node)[1].backup, "socat", "zstd")
         else:
-            tool = PRODUCTS[get_product(inventory), facts(task).value.family].backup
+            tool = product_on(node.name, get_product(inventory), facts(task).value.family).backup
             packages(task, present=(tool, "socat", "zstd"), no_start=True)
     except RefusedError as error:
         raise RefusedError(". ".join(filter(None, (str(error), remedy)))) from None

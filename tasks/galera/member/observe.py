@@ -10,7 +10,7 @@ from nornir_stack.tasks.galera.member import probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.planning.member import ZERO_UUID, with_recovered_position
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.galera.vendors import PRODUCTS, Product, member_addresses
+from nornir_stack.tasks.galera.vendors import Product, member_addresses, product_on
 from nornir_stack.tasks.system.facts import facts
 
 if TYPE_CHECKING:
@@ -132,7 +132,7 @@ def _peer_ports(node: Node, galera: Galera, ask: Sequence[str]) -> dict[tuple[st
 def get_member_settings(node: Node) -> tuple[Galera, Product]:
     """Return the member's settings, and the names and paths of its database product on this host."""
     galera = settings_of(node.host, Galera)
-    return galera, PRODUCTS[galera.product, facts(node.task).value.family]
+    return galera, product_on(node.name, galera.product, facts(node.task).value.family)
 
 
 def find_datadir(node: Node) -> str:

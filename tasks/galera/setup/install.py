@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from nornir_stack import Node, RefusedError, settings_of, sh
@@ -9,7 +10,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, read_n
 from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.refused_options import option_warnings
-from nornir_stack.tasks.galera.settings import OLDEST_RELEASE, TESTED_RELEASES, Galera
+from nornir_stack.tasks.galera.settings import OLDEST_RELEASE, PERCONA_RELEASE, TESTED_RELEASES, Galera
 from nornir_stack.tasks.galera.setup import my_cnf
 from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, has_file, with_library_tls
 from nornir_stack.tasks.galera.setup.cluster_address import sst_donors
@@ -48,11 +49,34 @@ def check_secrets(task: Task) -> Result[None]:
     return node.result()
 
 
+def check_percona_release(task: Task) -> Result[None]:
+    """Refuse Percona XtraDB Cluster in another release than 8.4: the installed one, or else the one that apt would install.
+
+    Raises:
+        RefusedError: The host has another release, or would get one.
+    """
+    node = Node(task)
+    galera, product = get_member_settings(node)
+    if galera.product == "percona":
+        policy = node.read("env", "LC_ALL=C", "apt-cache", "policy", product.packages[0], ignore_pending=True).stdout
+        versions = re.findall(r"(?:Installed|Candidate): (\d\S*)", policy)
+        _require_percona_release(node.name, next(iter(versions), None))
+    return node.result()
+
+
+def _require_percona_release(host: str, package_version: str | None) -> None:
+    version = parse_version(package_version)
+    if version and version.release != PERCONA_RELEASE:
+        raise RefusedError(
+            f"{host}: Percona XtraDB Cluster {version} is not supported. Use 8.4, from Percona's repository 'pxc-84-lts'."
+        )
+
+
 def install_packages(task: Task) -> Result[Mapping[str, str]]:
     """Install the database packages without starting the server, and exclude them from unattended upgrades. Return versions.
 
     Raises:
-        RefusedError: The release of MariaDB is too old.
+        RefusedError: The release of MariaDB is too old, or that of Percona XtraDB Cluster is not 8.4.
     """
     node = Node(task)
     galera, product = get_member_settings(node)
@@ -66,6 +90,8 @@ def install_packages(task: Task) -> Result[Mapping[str, str]]:
     versions = install_without_server_upgrade(task, *product.packages, *((product.backup,) if needed else ()))
     if galera.product == "mariadb" and not node.dry_run:
         check_release(node.name, versions.value.get(product.packages[0]))
+    if galera.product == "percona" and not node.dry_run:  # the package lists may have been outdated before
+        _require_percona_release(node.name, versions.value.get(product.packages[0]))
     return node.result(lambda: versions.value)
 
 

@@ -37,9 +37,9 @@ esac
 """
 VERSIONS = {
     "mariadb": "mariadb-backup based on MariaDB server 10.11.19-MariaDB debian-linux-gnu (x86_64)",
-    "percona": "xtrabackup version 8.0.35-30 based on MySQL server 8.0.35 Linux (x86_64) (revision id: 6beb4b49)",
+    "percona": "xtrabackup version 8.4.0-1 based on MySQL server 8.4.0 Linux (x86_64) (revision id: 6beb4b49)",
 }
-RELEASES = {"mariadb": "10.11.19-MariaDB", "percona": "8.0.35-30"}
+RELEASES = {"mariadb": "10.11.19-MariaDB", "percona": "8.4.0-1"}
 
 
 class Bench:
@@ -187,7 +187,7 @@ def test_percona_backups_are_full() -> None:
     choice = choose_source(seen(db1=sight, db2=sight, db3=sight), incremental=True)
     assert (choice.base, choice.product) == (None, "percona")
     assert "An increment is not possible: xtrabackup cannot continue" in choice.reasons[-1]
-    assert {PRODUCTS["percona", family].backup for family in ("debian", "redhat")} == {"percona-xtrabackup-80"}
+    assert PRODUCTS["percona", "debian"].backup == "percona-xtrabackup-84"
 
 
 def test_restored_data_has_no_links_to_the_running_server(tmp_path: Path) -> None:

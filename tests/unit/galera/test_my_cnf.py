@@ -144,7 +144,7 @@ def test_percona_has_its_own_names() -> None:
     assert "wsrep_slave_threads" not in server
     assert "wsrep_on" not in server
     assert server["wsrep_provider"] == "/usr/lib/galera4/libgalera_smm.so"
-    assert PRODUCTS["percona", "redhat"].bootstrap_unit == "mysql@bootstrap.service"
+    assert PRODUCTS["percona", "debian"].bootstrap_unit == "mysql@bootstrap.service"
 
 
 def test_tls_encrypts_what_members_send() -> None:
