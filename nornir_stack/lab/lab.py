@@ -75,7 +75,7 @@ class Lab:
         host_system.raise_limits(self.on_progress)
         host_system.ensure_machine_id()
         kinds = {(container.host.image, self.spec.suite_of(container.host)) for container in dead}
-        mirrors = {suite: build_mirror(suite, self.spec.mirror, self.on_progress) for _, suite in kinds}
+        mirrors = {suite: build_mirror(suite, self.spec.mirror_of(suite), self.on_progress) for _, suite in kinds}
         images = {(image, suite): build_image(image, suite, self.spec.mirror, self.on_progress) for image, suite in kinds}
         self.on_progress(f"booting {', '.join(container.host.name for container in dead)}")
         for container in dead:

@@ -50,6 +50,9 @@ MIRRORED_PACKAGES = (
     "xfsprogs",
     "zstd",
 )
+# openstack.deploy needs these packages in addition to the image `cloud`. Debian 12 does not have them, and its image `cloud` only
+# serves to test the repair of older clouds.
+CLOUD_PACKAGES = ("neutron-periodic-workers", "qemu-system-modules-spice")
 # Hosts with these roles have the image `cloud` by default. OpenStack's services take minutes to install.
 _CLOUD_ROLES = ("controller", "network", "compute", "storage")
 _NAME = re.compile(r"[a-z][a-z0-9]{0,7}")
@@ -130,6 +133,13 @@ class LabSpec:
 
     def suite_of(self, host: HostSpec) -> str:
         return host.suite or self.suite
+
+    def mirror_of(self, suite: str) -> tuple[str, ...]:
+        """Return the packages that the hosts with this Debian release can install."""
+        has_cloud = any(host.image == "cloud" and self.suite_of(host) == suite for host in self.hosts)
+        if has_cloud and suite != "bookworm":
+            return (*self.mirror, *CLOUD_PACKAGES)
+        return self.mirror
 
     def host(self, name: str) -> HostSpec:
         for host in self.hosts:

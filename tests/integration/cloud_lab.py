@@ -85,6 +85,12 @@ def enter(lab: Lab, node: str, script: str, *words: str) -> str:
     return done.stdout
 
 
+def mask_controller_services(lab: Lab, *nodes: str) -> None:
+    """Keep hosts from starting the controller's services. The image has them all, and the units of OpenStack want them."""
+    for node in nodes:
+        enter(lab, node, "systemctl mask keystone mariadb rabbitmq-server")
+
+
 def address(lab: Lab, node: str) -> str:
     return lab.spec.host(node).address.partition("/")[0]
 

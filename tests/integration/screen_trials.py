@@ -23,6 +23,8 @@ NAMED = "grep -q fakespiceconsole /etc/hosts || echo '127.0.0.1 fakespiceconsole
 # that Nova's proxy expects only from another hypervisor.
 SPICE = r"""
 set -e
+apt-get -q update
+DEBIAN_FRONTEND=noninteractive apt-get -q -y --no-install-recommends install qemu-system-modules-spice
 systemd-run -q --unit=spice qemu-system-x86_64 -S -m 64 -nodefaults -display none -vga qxl \
     -spice port=6969,addr=127.0.0.1,disable-ticketing=on
 i=0; until nc -z 127.0.0.1 6969; do i=$((i + 1)); [ $i -lt 300 ] || exit 1; sleep 0.1; done

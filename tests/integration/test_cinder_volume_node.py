@@ -93,7 +93,7 @@ def lab(boot: Callable[..., Lab]) -> Lab:
 
 @pytest.fixture(scope="module")
 def machine(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
-    found = usermode.made(lab, tmp_path_factory.mktemp("v1"), "v1", PACKAGES, more_mib=4096)
+    found = usermode.made(lab, tmp_path_factory.mktemp("v1"), "v1", PACKAGES, suite="trixie", more_mib=4096)
     with usermode.running(lab, found):
         yield found
 

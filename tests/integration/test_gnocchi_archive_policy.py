@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 # openstacksdk warns about a library that it does not use here
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 SETUP = r"""
+systemctl mask keystone rabbitmq-server  # Gnocchi's unit would start them
 systemctl start mariadb
 systemctl stop gnocchi-api
 mariadb -e "DROP DATABASE IF EXISTS gnocchi; CREATE DATABASE gnocchi"

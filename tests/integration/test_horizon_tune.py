@@ -45,7 +45,7 @@ systemctl restart apache2
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    lab = boot("web1", image="cloud")
+    lab = boot("web1", image="cloud", suite="bookworm")  # the command also maintains older clouds
     assert lab.enter("web1", "sh", "-c", PHP).returncode == 0
     return lab
 

@@ -38,6 +38,7 @@ WRONG, RIGHT = "http://10.255.0.9:8080/v1/AUTH_%(tenant_id)s", "http://10.255.0.
 # writers.
 KEYSTONE = r"""
 set -e
+systemctl mask rabbitmq-server  # Keystone's unit would start it
 systemctl start mariadb
 mysql -e "CREATE DATABASE keystone; GRANT ALL ON keystone.* TO keystone@localhost IDENTIFIED BY '$2'"
 cd /etc/keystone

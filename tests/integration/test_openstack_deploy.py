@@ -26,7 +26,7 @@ from nornir_stack.tasks.openstack.nova.console import console_url, deploy_consol
 from nornir_stack.tasks.openstack.nova.instances import deploy_instances, instance
 from nornir_stack.tasks.openstack.nova.undeclared import delete_instances
 from tests.integration import compute_trials, ldap_trials, maintenance_trials, notebooks, octavia_trials, screen_trials
-from tests.integration.cloud_lab import ADMIN, address, asked, cloud, endpoints, enter, renewed, well
+from tests.integration.cloud_lab import ADMIN, address, asked, cloud, endpoints, enter, mask_controller_services, renewed, well
 from tests.integration.cloud_site import (
     ALICE,
     MASTER,
@@ -64,6 +64,7 @@ def lab(boot: Callable[..., Lab]) -> Lab:
     cards = {"ex1": "outside", "ex2": "second"}
     trees = {**dict.fromkeys(("c1", "n1", "n2"), "cloud"), "out1": "directory"}
     lab = boot(*trees, image=trees, nics={"n1": cards, "out1": cards, "n2": {"ex2": "second"}})
+    mask_controller_services(lab, "n1", "n2")
     enter(lab, "out1", OUTSIDE)
     return lab
 

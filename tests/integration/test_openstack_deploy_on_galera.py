@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.openstack.deploy import deploy
 from tests.integration import compute_trials
-from tests.integration.cloud_lab import ADMIN, address, asked, cloud, enter, well
+from tests.integration.cloud_lab import ADMIN, address, asked, cloud, enter, mask_controller_services, well
 from tests.integration.cluster_lab import tell
 
 if TYPE_CHECKING:
@@ -80,7 +80,10 @@ WRITERS = {"glance", "keystone", "neutron", "nova", "placement"}
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    return boot(*DB, "lb1", *NODES, image={**dict.fromkeys(DB, "db"), **dict.fromkeys(NODES, "cloud")})
+    lab = boot(*DB, "lb1", *NODES, image={**dict.fromkeys(DB, "db"), **dict.fromkeys(NODES, "cloud")})
+    mask_controller_services(lab, "n1", "n2")
+    enter(lab, "c1", "systemctl mask mariadb")  # only the image has it here, and Keystone's unit would start it
+    return lab
 
 
 @pytest.fixture(scope="module")

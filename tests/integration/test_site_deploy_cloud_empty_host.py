@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.lab.images import IMAGES
+from nornir_stack.lab.spec import CLOUD_PACKAGES
 from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.cloud_lab import asked, cloud, enter, well
 from tests.integration.cloud_site import CINDER, PROJECTS, PUBLIC, SETTINGS
@@ -23,13 +24,12 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 ROLES = {"controller": ["c1"], "network": ["c1"], "compute": ["c1"], "storage": ["c1"]}
-DEBIAN_13 = ("neutron-periodic-workers", "qemu-system-modules-spice")
 INSTALLED = "dpkg-query -W -f '${db:Status-Abbrev} ${Package}\\n' | sed -n 's/^ii *//p'"
 
 
 def test_a_plain_debian_becomes_a_cloud(boot: Callable[..., Lab], tmp_path: Path) -> None:
     """site.deploy_cloud installs all roles on one host, and creates a network and a project. A second run changes nothing."""
-    lab = boot("c1", offered=(*IMAGES["cloud"], *DEBIAN_13), suite="trixie", nics={"c1": {"ex1": "outside"}})
+    lab = boot("c1", offered=(*IMAGES["cloud"], *CLOUD_PACKAGES), nics={"c1": {"ex1": "outside"}})
     there = set(enter(lab, "c1", INSTALLED).split())
     assert not there & {"keystone", "neutron-common", "nova-common", "swift", "mariadb-server"}
     neutron = {"provider_networks": {"public": PUBLIC}, "projects": {"test": PROJECTS["test"]}}

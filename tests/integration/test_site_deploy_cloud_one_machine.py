@@ -93,7 +93,7 @@ class User:
 @pytest.fixture(scope="module")
 def user(boot: Callable[..., Lab]) -> Iterator[User]:
     """Install nornir-stack on the machine, run `init --cloud` there, and add the lab's image to the inventory."""
-    lab = boot(*NICS, image=dict.fromkeys(CONTAINERS, "cloud"), suite="trixie", nics=NICS, offered=OFFERED)
+    lab = boot(*NICS, image=dict.fromkeys(CONTAINERS, "cloud"), nics=NICS, offered=OFFERED)
     user = User(lab)
     with debian_mirror(lab):
         prepare_machine(lab)

@@ -39,7 +39,7 @@ pytestmark = [
 ]
 ROLES = {"controller": ["c1"], "network": ["n1"], "compute": ["n2"]}
 OFFERED = (
-    *("ovn-central", OVN_HOST, OVN_WORKER, *OVN_PACKAGES, "neutron-periodic-workers", "qemu-system-modules-spice"),
+    *("ovn-central", OVN_HOST, OVN_WORKER, *OVN_PACKAGES),
     *("busybox-static", "linux-image-cloud-amd64", "ethtool"),
 )
 OVN = {**SETTINGS, "compute_driver": "qemu", "telemetry": False, "network_driver": "ovn", "balancer_driver": "ovn"}
@@ -67,7 +67,7 @@ CONNECT = 'for _ in $(seq "$3"); do nc -d -w 3 "$1" "$2" | grep . || { echo none
 def lab(boot: Callable[..., Lab]) -> Lab:
     """Boot the hosts. The controller does not run Open vSwitch, so it also serves as the client in the provider network."""
     nics = {"c1": {"ex1": "outside"}, "n1": {"ex1": "outside", "data1": "data"}, "n2": {"data1": "data"}}
-    lab = boot(*nics, image="cloud", suite="trixie", nics=nics, offered=OFFERED)
+    lab = boot(*nics, image="cloud", nics=nics, offered=OFFERED)
     enter(lab, "c1", f"dpkg -i /srv/mirror/ethtool_*.deb && {OUTSIDE}")
     for name, end in TUNNEL_ENDS.items():
         enter(lab, name, NODE, end)

@@ -19,7 +19,7 @@ from nornir_stack.cli.main import main
 from nornir_stack.execution.history import list_runs, read_report
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from tests import ROOT
-from tests.integration.cloud_lab import ADMIN, address, enter, well
+from tests.integration.cloud_lab import ADMIN, address, enter, mask_controller_services, well
 from tests.integration.cloud_site import MASTER
 from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 
@@ -64,12 +64,8 @@ resource "openstack_compute_instance_v2" "shop" {
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    lab = boot("host1", "host2", "host3", image="cloud", suite="trixie", nics={"host1": {"eno2": "outside"}}, offered=OFFERED)
-    for name in (
-        "host2",
-        "host3",
-    ):  # The image has the controller's packages too, and the unit of nova-compute would start them.
-        enter(lab, name, "systemctl mask keystone mariadb rabbitmq-server")
+    lab = boot("host1", "host2", "host3", image="cloud", nics={"host1": {"eno2": "outside"}}, offered=OFFERED)
+    mask_controller_services(lab, "host2", "host3")
     return lab
 
 

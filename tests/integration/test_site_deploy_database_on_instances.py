@@ -65,7 +65,7 @@ def disable_offloads(lab: Lab) -> None:
 def lab(boot: Callable[..., Lab]) -> Lab:
     nics = {"c1": {"ex1": "outside", **{name: name for name in MEMBERS}}, **{name: {"eth0": name} for name in MEMBERS}}
     images = {"c1": "cloud", **dict.fromkeys(MEMBERS, "db")}
-    lab = boot(*nics, image=images, suite="trixie", nics=nics, offered=(*MIRRORED_PACKAGES, *OFFERED))
+    lab = boot(*nics, image=images, nics=nics, offered=(*MIRRORED_PACKAGES, *OFFERED))
     outside = lab.spec.segments["outside"]
     run("ip", "address", "add", "10.77.199.1/24", "dev", outside)
     Path(f"/proc/sys/net/ipv4/conf/{outside}/arp_ignore").write_text("1")

@@ -47,7 +47,7 @@ ACCOUNT = "v1/AUTH_%(tenant_id)s"
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    lab = boot("c1", "st1", image="cloud")
+    lab = boot("c1", "st1", image="cloud", suite="bookworm")  # the commands repair older clouds
     controller, storage = address(lab, "c1"), address(lab, "st1")
     enter(lab, "c1", KEYSTONE, controller, ADMIN)
     enter(lab, "st1", SWIFT, storage, controller, SERVICE)

@@ -80,6 +80,7 @@ def made(
     name: str,
     packages: Sequence[str],
     *,
+    suite: str = "bookworm",
     more_mib: int = 0,
     number: int = 0,
     files: Mapping[str, str | Path] = MappingProxyType({}),
@@ -90,7 +91,7 @@ def made(
     """
     if reason := reason_against():
         pytest.skip(reason)
-    tree = tree_of(packages)
+    tree = tree_of(packages, suite)
     host_key = create_key_pair(folder / "host_key")
     address = str(lab.spec.network[100 + number])
     (folder / "known_hosts").write_text(f"{address} {' '.join(host_key.split()[:2])}\n")
@@ -120,12 +121,12 @@ def made(
     return Machine(number, name, address, folder / "known_hosts", tuple(disks), folder / "console")
 
 
-def tree_of(packages: Sequence[str]) -> Path:
+def tree_of(packages: Sequence[str], suite: str = "bookworm") -> Path:
     """Return a Debian with these packages. It is built once."""
     names = tuple(sorted({*BASE_PACKAGES, *packages}))
-    with cached_build("machine", "bookworm", *names) as (wanted, new):
+    with cached_build("machine", suite, *names) as (wanted, new):
         if new is not None:
-            bootstrap(new, "bookworm", names)
+            bootstrap(new, suite, names)
     return wanted
 
 

@@ -117,6 +117,15 @@ def test_the_image_depends_on_the_roles(tmp_path: Path) -> None:
     assert {node.name: node.image for node in nodes} == {"c1": "cloud", "n1": "cloud", "n2": "network", "db1": "base"}
 
 
+@pytest.mark.parametrize(
+    ("image", "suite", "offered"), [("cloud", "trixie", True), ("cloud", "bookworm", False), ("db", "trixie", False)]
+)
+def test_the_mirror_has_what_the_image_of_a_cloud_lacks(image: str, suite: str, *, offered: bool) -> None:
+    """Debian 12 does not have this package, and other hosts do not need it."""
+    spec = LabSpec("t", IPv4Network("10.99.0.0/24"), (HostSpec("c1", "10.99.0.11/24", image, suite=suite),))
+    assert ("neutron-periodic-workers" in spec.mirror_of(suite)) is offered
+
+
 @pytest.mark.parametrize(("fleet", "names"), [("inventory", {"root", "page", "app"}), ("inventory/cloud", {"master", "admin"})])
 def test_the_labs_secrets_are_created_once(
     fleet: str, names: set[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
