@@ -78,7 +78,7 @@ OPENSTACK = (
         "neutron",
         "swift",
     ),
-    *("keystone", "service_probe", "http_probe", "config", "topology", "systems", "services", "cloud", "settings"),
+    *("keystone", "service_probe", "http_probe", "config", "systems", "topology", "services", "cloud", "settings"),
 )
 # Modules that tasks may import, in addition to the names of the package itself.
 PUBLIC = (
