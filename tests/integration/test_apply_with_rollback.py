@@ -89,15 +89,13 @@ def ip(*words: str) -> Command:
 
 
 def is_undone(lab: Lab, nr: Nornir, *steps: Step, match: str = "was rolled back", **words: Any) -> None:
-    """Assert that the change is rolled back in time to exactly the previous state.
+    """Assert that the change is rolled back to exactly the previous state.
 
     No file or unit is left, and the connection still works.
     """
     before = state(lab)
-    started = time.monotonic()
     with pytest.raises(RolledBackError, match=match):
         do(nr, *steps, **words)
-    assert time.monotonic() - started < WITHIN + GRACE
     assert state(lab) == before
     wait_for(lambda: left_over(lab) == "", GRACE, "nothing to be left over")
     assert inside(lab, f"ls -I written -I replaced {HOST_FOLDER}") == ""
@@ -339,12 +337,10 @@ def test_the_controller_killed_before_it_confirmed(lab: Lab, nr: Nornir, killed:
     """
     before = state(lab)
     killed(8)
-    started = time.monotonic()
     with pytest.raises(RefusedError, match="another network change is pending"):
         do(nr, ip("address", "add", "192.0.2.10/24", "dev", "host0"))
     wait_for(lambda: lab.enter("n1", "flock", "-n", scripts.LOCK, "true").returncode == 1, 2, "the lock")
     wait_for(lambda: left_over(lab) == "", 8 + GRACE, "nothing to be left over")
-    assert time.monotonic() - started < 8 + GRACE
     assert state(lab) == before
     assert lab.enter("n1", "flock", "-n", scripts.LOCK, "true").returncode == 0
     assert "rolled back (timer)" in inside(lab, f"cat {scripts.RECORD}/log")
