@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import subprocess
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -16,6 +15,7 @@ from nornir_stack.tasks.galera.backups.binlog_stream import POSITION
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from tests.integration.bank import ACCOUNTS, START, audit
 from tests.integration.cluster_lab import DATADIR, PASSWORD, inside
+from tests.integration.conda_forge import install_from_conda_forge
 from tests.integration.life import Life
 
 if TYPE_CHECKING:
@@ -102,8 +102,7 @@ class Kept(Life):
 @contextmanager
 def s3_bucket(cluster: Kept, folder: Path) -> Iterator[None]:
     """Start an S3 server on the storage host, and declare its bucket in the inventory. `folder` is for the download."""
-    env = folder / "env"
-    subprocess.run(["micromamba", "create", "-y", "-q", "-p", str(env), "-c", "conda-forge", "seaweedfs"], check=True)
+    env = install_from_conda_forge(folder, "seaweedfs")
     opt = cluster.lab.container(STORE).root / "opt"
     shutil.copy(env / "bin/weed", opt)
     (opt / "s3.json").write_text(json.dumps(S3_USERS))

@@ -25,6 +25,7 @@ from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact
 from nornir_stack.tasks.openstack.ceilometer.mongodb_compact import compact_mongodb
 from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import mongodb_size, prune_mongodb
 from nornir_stack.tasks.openstack.ceilometer.retention import retention
+from tests.integration.conda_forge import install_from_conda_forge
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
@@ -115,8 +116,7 @@ pytestmark = pytest.mark.skipif(
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Lab:
     """Start two controllers with MongoDB's programs. The first has the server, and a second disk for dumps."""
-    env = tmp_path_factory.mktemp("mongodb") / "env"
-    subprocess.run(["micromamba", "create", "-y", "-q", "-p", str(env), "-c", "conda-forge", *PACKAGES], check=True)
+    env = install_from_conda_forge(tmp_path_factory.mktemp("mongodb"), *PACKAGES)
     made = boot(*CONTROLLERS)
     address = made.spec.host("ctl1").address.partition("/")[0]
     for name in CONTROLLERS:

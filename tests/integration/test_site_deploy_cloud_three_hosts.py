@@ -10,7 +10,6 @@ import os
 import shutil
 import socket
 import subprocess
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -21,10 +20,12 @@ from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from tests import ROOT
 from tests.integration.cloud_lab import ADMIN, address, enter, mask_controller_services, well
 from tests.integration.cloud_site import MASTER
+from tests.integration.conda_forge import install_from_conda_forge
 from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from pathlib import Path
 
     from nornir_stack.lab import Lab
     from nornir_stack.results import Report
@@ -132,10 +133,9 @@ def test_the_openstack_command(lab: Lab) -> None:
 @pytest.mark.usefixtures("up")
 def test_opentofu(lab: Lab, tmp_path: Path) -> None:
     """OpenTofu creates a network and an instance, finds nothing to change afterwards, and destroys both."""
-    tofu = shutil.which("tofu")
-    provider = tofu and next(Path(tofu).parents[1].glob("plugins/**/terraform-provider-openstack_v*"), None)
-    if not (tofu and provider):
-        pytest.skip("activate an environment with opentofu and terraform-provider-openstack from conda-forge")
+    environment = install_from_conda_forge(tmp_path, "opentofu", "terraform-provider-openstack")
+    tofu = environment / "bin/tofu"
+    provider = next(environment.glob("plugins/**/terraform-provider-openstack_v*"))
     plugins = tmp_path / "terraform.d/plugins/local/lab/openstack/1.0.0/linux_amd64"
     plugins.mkdir(parents=True)
     shutil.copy(provider, plugins)
