@@ -1,0 +1,285 @@
+"""`galera.backup` deletes only what has expired, and only after the new backup is complete."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import Secret, bind, hosts
+from nornir_stack.tasks.galera.backup import backup
+from nornir_stack.tasks.galera.backups.bucket import delete_copies, upload_backups
+from nornir_stack.tasks.galera.backups.catalog import FOLDER
+from nornir_stack.tasks.galera.backups.plan import choose_source
+from nornir_stack.tasks.galera.backups.run import take_backup
+from nornir_stack.tasks.galera.backups.verify import delete_backups
+from tests.unit.fleets import fleet
+from tests.unit.galera.backed_up_cluster import (
+    BUCKET,
+    DONOR,
+    FAILURE,
+    HOME,
+    INCREMENT,
+    NEW,
+    OLDEST,
+    RECENT,
+    Cluster,
+    unit_arguments,
+)
+from tests.unit.galera.test_backup import TOLD, seen
+from tests.unit.scripted import Reply, reasons
+
+if TYPE_CHECKING:
+    from nornir_stack.commands import Command
+    from tests.unit.scripted import Answer, Script
+
+ALL = [OLDEST.label, INCREMENT.label, RECENT.label]
+STREAM_UNIT = "/etc/systemd/system/galera-binlogs.service"
+RECEIVER_UNIT = "/etc/systemd/system/galera-binlogs-receiver.service"
+
+
+@pytest.fixture
+def cluster(scripted: Script) -> Cluster:
+    return Cluster(scripted)
+
+
+def test_a_backup_is_complete_before_old_ones_are_deleted(cluster: Cluster) -> None:
+    """An increment is deleted before its base. The member leaves flow control, and the cleanup of its unit reverts that."""
+    cluster["db3"].add(OLDEST, INCREMENT, RECENT)
+    assert cluster.site.run(backup(keep_full=2)).exit_code == 0
+    assert cluster.site.changes == [
+        f"db3: create {HOME}/.unfinished-{NEW}",
+        "db3: mariadb-backup on db3: full backup",
+        f"db3: mariadb-backup --prepare of {NEW}, and its checksums",
+        f"db3: write {HOME}/.unfinished-{NEW}/manifest.json",
+        f"db3: mark {NEW} as complete",
+        f"db3: delete {INCREMENT.label}, {OLDEST.label}",
+    ]
+    (unit,) = cluster.site["db3"].commands("db3: full backup")
+    assert unit_arguments(unit)[2:] == ("yes", "mbstream", "-x", "-C", f"{HOME}/.unfinished-{NEW}/data")
+    assert "SET GLOBAL wsrep_desync = OFF" in unit.argv[8]
+
+
+@pytest.mark.parametrize(
+    ("rules", "kept"),
+    [
+        ({}, [*ALL, NEW]),
+        ({"keep_full": 3}, [*ALL, NEW]),
+        ({"keep_full": 2}, [RECENT.label, NEW]),
+        ({"keep_full": 1}, [NEW]),
+        ({"keep_days": 10}, [RECENT.label, NEW]),
+        ({"keep_full": 1, "keep_days": 20}, [*ALL, NEW]),
+        ({"keep_full": 1, "incremental": True}, [RECENT.label, NEW.replace("full", "incremental")]),
+    ],
+)
+def test_only_expired_backups_are_deleted(cluster: Cluster, rules: dict[str, Any], kept: list[str]) -> None:
+    """The base of a new increment stays, and so do other files and the backups of another cluster."""
+    cluster["db3"].add(OLDEST, INCREMENT, RECENT)
+    cluster.site["db3"].files |= {f"{HOME}/notes/a": "text", f"{FOLDER}/other/{OLDEST.label}/manifest.json": "{}"}
+    assert cluster.site.run(backup(**rules)).exit_code == 0
+    assert cluster["db3"].list_folder() == [*kept, "notes"]
+    assert cluster["db3"].list_folder(f"{FOLDER}/other") == [OLDEST.label]
+
+
+def test_each_host_deletes_its_own_expired_backups(cluster: Cluster) -> None:
+    """The rules count the backups of all members together."""
+    cluster["db1"].add(OLDEST)
+    cluster["db2"].add(RECENT)
+    assert cluster.site.run(backup(keep_full=2)).exit_code == 0
+    assert [member.list_folder() for member in cluster.members.values()] == [[], [RECENT.label], [NEW]]
+
+
+def test_a_backup_that_is_gone_is_not_deleted_again(cluster: Cluster) -> None:
+    """The other backups stay."""
+    cluster.store.add(RECENT)
+    assert cluster.site.run(bind(delete_backups, folder=FOLDER, labels=(OLDEST.label,)), on=hosts("store")).exit_code == 0
+    assert cluster.site.changes == []
+
+
+def test_a_dry_run_deletes_nothing(cluster: Cluster) -> None:
+    """The rules would delete all old backups."""
+    cluster["db3"].add(OLDEST, INCREMENT, RECENT)
+    assert OLDEST.label in cluster.site.run(backup(keep_full=1), dry_run=True).changed[-1]
+    assert cluster["db3"].list_folder() == ALL
+    assert cluster.site.changes == []
+
+
+@pytest.mark.parametrize(
+    ("host", "step"),
+    [
+        ("db3", "db3: full backup"),
+        ("store", "check that the transfer is complete"),
+        ("store", "--prepare of"),
+        ("store", "read the position of"),
+        ("store", f"encrypt {NEW}"),
+        ("store", "as complete"),
+    ],
+)
+def test_a_failed_backup_deletes_only_itself(scripted: Script, host: str, step: str) -> None:
+    """No backup expires without a new one."""
+    cluster = Cluster(scripted, backup_password=Secret(literal="long enough"))
+    cluster.store.add(OLDEST, INCREMENT, RECENT)
+    cluster.site[host].answer(step, FAILURE)
+    assert FAILURE.err in reasons(cluster.site.run(backup(storage_host="store", keep_full=1)))
+    assert cluster.site.changes[-1] == f"store: remove .unfinished-{NEW}"
+    assert cluster.store.list_folder() == ALL
+
+
+def test_the_rest_of_an_interrupted_run_is_removed(cluster: Cluster) -> None:
+    """Complete backups and other hidden folders stay."""
+    cluster["db3"].add(RECENT)
+    cluster.site["db3"].folders |= {f"{HOME}/{name}" for name in (".unfinished-x", ".deleting-y", ".snapshots")}
+    assert cluster.site.run(backup()).exit_code == 0
+    assert cluster["db3"].list_folder() == [".snapshots", RECENT.label, NEW]
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_the_member_must_be_synced_again(cluster: Cluster, *, fails: bool) -> None:
+    """A member that stays desynced is reported, also after a failed backup. No old backup is deleted."""
+
+    def stay_desynced(_: Command) -> Reply | str:
+        cluster["db3"].state = DONOR
+        return FAILURE if fails else ""
+
+    cluster["db3"].add(OLDEST)
+    cluster.site["db3"].answer("db3: full backup", stay_desynced)
+    assert "not Synced" in reasons(cluster.site.run(backup(keep_full=1)))
+    assert OLDEST.label in cluster["db3"].list_folder()
+
+
+@pytest.mark.parametrize(
+    ("text", "answer", "reason"),
+    [
+        ("read the age of the server", "backup mydumper", "another backup is running (mydumper)"),
+        ("list the backups in /", "free 1 1\nnow 1", "are free, but a full backup of db3 needs"),
+    ],
+)
+def test_refusals(cluster: Cluster, text: str, answer: str, reason: str) -> None:
+    """A second backup would slow down the cluster, and a full disk would stop the member."""
+    cluster.site["db3"].answer(text, answer)
+    assert reason in cluster.site.refusal(backup(keep_full=1))
+
+
+def test_a_relative_folder_is_refused(cluster: Cluster) -> None:
+    """The scripts would delete in the working directory of the shell."""
+    assert "'backups' is not an absolute path" in cluster.site.refusal(backup(folder="backups"))
+
+
+def test_an_inventory_without_members(scripted: Script) -> None:
+    """The reason is the inventory, so the error does not advise a recovery."""
+    site = scripted(fleet({"db": [], "storage": ["store"]}))
+    assert "no host with the role 'db'" in site.refusal(backup())
+
+
+def test_the_cluster_is_checked_again_before_the_backup(cluster: Cluster) -> None:
+    """Another backup starts after the preflight."""
+    answers = iter([""])
+    cluster.site["db1"].answer("read the age of the server", lambda _: next(answers, "backup mydumper"))
+    assert "db1: another backup is running" in cluster.site.refusal(backup())
+
+
+def test_a_member_that_restarted_is_not_backed_up(cluster: Cluster) -> None:
+    """An SST may have replaced the data that an increment continues."""
+    answers = iter(["boot:7"])
+    cluster.site["db3"].answer("read the start time of the server", lambda _: next(answers, "boot:8"))
+    assert "its server restarted since the preflight" in cluster.site.refusal(backup())
+
+
+def test_a_member_that_became_a_donor_is_not_backed_up(cluster: Cluster) -> None:
+    """The task reads the state itself."""
+    plan = choose_source(seen())
+    cluster["db3"].state = DONOR
+    take = bind(take_backup, plan=plan, folder=FOLDER, server_start="boot:7", identity=None)
+    assert "the member is not Synced" in cluster.site.refusal(take, on=hosts("db3"))
+
+
+def test_a_storage_host_gets_the_backup_and_the_binary_logs(cluster: Cluster) -> None:
+    """The old receiver stops before its folder is deleted. The stream of another member ends after the new one has caught up."""
+    cluster.store.add(OLDEST)
+    cluster.site["store"].files[RECEIVER_UNIT] = "old"
+    cluster.site["db1"].files[STREAM_UNIT] = "old"
+    assert cluster.site.run(backup(storage_host="store", keep_full=1)).exit_code == 0
+    assert [change for change in cluster.site.changes if " /" not in change] == [
+        "store: listen on port 4569",
+        "store: wait until port 4569 is open",
+        "db3: mariadb-backup on db3: full backup",
+        "store: check that the transfer is complete",
+        f"store: mariadb-backup --prepare of {NEW}, and its checksums",
+        f"store: mark {NEW} as complete",
+        "store: systemctl stop galera-binlogs-receiver",
+        f"store: delete {OLDEST.label}",
+        "store: start galera-binlogs-receiver",
+        "db3: start galera-binlogs",
+        "db3: wait until the binary logs are in the store",
+        "db1: stop the stream of binary logs",
+    ]
+    assert cluster["db3"].list_folder() == []
+    assert f"set -- {HOME}/{NEW}/stream " in cluster.site["store"].files["/usr/local/sbin/galera-binlogs-receiver"]
+    (stop,) = cluster.site["db1"].commands("stop the stream")
+    own_files = [f"{folder}/galera-binlogs" for folder in ("/usr/local/sbin", "/etc/nornir-stack", "/var/lib/nornir-stack")]
+    assert stop.argv[4:] == ("galera-binlogs", STREAM_UNIT, *own_files)
+
+
+@pytest.mark.parametrize(
+    ("host", "text", "answer", "exit_code"),
+    [
+        ("db3", "wait until the binary logs are in the store", FAILURE, 1),
+        ("store", "read the position of", TOLD.partition("mysql-bin.000012")[0], 0),
+    ],
+    ids=["the new stream fails", "no binary logs"],
+)
+def test_the_old_stream_stays_without_a_new_one(cluster: Cluster, host: str, text: str, answer: Answer, exit_code: int) -> None:
+    """Otherwise no member would copy its binary logs."""
+    cluster.site["db1"].files[STREAM_UNIT] = "old"
+    cluster.site[host].answer(text, answer)
+    assert cluster.site.run(backup(storage_host="store")).exit_code == exit_code
+    assert cluster.site["db1"].commands("stop the stream") == []
+
+
+def test_the_receiver_of_another_cluster_is_not_replaced(cluster: Cluster) -> None:
+    """A storage host has one receiver."""
+    script = f"set -- {FOLDER}/other/{OLDEST.label}/stream 10.0.0.4:4570"
+    cluster.site["store"].files["/usr/local/sbin/galera-binlogs-receiver"] = script
+    assert cluster.site.run(backup(storage_host="store")).exit_code == 0
+    assert cluster.site.changes[-1] == f"store: mark {NEW} as complete"
+
+
+@pytest.fixture
+def with_bucket(scripted: Script) -> Cluster:
+    cluster = Cluster(scripted, backup_bucket=BUCKET)
+    cluster.bucket |= {backup.label: backup for backup in (OLDEST, INCREMENT, RECENT)}
+    return cluster
+
+
+def test_only_expired_copies_are_deleted_in_the_bucket(with_bucket: Cluster) -> None:
+    """The deletion is the last step."""
+    assert with_bucket.site.run(backup(keep_full=2)).exit_code == 0
+    assert list(with_bucket.bucket) == [RECENT.label, NEW]
+    assert with_bucket.site.changes[-1] == f"db3: delete {INCREMENT.label}, {OLDEST.label} in the bucket"
+    (delete,) = with_bucket.site["db3"].commands("rclone deletefile")
+    assert delete.argv[7] == "backups/shop"
+
+
+def test_a_failed_upload_deletes_no_copy(with_bucket: Cluster) -> None:
+    """The bucket would have no backup left."""
+    with_bucket.site["db3"].answer("rclone copyto", FAILURE)
+    assert FAILURE.err in reasons(with_bucket.site.run(backup(keep_full=1)))
+    assert list(with_bucket.bucket) == ALL
+
+
+def test_a_copy_in_the_bucket_is_not_overwritten(with_bucket: Cluster) -> None:
+    """No command is sent if the bucket has all copies."""
+    assert with_bucket.site.run(bind(upload_backups, folder=FOLDER, labels=ALL), on=hosts("store")).exit_code == 0
+    assert with_bucket.site.changes == []
+
+
+def test_no_deletion_without_a_declared_bucket(cluster: Cluster) -> None:
+    """The task names the missing setting."""
+    delete = bind(delete_copies, labels=ALL)
+    assert "galera.backup_bucket is not declared" in cluster.site.refusal(delete, on=hosts("store"))
+
+
+def test_a_password_of_several_lines_is_refused(scripted: Script) -> None:
+    """The scripts would encrypt with its first line only."""
+    cluster = Cluster(scripted, backup_password=Secret(literal="first line\nsecond line"))
+    assert "has several lines" in cluster.site.refusal(backup())

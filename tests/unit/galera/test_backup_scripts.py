@@ -1,0 +1,260 @@
+"""The safety checks in the shell scripts of backups and restores. Short scripts replace the programs of MariaDB and rclone."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import subprocess
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack.tasks.galera import restore_database
+from nornir_stack.tasks.galera.backups import binlog_stream, bucket, encryption, restore_observe, restore_run, run, verify
+from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+TOOLS = BACKUP_TOOLS["mariadb"].shell_variables
+INFO = "tool_version = 11.8.3\n"
+VERSION = '[ "$1" != --version ] || echo "based on MariaDB server 11.8.3"'
+PROGRAMS = ("rclone", "mariadb", "mariadbd", "mariadb-admin", "mariadb-backup", "mariadb-binlog", "mariadb-dump", "mbstream")
+PRIVILEGED = ("runuser", "chown", "systemctl", "sync", "restorecon")
+
+
+class Shell:
+    """Runs scripts in a folder. The replaced programs log their arguments and succeed, unless a test gives them a script."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        for name in ("bin", "run"):
+            (folder / name).mkdir()
+        self.write({"log": ""})
+        for name in (*PROGRAMS, *PRIVILEGED):
+            self.replace(name, "")
+
+    def replace(self, program: str, script: str) -> None:
+        path = self.folder / "bin" / program
+        path.write_text(f'#!/bin/sh\necho "{program} $*" >>"$LOG"\n{script}\n')
+        path.chmod(0o755)
+
+    def write(self, files: dict[str, str]) -> None:
+        for name, text in files.items():
+            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.folder / name).write_text(text)
+
+    def read(self, folder: str) -> dict[str, str]:
+        top = self.folder / folder
+        return {str(path.relative_to(top)): path.read_text() for path in top.rglob("*") if path.is_file()}
+
+    def run(self, script: str, *values: str) -> subprocess.CompletedProcess[str]:
+        """Run a script. A value that begins with / is a path below the folder."""
+        words = [f"{self.folder}{value}" if value.startswith("/") else value for value in values]
+        environment = {"PATH": f"{self.folder}/bin:{os.environ['PATH']}", "LOG": f"{self.folder}/log"}
+        command = ["sh", "-c", script, "sh", *words]
+        return subprocess.run(command, cwd=self.folder, env=environment, input="", capture_output=True, text=True, check=False)
+
+    def calls(self, text: str) -> list[str]:
+        """Return the calls of replaced programs that contain a text."""
+        lines = (self.folder / "log").read_text().replace(str(self.folder), "").splitlines()
+        return [line for line in lines if text in line]
+
+
+@pytest.fixture
+def shell(tmp_path: Path) -> Shell:
+    return Shell(tmp_path)
+
+
+@pytest.mark.parametrize("script", [verify._DELETE, verify._REMOVE_UNFINISHED], ids=["expired", "unfinished"])
+def test_nothing_is_deleted_in_the_working_directory(shell: Shell, script: str) -> None:
+    """The folder of the backups is missing."""
+    shell.write({"old/a": "rows", ".unfinished-x/a": "rows"})
+    shell.run(script, "/missing", "old")
+    assert shell.read("old") == shell.read(".unfinished-x") == {"a": "rows"}
+
+
+def test_a_half_deleted_backup_is_not_listed(shell: Shell) -> None:
+    """The deletion fails. The base of the increment stays."""
+    shell.write({"home/increment/manifest.json": "", "home/base/manifest.json": ""})
+    shell.replace("rm", "exit 1")
+    assert shell.run(verify._DELETE, "/home", "increment", "base").returncode != 0
+    assert set(shell.read("home")) == {".deleting-increment/manifest.json", "base/manifest.json"}
+
+
+def test_a_new_backup_does_not_replace_one_with_its_label(shell: Shell) -> None:
+    """Two runs may begin in the same second."""
+    shell.write({"home/.unfinished-x/data": "new", "home/x/data": "old"})
+    assert shell.run(verify._COMMIT, "/home/.unfinished-x", "/home/x").returncode != 0
+    assert shell.read("home/x") == {"data": "old"}
+
+
+@pytest.mark.parametrize(("tool", "receiver"), [("exit 1", "cat"), ("", "false")])
+def test_a_failure_in_the_pipe_fails_the_backup(shell: Shell, tool: str, receiver: str) -> None:
+    """A pipe has only the exit code of its last command."""
+    shell.replace("mariadb-backup", tool)
+    assert shell.run(TOOLS + run.TAKE_BACKUP, "/run", "", "", "", receiver).returncode != 0
+
+
+def test_a_missing_file_fails_the_transfer(shell: Shell) -> None:
+    """The receiver succeeds."""
+    assert shell.run(restore_run.SEND_FILES, "/run", "/run", "missing", "", "cat").returncode != 0
+
+
+@pytest.mark.parametrize("bases", [[], ["/base"]], ids=["full", "increment"])
+def test_a_backup_that_cannot_be_prepared_fails(shell: Shell, bases: list[str]) -> None:
+    """The backup gets no checksums. An increment is applied only to a copy of its base."""
+    shell.write({"new/data/xtrabackup_info": INFO, "base/data/ibdata1": "rows"})
+    shell.replace("mariadb-backup", f'{VERSION}; [ "$1" = --prepare ] || exit 0; echo damage >"${{2#*=}}/ibdata1"; exit 1')
+    assert shell.run(TOOLS + verify.VERIFY_BACKUP, "/new", *bases).returncode != 0
+    assert "files.sha256" not in shell.read("new")
+    assert shell.read("base") == {"data/ibdata1": "rows"}
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        {},
+        {"data/ibdata1": "other"},
+        {"files.sha256": "{other}  data/ibdata1\n", "data/ibdata1": "other"},
+        {"data/xtrabackup_info": "tool_version = 10.11.6"},
+    ],
+    ids=["intact", "file", "list", "release"],
+)
+def test_only_an_intact_backup_is_prepared(shell: Shell, damage: dict[str, str]) -> None:
+    """The prepared data does not have the Galera state of the old cluster."""
+    rows, other = (hashlib.sha256(text).hexdigest() for text in (b"rows", b"other"))
+    sums = f"{rows}  data/ibdata1\n"
+    files = {"data/ibdata1": "rows", "data/xtrabackup_info": INFO, "data/grastate.dat": "", "files.sha256": sums} | damage
+    shell.write({f"stage/from/full/{name}": text.format(other=other) for name, text in files.items()})
+    shell.replace("mariadb-backup", VERSION)
+    done = shell.run(restore_run._PREPARE, "/run", "/stage", hashlib.sha256(sums.encode()).hexdigest(), "full")
+    assert (done.returncode, shell.read("stage/data")) == ((1, {}) if damage else (0, {"ibdata1": "rows"}))
+
+
+def test_a_second_replacement_keeps_both_folders(shell: Shell) -> None:
+    """An interrupted run repeats the script."""
+    shell.write({"stage/data/ibdata1": "restored", "data/ibdata1": "present"})
+    for _ in range(2):
+        assert shell.run(restore_run._SWAP, "/stage", "/data", "/old").returncode == 0
+        assert (shell.read("data"), shell.read("old")) == ({"ibdata1": "restored"}, {"ibdata1": "present"})
+
+
+def test_data_that_cannot_be_kept_is_not_replaced(shell: Shell) -> None:
+    """The folder for the old data exists already."""
+    shell.write({"stage/data/ibdata1": "restored", "data/ibdata1": "present", "old/ibdata1": "older"})
+    assert shell.run(restore_run._SWAP, "/stage", "/data", "/old").returncode != 0
+    assert (shell.read("data"), shell.read("old")) == ({"ibdata1": "present"}, {"ibdata1": "older"})
+
+
+def test_what_prevents_a_restore_is_found(shell: Shell) -> None:
+    """The script prints a mount point, the folders outside of the data directory, and the markers of earlier runs."""
+    shell.write({"data/ibdata1": "", "data.restoring/staged.json": "1", "marker": "2"})
+    shell.replace("mountpoint", "")
+    shell.replace("my_print_defaults", "echo --innodb-undo-directory=/srv; echo --innodb_data_home_dir=.")
+    lines = shell.run(restore_observe._OBSERVE, "/data", "/marker").stdout.splitlines()
+    assert lines == ["mounted", "elsewhere innodb-undo-directory=/srv", "staged 1", "placed 2"]
+
+
+@pytest.mark.parametrize("failing", ["", "mariadb-binlog", "mariadb"])
+def test_binary_logs_are_replayed_only_on_the_private_server(shell: Shell, failing: str) -> None:
+    """The server has its own data, and no connection to the cluster. A failure in the pipe fails the replay."""
+    shell.write({"stage/from/log": "", "stage/data/ibdata1": ""})
+    if failing:
+        shell.replace(failing, 'case "$*" in *SHUTDOWN) ;; *) exit 1 ;; esac')
+    done = shell.run(restore_run._REPLAY, "/run", "/stage", "385", "2026-11-24 18:00:00", "log")
+    assert done.returncode == (1 if failing else 0)
+    (server,) = shell.calls("runuser")
+    options = {"--datadir=/stage/data", "--wsrep-on=OFF", "--wsrep-provider=none", "--skip-networking", "--skip-log-bin"}
+    options |= {"--event-scheduler=OFF", "--skip-slave-start", "--skip-symbolic-links", "--aria-log-dir-path=/stage/data"}
+    options |= {f"--innodb-{name}=/stage/data" for name in ("data-home-dir", "log-group-home-dir", "undo-directory")}
+    assert options <= set(server.split())
+    assert [call.split()[2] for call in shell.calls("mariadb --user")] == ["--socket=/stage/data/private.sock"] * 2
+    assert (
+        "--start-position=385 --stop-datetime=2026-11-24 18:00:00 --verify-binlog-checksum" in shell.calls("mariadb-binlog")[0]
+    )
+
+
+@pytest.mark.parametrize(
+    ("case", "dump", "steps"),
+    [
+        ("", "", ["CREATE", "load", "ALTER"]),
+        ("*schema_comment*) echo 'unfinished restore' ;;", "", ["DROP", "CREATE", "load", "ALTER"]),
+        ("*schema_comment*) echo 'our orders' ;; *'CREATE DATABASE'*) exit 1 ;;", "", ["CREATE"]),
+        ("*'-N -B') echo 101 ;;", "", []),
+        ("", "exit 1", ["CREATE", "load"]),
+    ],
+    ids=["new", "interrupted", "of others", "too large", "failed dump"],
+)
+def test_a_copy_writes_only_to_its_own_database(shell: Shell, case: str, dump: str, steps: list[str]) -> None:
+    """Only the rest of an interrupted run is dropped, and only a complete copy gets the final comment."""
+    shell.write({"stage/data/ibdata1": ""})
+    shell.replace("mariadb", f"case \"$*\" in {case} *'-N -B') echo 100 ;; esac")
+    shell.replace("mariadb-dump", dump)
+    done = shell.run(restore_database._COPY, "/run", "/stage", "shop", "", "rescue", "shop from x", "db2", "100")
+    texts = {"load": "--max-allowed-packet=1G rescue"} | {
+        verb: f"{verb} DATABASE `rescue`" for verb in ("DROP", "CREATE", "ALTER")
+    }
+    writes = [call for call in shell.calls("--init-command") if "SELECT" not in call]
+    assert len(writes) == len(steps)
+    assert all(texts[step] in call for step, call in zip(steps, writes, strict=True))
+    assert (done.returncode == 0) == ("ALTER" in steps)
+    assert all("--skip-triggers" in call for call in shell.calls("mariadb-dump"))
+
+
+LISTING = """case "$*" in
+*--dirs-only*) printf '%s/\\n' complete broken new ;;
+*--files-only*) echo complete/manifest.json ;;
+esac"""
+
+
+@pytest.mark.parametrize(
+    ("failing", "verbs"),
+    [
+        ("nothing", ["copy", "copyto", "lsf", "lsf", "purge"]),
+        ("--exclude", ["copy"]),
+        ("--recursive", ["copy", "copyto", "lsf", "lsf"]),
+    ],
+)
+def test_an_upload_deletes_only_incomplete_copies(shell: Shell, failing: str, verbs: list[str]) -> None:
+    """The manifest is uploaded last. The new copy stays although the listing does not have its manifest yet."""
+    shell.replace("rclone", f'[ "$2" != {failing} ] || exit 1\n{LISTING}')
+    done = shell.run(f"store=s3\n{bucket.UPLOAD}", "/run", "new")
+    assert [call.split()[1] for call in shell.calls("rclone")] == verbs
+    assert shell.calls("rclone copy ") == ["rclone copy --exclude /manifest.json -- new s3/new"]
+    assert set(shell.calls("purge")) <= {"rclone purge -- s3/broken"}
+    assert (done.returncode == 0) == (failing == "nothing")
+
+
+def test_a_copy_loses_its_manifest_first(shell: Shell) -> None:
+    """A half deleted copy is not listed. After a failure the base of the increment stays."""
+    shell.replace("rclone", '[ "$1" != purge ]')
+    assert shell.run(f"store=s3\n{bucket._DELETE}", "increment", "base").returncode != 0
+    assert shell.calls("rclone") == ["rclone deletefile -- s3/increment/manifest.json", "rclone purge -- s3/increment"]
+
+
+@pytest.mark.parametrize(("names", "exit_code"), [(["log.0", "log.4.bin"], 0), (["log.0.bin", "log.4"], 1)])
+def test_only_the_last_part_may_be_damaged(shell: Shell, names: list[str], exit_code: int) -> None:
+    """A file that rclone cannot decrypt keeps the suffix .bin."""
+    shell.write({f"from/full/stream/parts/{name}": "" for name in names})
+    assert shell.run(encryption.USE_CRYPT + encryption.DECRYPT, "/from").returncode == exit_code
+    assert set(shell.read("from/full/stream/parts")) == set(names) - {"log.4.bin"}
+
+
+def test_a_missing_part_of_a_binary_log_fails(shell: Shell) -> None:
+    """The gap would look like the end of the log."""
+    shell.write({"from/stream/parts/log.1.0": "1234", "from/stream/parts/log.1.8": "9"})
+    assert "from byte 4 on is missing" in shell.run(restore_run.JOIN_PARTS, "/from", "stream").stderr
+    assert shell.read("from")["log.1"] == "1234"
+
+
+def test_another_log_with_the_same_name_overwrites_no_part(shell: Shell) -> None:
+    """After an SST the member begins its binary logs again."""
+    shell.replace("sleep", "kill $PPID")  # one pass
+    shell.replace("rclone", "cat >/dev/null")
+    arguments = (f"store=s3\n{binlog_stream.STREAM_BINLOGS}", "", "label", "bin.000014", "/data", "/position")
+    shell.write({"data/bin.index": "./bin.000014\n", "data/bin.000014": "the first log of this name"})
+    shell.run(*arguments)
+    shell.write({"data/bin.000014": "another and longer log of this name"})
+    assert shell.run(*arguments).returncode == 3
+    assert shell.calls("parts") == ["rclone rcat --quiet s3/parts/bin.000014.000000000000"]

@@ -1,0 +1,260 @@
+"""`galera.restore` stops no member before the new data is ready, and keeps the old data."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import Secret, bind, hosts
+from nornir_stack.tasks.galera.backups.binlogs import format_time
+from nornir_stack.tasks.galera.backups.encryption import password_id
+from nornir_stack.tasks.galera.backups.restore_run import swap_datadir
+from nornir_stack.tasks.galera.restore import restore
+from tests.unit.galera.backed_up_cluster import (
+    BOOTSTRAP,
+    BUCKET,
+    DATADIR,
+    DONOR,
+    FAILURE,
+    GRASTATE,
+    MARKER,
+    NEW,
+    OLD_DATA,
+    RECENT,
+    STAGING,
+    Cluster,
+    unit_arguments,
+)
+from tests.unit.galera.shorthand import uuid
+from tests.unit.galera.test_backup import NOW
+from tests.unit.galera.test_restore import PRINTED
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from nornir_stack import Chain
+    from tests.unit.scripted import Script
+
+PRESENT = ["present rows"] * 3
+RESTORED = [f"rows of {RECENT.label}"] * 3
+SWAP = f"db3: replace {DATADIR} by {STAGING}/data"
+
+
+@pytest.fixture
+def cluster(scripted: Script) -> Cluster:
+    cluster = Cluster(scripted)
+    cluster["db3"].add(RECENT)
+    return cluster
+
+
+def confirmed(**arguments: Any) -> Chain:
+    return restore(**{"backup": RECENT.label, "replace_cluster": "shop", "backup_first": False, **arguments})
+
+
+def assert_untouched(cluster: Cluster) -> None:
+    assert len(cluster.list_running()) == 3
+    assert cluster.data == PRESENT
+
+
+def test_a_restore_of_a_running_cluster(cluster: Cluster) -> None:
+    """The present data is backed up, and one member keeps it. A second run keeps later writes."""
+    chain = restore(backup=RECENT.label, replace_cluster="shop")
+    assert cluster.site.run(chain).exit_code == 0
+    changes = cluster.site.changes
+    assert changes[changes.index(f"db3: mark {NEW} as complete") + 1 : changes.index(SWAP)] == [
+        f"db3: create {STAGING}",
+        f"db3: send {RECENT.label} to db3",
+        f"db3: prepare {RECENT.label} in {STAGING}",
+        "db3: test the data with a private server",
+        f"db3: write {STAGING}/data/grastate.dat",
+        f"db3: write {STAGING}/staged.json",
+        *(f"{name}: stop mariadb.service and discard its state file" for name in cluster.members),
+    ]
+    assert [change for change in changes if "galera_new_cluster" in change] == ["db3: galera_new_cluster"]
+    assert cluster.data == RESTORED
+    assert cluster.site["db3"].files[f"{OLD_DATA}/ibdata1"] == "present rows"
+    assert cluster["db3"].list_folder("/var/lib/mysql") == ["mysql_data", "mysql_data.before-now"]
+    assert cluster["db3"].list_folder() == [RECENT.label, NEW]
+    assert unit_arguments(cluster.site["db3"].commands(f" in {STAGING}")[0]) == (STAGING, f"{RECENT.checksum} ", RECENT.label)
+    changes.clear()
+    assert cluster.site.run(chain).exit_code == 0
+    assert changes == []
+    cluster.site["db2"].answer_sql("SELECT mark FROM", [])
+    assert "Replication does not work" in cluster.site.refusal(chain)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "reason"),
+    [
+        ({"replace_cluster": ""}, "add replace_cluster=shop"),
+        ({"replace_cluster": "other"}, "add replace_cluster=shop"),
+        ({"lost": ["db1"]}, "db1 is running, but lost= excludes it"),
+        ({"backup": "x"}, "There is no backup x"),
+    ],
+)
+def test_refused_arguments(cluster: Cluster, arguments: dict[str, Any], reason: str) -> None:
+    """Nothing is changed."""
+    assert reason in cluster.site.refusal(confirmed(**arguments))
+
+
+@pytest.mark.parametrize(
+    ("attribute", "value", "reason"),
+    [
+        ("state", DONOR, "db3 is a donor"),
+        ("free_mib", 20, "are free next to the data"),
+        ("probe_lines", ["mounted no"], "the data disk is not mounted"),
+        ("restore_lines", ["mounted"], "its old data cannot be kept"),
+        ("restore_lines", ["elsewhere innodb_undo_directory=/srv"], "also uses innodb_undo_directory=/srv"),
+    ],
+)
+def test_refused_states(cluster: Cluster, attribute: str, value: object, reason: str) -> None:
+    """Nothing is changed."""
+    setattr(cluster["db3"], attribute, value)
+    assert reason in cluster.site.refusal(confirmed())
+
+
+def test_an_unreachable_member_is_refused(cluster: Cluster) -> None:
+    """It may still serve the old data."""
+    cluster.site["db1"].reachable = False
+    assert "exclude it with lost=db1" in cluster.site.refusal(confirmed())
+
+
+def test_a_lost_member_that_answers_is_refused(cluster: Cluster) -> None:
+    """Only its SSH server is down."""
+    cluster.site["db1"].reachable = False
+    assert "db1 is alive" in cluster.site.refusal(confirmed(lost=["db1"]))
+
+
+def test_a_lost_member_keeps_its_data(cluster: Cluster) -> None:
+    """The member is down, and its host answers."""
+    cluster["db1"].stop()
+    assert cluster.site.run(confirmed(lost=["db1"])).exit_code == 0
+    assert [change for change in cluster.site.changes if change.startswith("db1")] == []
+    assert cluster.data == [PRESENT[0], *RESTORED[1:]]
+
+
+def test_members_that_could_not_join_again_are_not_stopped(scripted: Script) -> None:
+    """The files of the certificates are missing."""
+    cluster = Cluster(scripted, tls={"ca": "/ca.pem", "cert": "/cert.pem", "private_key": "/key.pem"})
+    cluster["db3"].add(RECENT)
+    for name in cluster.members:
+        cluster.site[name].answer("read the certificate", f"now {NOW}\nabsent /ca.pem")
+    assert "/ca.pem does not exist" in cluster.site.refusal(confirmed())
+
+
+def test_percona_is_refused(scripted: Script) -> None:
+    """The scripts use the programs of MariaDB."""
+    options = {"pxc_encrypt_cluster_traffic": "OFF"}
+    cluster = Cluster(scripted, product="percona", sst_method="xtrabackup-v2", server_options=options)
+    assert "supports only MariaDB" in cluster.site.refusal(confirmed())
+
+
+@pytest.mark.parametrize(
+    ("host", "step"),
+    [
+        ("db3", "db3: full backup"),
+        ("store", "--prepare of"),
+        ("store", f"send {RECENT.label}"),
+        ("db3", "check that the transfer is complete"),
+        ("db3", f"prepare {RECENT.label}"),
+        ("db3", "test the data"),
+    ],
+)
+def test_no_member_stops_after_a_failed_preparation(cluster: Cluster, host: str, step: str) -> None:
+    """This includes the backup of the present data."""
+    cluster.store.add(RECENT)
+    cluster.site[host].answer(step, FAILURE)
+    assert FAILURE.err in reasons(cluster.site.run(confirmed(storage_host="store", backup_first=True)))
+    assert_untouched(cluster)
+
+
+@pytest.mark.parametrize(
+    ("logs", "until", "reason"),
+    [
+        (PRINTED.replace("[0-1-20]", "[0-1-21]"), "latest", "mysql-bin.000014 does not continue mysql-bin.000013"),
+        (PRINTED, "2026-11-24 18:40:01", "end at 2026-11-24 18:40:00"),
+    ],
+    ids=["gap", "too short"],
+)
+def test_binary_logs_must_reach_the_time(cluster: Cluster, logs: str, until: str, reason: str) -> None:
+    """Otherwise the cluster would silently lose transactions."""
+    cluster["db3"].restore_lines = ["log mysql-bin.000014"]
+    cluster.site["db3"].answer("list the received binary logs", "mysql-bin.000014")
+    cluster.site["db3"].answer("read the binary logs", logs)
+    assert reason in reasons(cluster.site.run(confirmed(until=until)))
+    assert_untouched(cluster)
+
+
+def test_streamed_binary_logs_are_replayed_until_the_time(cluster: Cluster) -> None:
+    """The replay begins at the offset of the backup, after the parts are joined."""
+    cluster["db3"].streamed = f"streamed {RECENT.label} {NOW}"
+    cluster.site["db3"].answer("list the received binary logs", "mysql-bin.000014")
+    cluster.site["db3"].answer("read the binary logs", PRINTED)
+    until = format_time(NOW)
+    assert cluster.site.run(confirmed(until=until)).exit_code == 0
+    replay = cluster.site.changes.index(f"db3: replay the binary logs until {until}")
+    assert cluster.site.changes[replay - 1] == "db3: join the parts of the binary logs"
+    (command,) = cluster.site["db3"].commands("replay the binary logs until")
+    assert unit_arguments(command) == (STAGING, "385", until, f"{RECENT.label}/binlogs/mysql-bin.000013", "mysql-bin.000014")
+
+
+def test_the_data_is_not_replaced_while_another_member_runs(cluster: Cluster) -> None:
+    """The member db1 ignores its stop."""
+    cluster.site["db1"].answer("and discard its state file")
+    assert "It must stop before the restore" in reasons(cluster.site.run(confirmed()))
+    assert cluster.data == PRESENT
+
+
+def test_the_data_of_a_running_server_is_not_replaced(cluster: Cluster) -> None:
+    """The task reads the state itself."""
+    assert "Stop it before its data is replaced" in cluster.site.refusal(bind(swap_datadir), on=hosts("db3"))
+
+
+def test_half_prepared_data_is_not_used(cluster: Cluster) -> None:
+    """The marker is missing."""
+    cluster["db3"].stop()
+    cluster.site["db3"].files[f"{STAGING}/data/ibdata1"] = "half of the rows"
+    assert "no data is prepared" in cluster.site.refusal(bind(swap_datadir), on=hosts("db3"))
+
+
+@pytest.mark.parametrize("step", [f"replace {DATADIR} by", BOOTSTRAP], ids=["replacement", "bootstrap"])
+def test_an_interrupted_restore_continues(cluster: Cluster, step: str) -> None:
+    """The second run does not prepare the data again, and the old data survives both runs."""
+    host = cluster.site["db3"]
+    host.answer(step, FAILURE)
+    assert FAILURE.err in reasons(cluster.site.run(confirmed()))
+    cluster["db3"].answer_changes()
+    assert cluster.site.run(confirmed()).exit_code == 0
+    assert cluster.site.changes.count(f"db3: create {STAGING}") == 1
+    assert cluster.data == RESTORED
+    assert host.files[f"{OLD_DATA}/ibdata1"] == "present rows"
+
+
+def test_restored_data_cannot_bootstrap_by_itself(cluster: Cluster) -> None:
+    """If the operator does not continue, the member has no position, and the restore does not count as complete."""
+    cluster.site["db3"].answer(f"rm -rf -- {STAGING}", FAILURE)
+    assert cluster.site.run(confirmed()).exit_code == 1
+    assert cluster.site["db3"].files[GRASTATE].endswith(f"{uuid('0')}\nseqno:   -1\nsafe_to_bootstrap: 0\n")
+    assert '"uuid": ""' in cluster.site["db3"].files[MARKER]
+
+
+def test_a_restore_from_the_bucket_to_empty_members(scripted: Script) -> None:
+    """Empty members need no confirmation. They are configured, and the backup is decrypted before it is prepared."""
+    cluster = Cluster(scripted, backup_bucket=BUCKET, backup_password=Secret(literal="long enough"))
+    cluster.bucket[RECENT.label] = replace(RECENT, password_id=password_id("long enough"))
+    for member in cluster.members.values():
+        member.erase()
+    assert cluster.site.run(restore(backup=RECENT.label)).exit_code == 0
+    download = cluster.site.changes.index(f"db3: copy {RECENT.label} from the bucket")
+    assert cluster.site.changes[download + 1] == "db3: decrypt the backup"
+    assert cluster.data == RESTORED
+
+
+def test_leftovers_of_a_bootstrap_are_removed(cluster: Cluster) -> None:
+    """With this variable, the start of db1 would create a second cluster."""
+    cluster["db1"].probe_lines = ["environment _WSREP_NEW_CLUSTER=--wsrep-new-cluster"]
+    cluster.site["db1"].answer("systemctl unset-environment", lambda _: cluster["db1"].probe_lines.clear())
+    assert cluster.site.run(confirmed()).exit_code == 0
+    changes = cluster.site.changes
+    assert changes.index("db1: systemctl unset-environment _WSREP_NEW_CLUSTER") < changes.index("db3: galera_new_cluster")
