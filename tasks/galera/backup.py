@@ -105,9 +105,10 @@ def plan_backup(
     for host, one in expired:
         labels.setdefault(host, []).append(one.label)
     storage = hosts(plan.storage_host)
+    stop = bind(stop_receiver, folder=folder)
     # A failed upload must not fill the disks, so the hosts delete first.
     last: list[Stage | Plan[Any]] = [
-        Stage(f"delete on {host}", [stop_receiver, bind(delete_backups, folder=folder, labels=tuple(names))], hosts(host))
+        Stage(f"delete on {host}", [stop, bind(delete_backups, folder=folder, labels=tuple(names))], hosts(host))
         for host, names in labels.items()
         if host != BUCKET
     ]

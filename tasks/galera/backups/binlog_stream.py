@@ -126,9 +126,13 @@ def read_logs(task: Task, *, folder: str, label: str) -> Result[StreamInputs]:
     home = cluster_folder(node, folder)
     text = node.read_file(f"{home}/{label}/{MANIFEST}")
     logs = parse_manifest(json.loads(text)).logs if text else ()
+    return node.result(StreamInputs(logs, transfer_address(task.nornir.inventory, node.name), _other_cluster(node, folder)))
+
+
+def _other_cluster(node: Node, folder: str) -> str:
+    """Return the name of another cluster whose binary logs this host receives, or ''."""
     received = received_cluster(node.read_file(_script(RECEIVER)) or "")
-    other = "" if received == PurePosixPath(home).name else received
-    return node.result(StreamInputs(logs, transfer_address(task.nornir.inventory, node.name), other))
+    return "" if received == PurePosixPath(cluster_folder(node, folder)).name else received
 
 
 def received_cluster(script: str) -> str:
@@ -209,10 +213,13 @@ def receive_binlogs(task: Task, *, folder: str, label: str, identity: Secret) ->
     return node.result()
 
 
-def stop_receiver(task: Task) -> Result[None]:
-    """Stop to receive binary logs, so that the folder of an old backup can be deleted. The next stream starts it again."""
+def stop_receiver(task: Task, *, folder: str) -> Result[None]:
+    """Stop to receive binary logs, so that the folder of an old backup can be deleted. The next stream starts it again.
+
+    The receiver of another cluster keeps running, because this run would not start it again.
+    """
     node = Node(task)
-    if node.file_state(_unit_file(RECEIVER)) is not None:
+    if node.file_state(_unit_file(RECEIVER)) is not None and not _other_cluster(node, folder):
         node.change("systemctl", "stop", RECEIVER, idempotent=True)
     return node.result()
 

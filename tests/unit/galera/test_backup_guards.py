@@ -244,6 +244,15 @@ def test_the_receiver_of_another_cluster_is_not_replaced(cluster: Cluster) -> No
     assert cluster.site.changes[-1] == f"store: mark {NEW} as complete"
 
 
+def test_the_receiver_of_another_cluster_is_not_stopped(cluster: Cluster) -> None:
+    """This run would not start it again, so the other cluster would lose its binary logs."""
+    script = f"set -- {FOLDER}/other/{OLDEST.label}/stream 10.0.0.4:4570"
+    cluster.site["store"].files |= {"/usr/local/sbin/galera-binlogs-receiver": script, RECEIVER_UNIT: "old"}
+    cluster.store.add(OLDEST)
+    assert cluster.site.run(backup(storage_host="store", keep_full=1)).exit_code == 0
+    assert cluster.site.changes[-2:] == [f"store: mark {NEW} as complete", f"store: delete {OLDEST.label}"]
+
+
 @pytest.fixture
 def with_bucket(scripted: Script) -> Cluster:
     cluster = Cluster(scripted, backup_bucket=BUCKET)
