@@ -1,0 +1,117 @@
+"""`monitoring.deploy` keeps what others set up, and restarts a program only after a change."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import hosts
+from nornir_stack.tasks.monitoring.alertmanager import alertmanager
+from nornir_stack.tasks.monitoring.deploy import deploy
+from nornir_stack.tasks.monitoring.exporters import exporter_account, node_exporter
+from nornir_stack.tasks.monitoring.prometheus import CONFIG, prometheus
+from tests.unit.fleets import fleet
+from tests.unit.galera.backed_up_cluster import BALANCER, Cluster
+from tests.unit.installed_host import InstalledHost
+from tests.unit.scripted import Reply, reasons
+
+if TYPE_CHECKING:
+    from tests.unit.scripted import Script, Site
+
+MON1 = hosts("mon1")
+OTHERS = "scrape_configs:\n- job_name: shop\n"
+LISTENER = "LISTEN 0 4096 *:9100 *:*"
+
+
+def build_site(scripted: Script, balancers: list[str]) -> Site:
+    """Return a cluster and the host mon1, on which Prometheus runs with a configuration of others."""
+    data = {"mon1": {"monitoring": {"email": ["ops@example.org"]}}, "lb1": {"loadbalancer": BALANCER}}
+    site = Cluster(scripted, {"monitoring": ["mon1"], "loadbalancer": balancers}, data).site
+    for name in balancers:
+        InstalledHost(site[name])
+    InstalledHost(site["mon1"]).running_units |= {"prometheus.service", "prometheus-node-exporter.service"}
+    for name in site.nr.inventory.hosts:
+        site[name].answer("look for a program on port")
+    site["db1"].answer_sql("SELECT plugin FROM mysql.user", [])
+    site["mon1"].files[CONFIG] = OTHERS
+    site["mon1"].answer("read the arguments of Prometheus")
+    site["mon1"].answer("promtool check config")
+    return site
+
+
+@pytest.fixture
+def site(scripted: Script) -> Site:
+    return build_site(scripted, [])
+
+
+def test_load_balancers_keep_their_checks(scripted: Script) -> None:
+    """HAProxy has its own exporter, so the chain deploys it. That stops at a member without a health endpoint."""
+    site = build_site(scripted, ["lb1"])
+    assert "no health endpoint answers lb1" in reasons(site.run(deploy()))
+    assert "/etc/haproxy/haproxy.cfg" not in site["lb1"].files
+
+
+def test_a_deployment(site: Site) -> None:
+    """One member creates the account before its exporter starts. The run fails, because Prometheus does not answer."""
+    assert "does not answer on port 9090" in reasons(site.run(deploy()))
+    assert [change for change in site.changes if change.startswith("db1") and " /" not in change] == [
+        "db1: systemctl start -- prometheus-node-exporter.service",
+        "db1: CREATE USER IF NOT EXISTS prometheus@localhost IDENTIFIED WITH unix_socket",
+        "db1: systemctl start -- prometheus-mysqld-exporter.service",
+    ]
+    assert site["db2"].statements == []
+    assert site.changes[-1] == "mon1: systemctl reload -- prometheus.service"
+    assert "- job_name: shop\n" in site["mon1"].files[CONFIG]
+    assert [check.stdin for check in site["mon1"].commands("promtool")] == [site["mon1"].files[CONFIG]]
+
+
+def test_a_site_without_a_cluster(scripted: Script) -> None:
+    """The chain needs no Synced member, and reaches Prometheus."""
+    site = scripted(fleet({"db": [], "monitoring": ["mon1"]}))
+    site.nr.inventory.hosts["mon1"].hostname = "10.0.0.5"
+    InstalledHost(site["mon1"])
+    site["mon1"].answer("ss -Hltn", LISTENER)
+    assert "listens on port 9090" in site.refusal(deploy())
+
+
+def test_a_rejected_configuration_is_not_written(site: Site) -> None:
+    """Prometheus would not start again."""
+    site["mon1"].answer("promtool check config", Reply(exit_code=1, err="unknown field"))
+    assert "Prometheus rejects the new configuration" in reasons(site.run(prometheus, on=MON1))
+    assert site["mon1"].files[CONFIG] == OTHERS
+    assert site["mon1"].commands("systemctl reload") == []
+
+
+def test_an_exporter_restarts_only_after_a_change(site: Site) -> None:
+    """The second run changes nothing."""
+    assert site.run(node_exporter, on=MON1).exit_code == 0
+    assert site.changes[-1] == "mon1: systemctl try-restart prometheus-node-exporter.service"
+    assert site.run(node_exporter, on=MON1).changed == ()
+
+
+def test_programs_of_others_stay(site: Site) -> None:
+    """Their Alertmanager would not know the receivers of the inventory, so that is an error."""
+    site["mon1"].answer("look for a program on port", LISTENER)
+    assert site.run(node_exporter, on=MON1).exit_code == 0
+    assert "others set up Alertmanager" in site.refusal(alertmanager, on=MON1)
+    assert site.changes == []
+
+
+def test_red_hat_is_refused(site: Site) -> None:
+    """It does not have the packages."""
+    site["mon1"].files["/etc/os-release"] = 'ID=rocky\nID_LIKE="rhel"\nVERSION_ID="9.4"\n'
+    assert "only Debian has the package" in site.refusal(node_exporter, on=MON1)
+
+
+def test_no_exporter_is_open_to_all(scripted: Script) -> None:
+    """Without a monitoring host the list of clients would be empty, which allows everyone."""
+    assert "No host with the role 'monitoring'" in scripted(fleet({"web": ["web1"]})).refusal(node_exporter)
+
+
+@pytest.mark.parametrize(("plugin", "exit_code"), [("unix_socket", 0), ("mysql_native_password", 1)])
+def test_an_existing_account_is_not_changed(site: Site, plugin: str, exit_code: int) -> None:
+    """An account with another login is an error."""
+    site["db1"].answer_sql("SELECT plugin FROM mysql.user", [{"plugin": plugin}])
+    assert site.run(exporter_account, on=hosts("db1")).exit_code == exit_code
+    assert site.changes == []
