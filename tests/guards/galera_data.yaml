@@ -1,0 +1,96 @@
+# Backups, restores and accounts of Galera, the test page, and monitoring. See __init__.py for the format.
+dangerous:
+  tasks/galera/backup.py:
+    danger: Builds the chain that desyncs a member and deletes expired backups.
+    tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py]
+  tasks/galera/backups/plan.py:
+    danger: Decides which backups expire, and refuses a backup that would fill a disk or disturb the cluster.
+    tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py]
+  tasks/galera/backups/catalog.py:
+    danger: Names the folder in which backups are deleted.
+    tests: [tests/unit/galera/test_backup_guards.py]
+  tasks/galera/backups/run.py:
+    danger: Desyncs a member, and writes a copy of its data.
+    tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py]
+  tasks/galera/backups/verify.py:
+    danger: Deletes expired, failed and unfinished backups, and marks a backup as complete.
+    tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
+  tasks/galera/backups/bucket.py:
+    danger: Deletes and overwrites copies in the bucket.
+    tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
+  tasks/galera/backups/encryption.py:
+    danger: Replaces the files of a backup by encrypted ones.
+    tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
+  tasks/galera/backups/binlog_stream.py:
+    danger: Stops and restarts the services that copy binary logs.
+    tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
+  tasks/galera/restore.py:
+    danger: Builds the chain that stops all members, replaces their data, and bootstraps.
+    tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
+  tasks/galera/backups/restore_observe.py:
+    danger: Holds the preflight of a restore.
+    tests: [tests/unit/galera/test_restore_guards.py]
+  tasks/galera/backups/restore_plan.py:
+    danger: Holds the refusals and the confirmation of a restore.
+    tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
+  tasks/galera/backups/binlogs.py:
+    danger: Decides whether binary logs continue a backup without a gap.
+    tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
+  tasks/galera/backups/restore_run.py:
+    danger: Replaces the data directory, and deletes the staging folder.
+    tests: [tests/unit/galera/test_restore_guards.py, tests/unit/galera/test_backup_scripts.py]
+  tasks/galera/backups/private_restore.py:
+    danger: Writes a copy of all data next to the data directory, and deletes it.
+    tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_database.py]
+  tasks/galera/restore_database.py:
+    danger: Writes tables into a database of the cluster, and drops the rest of an interrupted run.
+    tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_database.py]
+  tasks/galera/restore_drill.py:
+    danger: Builds the chain that fills and deletes the staging folder.
+    tests: [tests/unit/galera/test_restore_database.py]
+  tasks/galera/remove_accounts.py:
+    danger: Drops users and revokes grants.
+    tests: [tests/unit/galera/test_account_guards.py]
+  tasks/galera/rotate_password.py:
+    danger: Replaces the passwords of a user, which can lock out clients.
+    tests: [tests/unit/galera/test_account_guards.py]
+  tasks/galera/setup/accounts.py:
+    danger: Overwrites passwords and rules for TLS, also the password of root.
+    tests: [tests/unit/galera/test_account_guards.py]
+  tasks/galera/setup/account_record.py:
+    danger: Decides which users are dropped, and which grants are revoked.
+    tests: [tests/unit/galera/test_account_guards.py]
+  tasks/web/apache.py:
+    danger: Overwrites a web page, and reloads Apache.
+    tests: [tests/unit/web/test_deploy.py]
+  tasks/web/table.py:
+    danger: Inserts a row into a table that may belong to an application.
+    tests: [tests/unit/web/test_deploy.py]
+  tasks/web/deploy.py:
+    danger: Builds the chain that overwrites a web page.
+    tests: [tests/unit/web/test_deploy.py]
+  tasks/monitoring/exporters.py:
+    danger: Overwrites the configuration of exporters and Alertmanager, and restarts them.
+    tests: [tests/unit/monitoring/test_deploy.py]
+  tasks/monitoring/alertmanager.py:
+    danger: Replaces the receivers of alerts.
+    tests: [tests/unit/monitoring/test_deploy.py, tests/unit/monitoring/test_alertmanager.py]
+  tasks/monitoring/prometheus.py:
+    danger: Edits a configuration of Prometheus that others wrote, and reloads it.
+    tests: [tests/unit/monitoring/test_deploy.py]
+  tasks/monitoring/prometheus_config.py:
+    danger: Refuses an edit that would lose parts of a configuration of Prometheus.
+    tests: [tests/unit/monitoring/test_prometheus_config.py]
+  tasks/monitoring/deploy.py:
+    danger: Builds the chain that restarts exporters and changes load balancers.
+    tests: [tests/unit/monitoring/test_deploy.py]
+  tasks/site/database.py:
+    danger: Inserts a stage into the chain of galera.deploy, which bootstraps.
+    tests: [tests/unit/test_deploy_database.py]
+    survivors:
+      "deploy_database: no step: Stage('listeners', [], LOADBALANCER, after=members_answer)":
+        The stage changes nothing. It reports a listener that does not reach all members, as the last check of web.deploy does.
+      "deploy_database: no argument: after=members_answer":
+        This is the check of the stage 'listeners'. Only the test page follows, and web.deploy checks that all members answer.
+      "deploy_database: no step: Stage('summary', [show_summary], DB | LOADBALANCER | WEB, serial=1)":
+        The last stage only reads, for the report.
