@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from nornir_stack.tasks.site.database import deploy_database
 from tests.unit.galera.backed_up_cluster import BALANCER, Cluster
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def build_site(scripted: Script, balancers: list[str]) -> Cluster:
-    data = {"web1": {"web": WEB}, "lb1": {"loadbalancer": BALANCER}}
+    data: dict[str, dict[str, Any]] = {"web1": {"web": WEB}, "lb1": {"loadbalancer": BALANCER}}
     cluster = Cluster(scripted, {"web": ["web1"], "loadbalancer": balancers}, data)
     for name in ("web1", *balancers):
         InstalledHost(cluster.site[name])

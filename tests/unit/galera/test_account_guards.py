@@ -165,7 +165,7 @@ def test_accounts_that_a_deployment_leaves_alone(scripted: Script, answers: dict
 
 def test_a_deployment_creates_what_is_missing(scripted: Script) -> None:
     """An account is recorded before it is created, and root keeps its login by the socket."""
-    answers = {"information_schema.SCHEMATA": [], SST_USER: [], LOGIN: [], RECORD: []} | ways("*OLD")
+    answers: dict[str, Rows] = {"information_schema.SCHEMATA": [], SST_USER: [], LOGIN: [], RECORD: []} | ways("*OLD")
     site = server(scripted, answers, root_password=PASSWORD)
     assert site.run(sync_accounts, on=DB1).exit_code == 0
     assert list_statements(site) == [

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -26,7 +26,10 @@ LISTENER = "LISTEN 0 4096 *:9100 *:*"
 
 def build_site(scripted: Script, balancers: list[str]) -> Site:
     """Return a cluster and the host mon1, on which Prometheus runs with a configuration of others."""
-    data = {"mon1": {"monitoring": {"email": ["ops@example.org"]}}, "lb1": {"loadbalancer": BALANCER}}
+    data: dict[str, dict[str, Any]] = {
+        "mon1": {"monitoring": {"email": ["ops@example.org"]}},
+        "lb1": {"loadbalancer": BALANCER},
+    }
     site = Cluster(scripted, {"monitoring": ["mon1"], "loadbalancer": balancers}, data).site
     for name in balancers:
         InstalledHost(site[name])
