@@ -1,0 +1,51 @@
+dangerous:
+  tasks/system/authorized_keys.py:
+    danger: Removes SSH keys.
+    tests: [tests/unit/system/test_files_guards.py]
+  tasks/system/data_disk.py:
+    danger: Wipes, partitions and formats a disk.
+    tests: [tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_data_disk.py]
+  tasks/system/disks/plan.py:
+    danger: Decides whether a disk is wiped or formatted.
+    tests: [tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_data_disk.py]
+  tasks/system/disks/fstab.py:
+    danger: Replaces lines of /etc/fstab.
+    tests: [tests/unit/system/test_fstab.py]
+  tasks/system/firewall.py:
+    danger: Deletes rules, overwrites the files of the firewall, and reloads firewalld.
+    tests: [tests/unit/system/test_firewall_guards.py]
+  tasks/system/hostnames.py:
+    danger: Replaces the name of a host, and lines of /etc/hosts.
+    tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_hostnames.py]
+  tasks/system/known_hosts.py:
+    danger: Removes keys from the operator's known_hosts.
+    tests: [tests/unit/system/test_known_hosts.py]
+  tasks/system/packages.py:
+    danger: Removes packages, and releases held ones.
+    tests: [tests/unit/system/test_packages_guards.py, tests/unit/system/test_packages.py]
+  tasks/system/package_managers/transaction.py:
+    danger: Decides whether a transaction removes or upgrades too much.
+    tests: [tests/unit/system/test_packages_guards.py]
+  tasks/system/repositories.py:
+    danger: Overwrites and deletes repositories, keys and pins.
+    tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_repositories.py]
+  tasks/system/selinux.py:
+    danger: Can make SELinux block running services, and relabels whole directories.
+    tests: [tests/unit/system/test_selinux.py]
+  tasks/system/services.py:
+    danger: Stops and restarts services.
+    tests: [tests/unit/system/test_services_guards.py, tests/unit/system/test_services.py, tests/unit/execution/test_peers.py]
+  tasks/system/swap.py:
+    danger: Overwrites a file, and switches swap off.
+    tests: [tests/unit/system/test_swap_guards.py, tests/unit/system/test_swap.py]
+  tasks/system/sysctl.py:
+    danger: Changes kernel settings, including those of the network.
+    tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_sysctl.py]
+  tasks/system/transfer.py:
+    danger: Unpacks a stream over a directory, and reports whether it is complete.
+    tests: [tests/unit/system/test_transfer.py]
+  tasks/system/transient_unit.py:
+    danger: Kills the earlier run of a unit, and deletes its directory.
+    tests: [tests/unit/system/test_transfer.py]
+harmless:
+  tasks/system/mounts.py: Only writes its own drop-in, and reloads systemd. A running service continues.
