@@ -1,0 +1,21 @@
+dangerous:
+  nornir_stack/changes.py:
+    danger: Sends every change, unless the run is dry, read-only, interrupted or late.
+    tests: [tests/unit/test_changes.py]
+  nornir_stack/node.py:
+    danger: Overwrites and deletes files, and runs commands that can cut the connection.
+    tests:
+      - tests/unit/test_changes.py
+      - tests/unit/rollback/test_apply_guards.py
+      - tests/unit/execution/test_peers.py
+      - tests/unit/test_node.py
+      - tests/unit/test_foreign_files.py
+  nornir_stack/rollback/apply.py:
+    danger: Changes the network of a host, and stops the timer that would restore it.
+    tests: [tests/unit/rollback/test_apply_guards.py, tests/unit/rollback/test_apply.py]
+  nornir_stack/execution/peers.py:
+    danger: Decides which hosts are interrupted together.
+    tests: [tests/unit/execution/test_peers.py]
+  nornir_stack/execution/turns.py:
+    danger: Decides when a host may stop a running service.
+    tests: [tests/unit/execution/test_peers.py, tests/unit/execution/test_turns.py]

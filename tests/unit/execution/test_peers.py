@@ -1,0 +1,92 @@
+"""A task that interrupts its host never runs on two hosts that replace each other."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import Check, Node, all_hosts, bind
+from nornir_stack.tasks.system.services import restart_service, service
+from tests.unit.fleets import fleet
+from tests.unit.scripted import Reply
+from tests.unit.system.models import RUNNING, Systemd
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from nornir_stack.chain import BoundTask
+    from tests.unit.scripted import Script, Site
+
+ROLES = ["db", "loadbalancer", "controller", "compute", "network", "storage", "router", "hypervisor"]
+RESTART = bind(restart_service, unit="app")
+STOP = bind(service, unit="app", state="stopped")
+
+
+@pytest.fixture(autouse=True)
+def guards(monkeypatch: pytest.MonkeyPatch) -> list[SimpleNamespace]:
+    """Replace the guards of the roles by an empty list."""
+    points: list[SimpleNamespace] = []
+    monkeypatch.setattr("nornir_stack.execution.peers.entry_points", lambda **_: points)
+    return points
+
+
+def running_site(scripted: Script, roles: dict[str, list[str]]) -> Site:
+    site = scripted(fleet(roles))
+    for name in site.nr.inventory.hosts:
+        Systemd(site[name], app=RUNNING)
+    return site
+
+
+def interrupted_hosts(site: Site, task: BoundTask) -> list[str]:
+    """Run a task that fails on the host `first`. Only hosts that run together with that host are interrupted, too."""
+    site["first"].answer("SYSTEMCTL_SKIP_SYSV", Reply(exit_code=1))
+    site.run(task)
+    return sorted(change.partition(":")[0] for change in site.changes)
+
+
+@pytest.mark.parametrize("task", [RESTART, STOP], ids=["restart", "stop"])
+@pytest.mark.parametrize("role", ROLES)
+def test_hosts_of_one_role_are_not_interrupted_together(scripted: Script, role: str, task: BoundTask) -> None:
+    """The second host keeps its service, because the task failed on the first host."""
+    site = running_site(scripted, {role: ["first", "second"]})
+    assert interrupted_hosts(site, task) == ["first"]
+
+
+@pytest.mark.parametrize(
+    ("roles", "interrupted"),
+    [
+        ({"db": ["first"], "loadbalancer": ["second"]}, ["first", "second"]),
+        ({"hypervisor": ["first"], "web": ["second"]}, ["first"]),
+        ({"web": ["first"], "hypervisor": ["second"]}, ["first"]),
+        ({"db": ["first", "third"], "compute": ["second"]}, ["first", "second"]),
+        ({"db": ["first"], "compute": ["second", "third"]}, ["first", "second"]),
+    ],
+)
+def test_hosts_of_different_roles_are_interrupted_together(
+    scripted: Script, roles: dict[str, list[str]], interrupted: list[str]
+) -> None:
+    """A hypervisor is the exception, because its VMs can have any role."""
+    assert interrupted_hosts(running_site(scripted, roles), RESTART) == interrupted
+
+
+@pytest.mark.parametrize(
+    ("host", "asked", "changes"),
+    [("db2", [["db2"]], []), ("hv1", [["db1", "db2"]], []), ("web1", [], ["web1: systemctl restart -- app"])],
+)
+def test_the_guard_of_a_role_can_refuse(
+    scripted: Script, guards: list[SimpleNamespace], host: str, asked: list[list[str]], changes: list[str]
+) -> None:
+    """For a hypervisor, the guard gets all hosts of its role. A guard does not delay hosts of other roles."""
+    questions: list[list[str]] = []
+
+    def guard(names: Sequence[str]) -> Check[None]:
+        questions.append(list(names))
+        return Check(lambda task: Node(task).result(), lambda _: ["db1 is not Synced."], all_hosts)
+
+    guards.append(SimpleNamespace(name="db", load=lambda: guard))
+    site = running_site(scripted, {"db": ["db1", "db2"], "hypervisor": ["hv1"], "web": ["web1"]})
+    site.run(RESTART, limit=host)
+    assert questions == asked
+    assert site.changes == changes

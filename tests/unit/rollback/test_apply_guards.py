@@ -1,0 +1,126 @@
+"""A command that can cut the connection runs only with a rollback. Only a new login after the last step confirms it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import Node, Rollback, WriteFile, apply_with_rollback, bind, command
+from nornir_stack.cli.exec import change_network, restart
+from nornir_stack.rollback import scripts
+from tests.unit.fleets import fleet
+from tests.unit.rollback.model import NetworkChanges
+from tests.unit.scripted import Reply, reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir.core.task import Task
+
+    from nornir_stack import Command, Result
+    from nornir_stack.chain import BoundTask
+    from tests.unit.scripted import Script, Site
+
+LINK_DOWN = command("ip", "link", "set", "eth0", "down")
+
+
+@pytest.fixture
+def site(scripted: Script) -> Site:
+    return scripted(fleet({"web": ["n1"]}))
+
+
+@pytest.fixture
+def changes(site: Site, monkeypatch: pytest.MonkeyPatch) -> NetworkChanges:
+    return NetworkChanges(site["n1"], monkeypatch)
+
+
+def applying(*steps: Command | WriteFile, **options: Any) -> Callable[[Task], Result[None]]:
+    def apply(task: Task) -> Result[None]:
+        node = Node(task)
+        apply_with_rollback(node, [LINK_DOWN, *steps], **options)
+        return node.result()
+
+    return apply
+
+
+def test_a_plain_change_cannot_cut_the_connection(site: Site) -> None:
+    """The error shows the call with a rollback."""
+
+    def take_down(task: Task) -> Result[None]:
+        node = Node(task)
+        node.change(LINK_DOWN)
+        return node.result()
+
+    assert "apply_with_rollback(node, [command('ip'" in site.refusal(take_down)
+
+
+@pytest.mark.usefixtures("changes")
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        ({"timeout": 1}, "too short for a new login"),
+        ({"rollback": Rollback(["etc/hosts"])}, "is not the absolute path"),
+        ({"rollback": Rollback(["/"])}, "is not the absolute path"),
+        ({"rollback": Rollback(["/etc\n/hosts"])}, "is not the absolute path"),
+    ],
+)
+def test_a_rollback_that_cannot_work_is_refused(site: Site, options: dict[str, Any], reason: str) -> None:
+    """A rollback deletes each path before it restores the path."""
+    assert reason in site.refusal(applying(**options))
+
+
+def test_written_files_are_saved_for_the_rollback(site: Site, changes: NetworkChanges) -> None:
+    """The caller does not have to name them again. A dry run sends nothing."""
+    task = applying(WriteFile("/etc/new", "text"), rollback=Rollback(["/etc/other/"]))
+    assert site.run(task, dry_run=True).ok
+    assert changes.started == []
+    assert site.run(task).ok
+    assert changes.started[0].files == ["/etc/other", "/etc/new"]
+    assert changes.verdict == "confirmed"
+
+
+@pytest.mark.parametrize(
+    ("exit_code", "reason"),
+    [(scripts.PENDING, "another network change is pending"), (scripts.NO_SYSTEMD, "needs systemd"), (1, "cannot save")],
+)
+def test_a_change_that_did_not_start_is_not_confirmed(site: Site, changes: NetworkChanges, exit_code: int, reason: str) -> None:
+    """The confirmation would otherwise stop the timer of another run's change."""
+    site["n1"].answer("sh", Reply(exit_code=exit_code))
+    assert reason in reasons(site.run(applying()))
+    assert changes.verdict == ""
+    assert len(site["n1"].sent) == 1
+
+
+def test_the_confirmation_waits_for_the_last_step(site: Site, changes: NetworkChanges) -> None:
+    """A step that still runs can cut the connection later."""
+    states = ["pending -", "pending -", "pending 0"]
+    site["n1"].answer(scripts.READ_STATE, lambda _: states.pop(0))
+    assert site.run(applying()).ok
+    assert (states, changes.verdict) == ([], "confirmed")
+
+
+def test_an_open_connection_does_not_confirm_a_change(site: Site, changes: NetworkChanges) -> None:
+    """The step blocks new logins, as a firewall does. The open connection still reports that the step has ended."""
+    site["n1"].answer(LINK_DOWN.line, lambda _: setattr(site["n1"], "reachable", False))
+    assert "It is unknown whether the host rolled back" in reasons(site.run(applying()))
+    assert changes.verdict == ""
+
+
+def test_a_failed_check_starts_the_rollback(site: Site, changes: NetworkChanges) -> None:
+    """The host answers, but the check finds a problem until the timeout."""
+    assert "was rolled back. no route" in reasons(site.run(applying(check=lambda _: ["no route"])))
+    assert changes.verdict == "rolled-back"
+    assert site["n1"].commands(scripts.CONFIRM) == []
+
+
+@pytest.mark.parametrize("task", [bind(restart, script="true", timeout=5), bind(change_network, script="true")])
+def test_exec_interrupts_one_host_of_a_role_at_a_time(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, task: BoundTask
+) -> None:
+    """The second host gets no command, because the first host fails."""
+    site = scripted(fleet({"storage": ["n1", "n2"]}))
+    NetworkChanges(site["n2"], monkeypatch)
+    site["n1"].answer("sh", Reply(exit_code=1))
+    site.run(task)
+    assert [change[:2] for change in site.changes] == ["n1"]
