@@ -1,0 +1,28 @@
+dangerous:
+  tasks/networking/deploy.py:
+    danger: Orders the network changes of all hosts.
+    tests: [tests/unit/networking/test_links.py]
+  tasks/networking/links.py:
+    danger: Replaces the network files of a host, and deletes devices, routes and rules.
+    tests: [tests/unit/networking/test_links.py]
+  tasks/networking/management_path.py:
+    danger: Decides whether a change would lose the management address.
+    tests: [tests/unit/networking/test_links.py, tests/unit/networking/test_management_path.py]
+  tasks/networking/diff.py:
+    danger: Decides whether a change would lose a virtual IP or a device, and whether it is confirmed.
+    tests: [tests/unit/networking/test_diff.py, tests/unit/networking/test_links.py]
+  tasks/networking/backends/registry.py:
+    danger: Chooses the network manager whose files are replaced.
+    tests: [tests/unit/networking/test_backends.py, tests/unit/networking/test_observe.py, tests/unit/networking/test_links.py]
+  tasks/networking/devices/ovs_ports.py:
+    danger: Deletes ports and bridges of Open vSwitch.
+    tests: [tests/unit/networking/test_devices.py]
+  tasks/networking/devices/ovs_bridge.py:
+    danger: Moves NICs into a bridge, without a rollback.
+    tests: [tests/unit/networking/test_ovs_bridge_guards.py, tests/unit/networking/test_ovs_bridge.py]
+  tasks/networking/services.py:
+    danger: Stops network managers and firewalld.
+    tests: [tests/unit/networking/test_services.py]
+  tasks/networking/static_routes.py:
+    danger: Deletes routes of the upstream router, and overwrites its saved configuration.
+    tests: [tests/unit/networking/test_static_routes.py]

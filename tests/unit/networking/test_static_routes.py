@@ -1,0 +1,92 @@
+"""`networking.static_routes` removes only stale routes to our networks, and saves only routes that the router uses."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import role
+from nornir_stack.tasks.networking.static_routes import static_routes
+from tests.unit.fleets import fleet
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from tests.unit.scripted import Script, Site
+
+ROUTER = role("router")
+DECLARED = "ip route 111.0.0.0 255.255.255.240 203.0.113.10"
+STALE = "ip route 111.0.0.0 255.255.255.240 203.0.113.9"
+DEFAULT = "ip route 0.0.0.0 0.0.0.0 203.0.113.1"
+
+
+@dataclass
+class Cisco:
+    """The command line of a router. It uses its routes only after `delay` questions about them."""
+
+    running: list[str]
+    saved: list[str] = field(default_factory=list)
+    delay: int = 0
+
+    def read(self, command: str, **_: object) -> str:
+        if command.startswith("show ip route"):
+            self.delay -= 1
+            routes = [line.split() for line in self.running if self.delay < 0]
+            return "\n".join(f"S {words[2]} [1/0] via {words[4]}" for words in routes)
+        return "\n".join(self.saved if "startup" in command else self.running)
+
+    def change(self, lines: Sequence[str], **_: object) -> str:
+        for line in lines:
+            if line.startswith("no "):
+                self.running.remove(line.removeprefix("no "))
+            else:
+                self.running.append(line)
+        return ""
+
+    def save(self, _: str) -> str:
+        self.saved = list(self.running)
+        return ""
+
+
+@pytest.fixture
+def router(monkeypatch: pytest.MonkeyPatch) -> Cisco:
+    router = Cisco([DEFAULT, STALE])
+    monkeypatch.setattr("nornir_stack.connections.netmiko.get_device", lambda *_: router)
+    return router
+
+
+@pytest.fixture
+def site(scripted: Script) -> Site:
+    uplink = {"mode": "routed", "interface": "eth0", "bridge": "virbr2"}
+    nr = fleet({"router": ["r1"], "hypervisor": ["hv1"]}, {"hv1": {"uplinks": {"networks": {"external": uplink}}}})
+    nr.inventory.defaults.data["networks"] = {"external": {"cidr": "111.0.0.0/28", "kind": "public", "gateway": "111.0.0.1"}}
+    nr.inventory.hosts["hv1"].hostname = "203.0.113.10"
+    for host in nr.inventory.hosts.values():
+        host.defaults = nr.inventory.defaults
+    return scripted(nr)
+
+
+def test_only_the_stale_route_is_replaced(site: Site, router: Cisco) -> None:
+    """The router needs a moment to use the new route. A second run changes nothing."""
+    router.delay = 2
+    assert site.run(static_routes, on=ROUTER).ok
+    assert router.saved == [DEFAULT, DECLARED]
+    assert site.run(static_routes, on=ROUTER).changed == ()
+
+
+def test_a_route_that_the_router_does_not_use_is_rolled_back(site: Site, router: Cisco) -> None:
+    """The router has its former routes, and saves nothing."""
+    router.delay = 1000
+    assert "has its former routes again" in reasons(site.run(static_routes, on=ROUTER))
+    assert (router.running, router.saved) == ([DEFAULT, STALE], [])
+
+
+def test_an_unused_route_of_an_earlier_run_is_not_saved(site: Site, router: Cisco) -> None:
+    """The task has nothing to roll back."""
+    router.running, router.delay = [DECLARED], 1000
+    refusal = site.refusal(static_routes, on=ROUTER)
+    assert "is configured, but not in use" in refusal
+    assert "former routes" not in refusal
