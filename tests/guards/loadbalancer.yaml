@@ -1,0 +1,19 @@
+dangerous:
+  tasks/loadbalancer/deploy.py:
+    danger: Orders the changes of load balancers that serve clients.
+    tests: [tests/unit/loadbalancer/test_deploy.py]
+  tasks/loadbalancer/haproxy.py:
+    danger: Overwrites haproxy.cfg, and reloads HAProxy.
+    tests: [tests/unit/loadbalancer/test_haproxy_guards.py, tests/unit/loadbalancer/test_haproxy.py]
+  tasks/loadbalancer/haproxy_runtime.py:
+    danger: Drains backends, and ends the sessions of clients.
+    tests: [tests/unit/loadbalancer/test_haproxy_guards.py]
+  tasks/loadbalancer/keepalived.py:
+    danger: Overwrites keepalived.conf, and stops or removes keepalived.
+    tests: [tests/unit/loadbalancer/test_deploy.py]
+  tasks/loadbalancer/keepalived_config.py:
+    danger: Decides whether a load balancer may take the virtual IP.
+    tests: [tests/unit/loadbalancer/test_keepalived.py]
+  tasks/loadbalancer/virtual_ip.py:
+    danger: Adds and removes the virtual IP of a single load balancer.
+    tests: [tests/unit/loadbalancer/test_deploy.py]
