@@ -14,6 +14,9 @@ dangerous:
   tasks/loadbalancer/keepalived_config.py:
     danger: Decides whether a load balancer may take the virtual IP.
     tests: [tests/unit/loadbalancer/test_keepalived.py]
+    survivors:
+      "find_pair: no refusal: raise UsageError(f'{name}: loadbalancer.keepalived is not set')":
+        The only caller, the task keepalived, has skipped such a host before. The check narrows the type.
   tasks/loadbalancer/virtual_ip.py:
     danger: Adds and removes the virtual IP of a single load balancer.
     tests: [tests/unit/loadbalancer/test_deploy.py]

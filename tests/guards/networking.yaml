@@ -14,6 +14,15 @@ dangerous:
   tasks/networking/backends/registry.py:
     danger: Chooses the network manager whose files are replaced.
     tests: [tests/unit/networking/test_backends.py, tests/unit/networking/test_observe.py, tests/unit/networking/test_links.py]
+  tasks/networking/backends/netplan.py:
+    danger: Removes links from netplan's files of others.
+    tests: [tests/unit/networking/test_links.py]
+  tasks/networking/uplink_settings.py:
+    danger: Moves the addresses of a NIC to a bridge.
+    tests: [tests/unit/networking/test_uplinks.py]
+  tasks/networking/uplink_routes.py:
+    danger: Decides which routes of the upstream router are stale.
+    tests: [tests/unit/networking/test_uplinks.py]
   tasks/networking/devices/ovs_ports.py:
     danger: Deletes ports and bridges of Open vSwitch.
     tests: [tests/unit/networking/test_devices.py]

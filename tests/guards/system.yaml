@@ -19,7 +19,7 @@ dangerous:
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_hostnames.py]
   tasks/system/known_hosts.py:
     danger: Removes keys from the operator's known_hosts.
-    tests: [tests/unit/system/test_known_hosts.py]
+    tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_known_hosts.py]
   tasks/system/packages.py:
     danger: Removes packages, and releases held ones.
     tests: [tests/unit/system/test_packages_guards.py, tests/unit/system/test_packages.py]

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from threading import Timer
 from types import SimpleNamespace
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 
 from nornir_stack import Check, Node, all_hosts, bind
+from nornir_stack.errors import CancelledError
+from nornir_stack.execution.turns import Turns
 from nornir_stack.tasks.system.services import restart_service, service
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply
@@ -90,3 +94,14 @@ def test_the_guard_of_a_role_can_refuse(
     site.run(RESTART, limit=host)
     assert questions == asked
     assert site.changes == changes
+
+
+def test_an_interruption_ends_the_wait_for_a_turn() -> None:
+    """The host does not stop its service later, and the engine does not count it as waiting."""
+    turns = Turns(lambda _: None)
+    rescue = Timer(10, turns.admit, [["db1"]])  # ends a wait that ignores the interruption
+    rescue.start()
+    with pytest.raises(CancelledError):
+        turns.wait("db1", Mock(wait=Mock(side_effect=CancelledError("interrupted"))))
+    rescue.cancel()
+    assert turns.waiting == set()

@@ -214,3 +214,14 @@ def test_only_one_program_manages_the_virtual_ip(pair: Pair) -> None:
         f"lb2: remove {UNIT_FILE}",
         "lb2: systemctl daemon-reload",
     ]
+
+
+@pytest.mark.parametrize(("has_address", "changes"), [(True, []), (False, [f"lb1: add {VIRTUAL_IP} again"])])
+def test_only_a_lost_virtual_ip_is_added_again(scripted: Script, *, has_address: bool, changes: list[str]) -> None:
+    """The restart of the unit removes the address for a moment."""
+    site, (balancer,) = create_site(scripted, "lb1")
+    assert site.run(virtual_address, on=LOADBALANCER).ok
+    site.changes.clear()
+    balancer.has_address = has_address
+    assert site.run(virtual_address, on=LOADBALANCER).ok
+    assert site.changes == changes

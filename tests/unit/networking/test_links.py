@@ -15,7 +15,7 @@ from nornir_stack.tasks.networking.links import links
 from tests.unit.fleets import fleet
 from tests.unit.networking.model import IFUPDOWN, NETWORKMANAGER, device, observation
 from tests.unit.rollback.model import NetworkChanges
-from tests.unit.scripted import reasons
+from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
     from tests.unit.scripted import Script, Site
@@ -224,3 +224,14 @@ def test_deploy_tries_the_first_host_alone(hosts: Hosts) -> None:
     assert "rolled back" in reasons(site.run(deploy()))
     assert sorted(site.changes[:2]) == ["n1: write /etc/hosts", "n2: write /etc/hosts"]
     assert [change[:19] for change in site.changes[2:]] == ["n1: with a rollback"]
+
+
+def test_a_definition_of_netplan_that_would_win_is_refused(hosts: Hosts) -> None:
+    """Another file configures eth1 under another ID."""
+    path = "/etc/netplan/50-cloud-init.yaml"
+    site, _ = hosts.create(ETH1_DECLARED, observation(ETH0, ETH1, files=f"/usr/sbin/netplan {path}"))
+    site["n1"].files[path] = "network: {ethernets: {lan: {match: {name: eth1}}}}\n"
+    assert "the definition lan is for eth1" in site.refusal(links)
+    site["n1"].files[path] = "network: [\n"
+    site["n1"].answer("netplan get", Reply(exit_code=1))
+    assert f"netplan cannot read {path}" in site.refusal(links)

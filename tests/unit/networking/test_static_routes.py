@@ -10,7 +10,7 @@ import pytest
 from nornir_stack import role
 from nornir_stack.tasks.networking.static_routes import static_routes
 from tests.unit.fleets import fleet
-from tests.unit.scripted import reasons
+from tests.unit.scripted import _CLOCK, reasons
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,16 +25,19 @@ DEFAULT = "ip route 0.0.0.0 0.0.0.0 203.0.113.1"
 
 @dataclass
 class Cisco:
-    """The command line of a router. It uses its routes only after `delay` questions about them."""
+    """The command line of a router. It uses its routes only `delay` seconds after the first question about them."""
 
     running: list[str]
     saved: list[str] = field(default_factory=list)
     delay: int = 0
+    asked_at: float = 0.0
 
     def read(self, command: str, **_: object) -> str:
         if command.startswith("show ip route"):
-            self.delay -= 1
-            routes = [line.split() for line in self.running if self.delay < 0]
+            self.asked_at = self.asked_at or _CLOCK.monotonic()
+            if self.delay > _CLOCK.monotonic() - self.asked_at:
+                return ""
+            routes = [line.split() for line in self.running]
             return "\n".join(f"S {words[2]} [1/0] via {words[4]}" for words in routes)
         return "\n".join(self.saved if "startup" in command else self.running)
 
@@ -74,6 +77,7 @@ def test_only_the_stale_route_is_replaced(site: Site, router: Cisco) -> None:
     router.delay = 2
     assert site.run(static_routes, on=ROUTER).ok
     assert router.saved == [DEFAULT, DECLARED]
+    router.asked_at = 0.0
     assert site.run(static_routes, on=ROUTER).changed == ()
 
 

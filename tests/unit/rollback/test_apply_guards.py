@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Node, Rollback, WriteFile, apply_with_rollback, bind, command
+from nornir_stack import Node, Rollback, WriteFile, apply_with_rollback, bind, command, sh
 from nornir_stack.cli.exec import change_network, restart
+from nornir_stack.paths import HOST_FOLDER, ROLLBACK_FOLDER
 from nornir_stack.rollback import scripts
 from tests.unit.fleets import fleet
 from tests.unit.rollback.model import NetworkChanges
 from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import run_with_stubs
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from pathlib import Path
 
     from nornir.core.task import Task
 
@@ -124,3 +128,30 @@ def test_exec_interrupts_one_host_of_a_role_at_a_time(
     site["n1"].answer("sh", Reply(exit_code=1))
     site.run(task)
     assert [change[:2] for change in site.changes] == ["n1"]
+
+
+def start_on_host(folder: Path, systemd_run: str = "") -> tuple[int, list[str]]:
+    """Run the real start of a change that saves /etc/saved.conf. Return its exit code, and the units that it starts."""
+    change = scripts.NetworkChange([command("true")], ["/etc/saved.conf"], [], 60, "a test")
+    script = scripts.start_script(change).replace("\nprepare\n", "\nsave_network() { :; }\nprepare\n")
+    for name in ("run/systemd/system", "run/lock", "etc/systemd/system"):
+        (folder / name).mkdir(parents=True, exist_ok=True)
+    (folder / "etc/saved.conf").write_text("old")
+    moved = [HOST_FOLDER, scripts.LOCK, "/etc/systemd/system", "/run/systemd/system", "/etc/saved.conf"]
+    stubs = {"systemctl": "", "sync": "", "systemd-run": systemd_run}
+    exit_code, calls = run_with_stubs(sh(script), folder, stubs, moved=moved)
+    return exit_code, re.findall(r"--unit=(\S+(?: --on-active=\S+)?)", "\n".join(calls))
+
+
+def test_the_host_saves_its_files_and_starts_its_timer_before_the_steps(tmp_path: Path) -> None:
+    """A second change does not start while the first is pending, and does not delete the saved files."""
+    units = [f"{scripts.UNIT} --on-active=60.000s", f"{scripts.UNIT}-lock", f"{scripts.UNIT}-apply"]
+    assert start_on_host(tmp_path) == (0, units)
+    assert (tmp_path / f"etc/systemd/system/sysinit.target.wants/{scripts.UNIT}-boot.service").exists()
+    assert start_on_host(tmp_path) == (scripts.PENDING, [])
+    assert (tmp_path / ROLLBACK_FOLDER.lstrip("/") / "files/1").read_text() == "old"
+
+
+def test_no_step_runs_without_a_timer(tmp_path: Path) -> None:
+    """systemd refuses the timer."""
+    assert start_on_host(tmp_path, "exit 1") == (1, [f"{scripts.UNIT} --on-active=60.000s"])

@@ -113,7 +113,7 @@ def run_with_stubs(
     for name, body in stubs.items():
         (programs / name).write_text(f'#!/bin/sh\necho "{name} $*" >>{log}\n{body}\n')
         (programs / name).chmod(0o755)
-    words = list(command.argv)
+    words = [word.replace("\nPATH=/", f"\nPATH={programs}:/") for word in command.argv]  # a script can set its own PATH
     for path in moved:
         words = [word.replace(path, f"{folder}{path}") for word in words]
     environment = {"PATH": f"{programs}:/usr/bin:/bin"}

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import bind
+from nornir_stack import Node, bind
 from nornir_stack.tasks.system.authorized_keys import authorized_keys
 from nornir_stack.tasks.system.hostnames import hostname, hosts_file
-from nornir_stack.tasks.system.known_hosts import generate_host_key
+from nornir_stack.tasks.system.known_hosts import add_known_host, generate_host_key
 from nornir_stack.tasks.system.repositories import package_mirror, package_proxy, pin_packages, remove_repository, repository
 from nornir_stack.tasks.system.sysctl import sysctl
 from tests.unit.fleets import fleet
@@ -17,6 +17,11 @@ from tests.unit.scripted import Reply, reasons
 from tests.unit.system.models import ROCKY_9, list_changes
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
+    from nornir.core.task import Task
+
+    from nornir_stack import Result
     from nornir_stack.chain import BoundTask
     from tests.unit.scripted import Script, Site
 
@@ -58,6 +63,23 @@ def test_other_keys_are_removed_only_on_request(site: Site, arguments: dict[str,
     site["db1"].answer("read the SSH directory", USER)
     assert site.run(bind(authorized_keys, user="ops", keys=[NEW_KEY], **arguments)).ok
     assert site["db1"].files[KEYS_FILE].splitlines() == keys
+
+
+def test_a_host_key_is_replaced_once(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The keys of other hosts stay in known_hosts."""
+
+    def add(task: Task) -> Result[None]:
+        node = Node(task)
+        add_known_host(node, task.host, NEW_KEY)
+        return node.result()
+
+    monkeypatch.setenv("HOME", str(tmp_path))
+    path = tmp_path / ".ssh/known_hosts"
+    path.parent.mkdir()
+    path.write_text(f"db1 {OLD_KEY}\ndb10 {OLD_KEY}\n")
+    assert site.run(add).ok
+    assert site.run(add).changed == ()
+    assert path.read_text() == f"db10 {OLD_KEY}\ndb1 {NEW_KEY}\n"
 
 
 def test_names_of_others_stay(site: Site) -> None:
@@ -103,7 +125,8 @@ def add_repository(**arguments: Any) -> BoundTask:
 
 
 def pin(**arguments: Any) -> BoundTask:
-    return bind(pin_packages, **{"label": "db", "packages": ["mariadb"], "to": "version 1*", **arguments})
+    arguments = {"label": "db", "packages": ["mariadb"], "to": "version 1*", **arguments}
+    return bind(pin_packages, **arguments)  # type: ignore[misc]  # the result is a union
 
 
 @pytest.mark.parametrize(
