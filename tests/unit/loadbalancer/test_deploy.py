@@ -120,6 +120,19 @@ def test_a_stopped_standby_does_not_join_in_the_same_task(pair: Pair) -> None:
     assert not standby.systemd.is_running("keepalived")
 
 
+def test_a_stopped_keepalived_starts_after_its_peer_has_changed(pair: Pair) -> None:
+    """An interrupted run leaves the standby like this. With the new router ID, it would take the virtual IP, too."""
+    site, _, standby = pair
+    declare(site, keepalived=vrrp(52))
+    standby.systemd.units["keepalived"]["ActiveState"] = "inactive"
+    site["lb2"].answer("find the host with", "interface eth0")
+    assert site.run(deploy()).ok
+    assert changes_with(site, "systemctl") == [
+        "lb1: systemctl try-reload-or-restart keepalived.service",
+        "lb2: systemctl start -- keepalived.service",
+    ]
+
+
 def test_a_compatible_setting_only_reloads_keepalived(pair: Pair) -> None:
     """The peers understand each other before and after the change."""
     site, _, _ = pair
