@@ -242,7 +242,7 @@ class Site:
         """Run a chain, or a task on the hosts `on`. `options` are those of `Chain.run`."""
         chain = work if isinstance(work, Chain) else Chain("test", Stage("run", [work], on))
         report = chain.run(self.nr, **options)
-        assert self.unanswered == [], "Add an answer for these reads."
+        assert not self.unanswered, f"Add an answer for these reads: {self.unanswered}"
         return report
 
     def refusal(self, work: Chain | BoundTask | Callable[..., Any], **options: Any) -> str:
