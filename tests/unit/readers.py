@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 from typing import TYPE_CHECKING, Any, get_args
 
-import pytest
 from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
@@ -31,25 +29,8 @@ def accepted(kind: Any) -> SearchStrategy[str]:
     return st.from_regex(re.compile(_LOOKAHEAD.sub("", pattern), re.ASCII), fullmatch=True).filter(is_valid)
 
 
-def needs(*programs: str) -> pytest.MarkDecorator:
-    """Skip a test on machines without the programs that read the file."""
-    missing = [name for name in programs if not shutil.which(name)]
-    return pytest.mark.skipif(bool(missing), reason=f"not installed: {', '.join(missing)}")
-
-
 def read(*command: str, stdin: str = "") -> str:
     """Run a program and return its output with its errors. Raises AssertionError if the program fails."""
     done = subprocess.run(command, input=stdin, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     assert done.returncode == 0, done.stdout
     return done.stdout
-
-
-def can_mount() -> bool:
-    """Tell whether this user can hide files of this machine from a program."""
-    return (
-        bool(shutil.which("unshare"))
-        and subprocess.run(["unshare", "-m", "true"], capture_output=True, check=False).returncode == 0
-    )
-
-
-needs_mounts = pytest.mark.skipif(not can_mount(), reason="needs root and unshare, to show a program other files")

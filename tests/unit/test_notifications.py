@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from aiosmtpd.controller import Controller
 
 from nornir_stack.alerts import deliver
 from nornir_stack.errors import NornirStackError
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-pytest.importorskip("apprise")
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")  # apprise imports it
 TEXT = "cloud galera.status: problem since 2026-12-24 13:14\n  db3: stopped\nWhat to do:\n  nornir-stack run galera.recover"
 TITLE = TEXT.partition("\n")[0]
@@ -116,7 +116,6 @@ def test_teams(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
 
 def test_smtp(tmp_path: Path) -> None:
     """A mail server gets the message. The first line is the subject."""
-    controller = pytest.importorskip("aiosmtpd.controller")
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     received: list[bytes] = []
@@ -126,7 +125,7 @@ def test_smtp(tmp_path: Path) -> None:
             received.append(envelope.content)
             return "250 OK"
 
-    smtp = controller.Controller(Sink(), hostname="127.0.0.1", port=port)
+    smtp = Controller(Sink(), hostname="127.0.0.1", port=port)
     smtp.start()
     try:
         send_to_chat(secret(tmp_path, f"mailto://127.0.0.1:{port}?from=stack@example.net&to=ops@example.net"), TEXT)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from typing import TYPE_CHECKING
 
@@ -12,9 +11,6 @@ from tests.vm.image import write_disk, write_vm_files
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-_PROGRAMS = ("mke2fs", "debugfs", "e2fsck")
-needs_e2fsprogs = pytest.mark.skipif(not all(map(shutil.which, _PROGRAMS)), reason="this machine has no e2fsprogs")
 
 
 @pytest.fixture
@@ -41,7 +37,6 @@ def test_two_machines_from_one_tree_are_not_one(root: Path, tmp_path: Path) -> N
     assert (tmp_path / "etc/machine-id").read_text() != (root / "etc/machine-id").read_text()
 
 
-@needs_e2fsprogs
 def test_a_disk_holds_the_tree_and_has_room(root: Path, tmp_path: Path) -> None:
     """The image is a valid and sparse ext4 file system with the files of the tree and free space."""
     image = tmp_path / "disk.img"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -133,8 +132,6 @@ def test_chains_of_jobs_exist(step: Step) -> None:
 @pytest.mark.parametrize("site", [SITE, ODD], ids=["plain", "odd"])
 def test_systemd_accepts_the_units(site: Site, tmp_path: Path) -> None:
     """`systemd-analyze verify` and `calendar` find nothing wrong, also with special characters in the path."""
-    if not shutil.which("systemd-analyze"):
-        pytest.skip("systemd-analyze is not installed")
     folder = tmp_path / "units"
     folder.mkdir()
     for name, text in systemd_files(Site(site.inventory, "root", "/usr/bin/true"), JOBS).items():

@@ -166,7 +166,6 @@ def test_a_lock_error_names_the_commands_for_locks() -> None:
 @pytest.mark.parametrize("known", [{}, {"known_hosts": "/k"}])
 def test_ctrl_c_does_not_end_libvirts_ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, known: dict[str, str]) -> None:
     """ssh runs in another process group, so a VM can finish its migration. ssh checks the host key."""
-    pytest.importorskip("libvirt")
     ssh = tmp_path / "ssh"
     ssh.write_text(f'#!/bin/sh\ncut -d" " -f5 /proc/$$/stat >{tmp_path}/group\necho "$@" >{tmp_path}/words\n')
     ssh.chmod(0o755)

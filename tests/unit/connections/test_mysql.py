@@ -18,7 +18,6 @@ from nornir_stack.connections.mysql import get_mysql
 from nornir_stack.errors import DatabaseError, TimedOutError, UsageError
 from nornir_stack.secret import Secret
 from nornir_stack.testing.ssh_server import USER, serving
-from tests.unit.readers import needs
 from tests.unit.shells import until
 
 if TYPE_CHECKING:
@@ -26,7 +25,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.mysql import MySqlConnection
 
-pytestmark = [needs("mariadbd"), pytest.mark.heavy]
+pytestmark = pytest.mark.heavy
 PASSWORD = "correct horse"
 # These are the steps of mariadb-install-db. The script itself needs more packages than the server.
 _SQL = Path("/usr/share/mysql")

@@ -55,12 +55,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DaskCluster]:
 
 
 @pytest.fixture
-def in_campaign(campaign: bool) -> None:
-    if not campaign:
-        pytest.skip("starts more processes, or waits for timeouts: only with --campaign")
-
-
-@pytest.fixture
 def nr(cluster: DaskCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Nornir]:
     """Open an inventory. far1 and far2 are in a site with two workers. The lock of all hosts is `tmp_path/lock`."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
@@ -335,7 +329,7 @@ def test_a_task_that_did_not_begin_may_be_repeated(nr: Nornir, cluster: DaskClus
     assert (tmp_path / "log").read_text() == "began\n"
 
 
-@pytest.mark.usefixtures("in_campaign")
+@pytest.mark.campaign
 def test_a_survey_continues_on_another_worker(nr: Nornir, cluster: DaskCluster) -> None:
     """A read-only task is repeated, so a plan does not take a lost worker for a lost host."""
     pid = survey(nr, process, FAR)["far1"]
@@ -349,7 +343,7 @@ def test_a_survey_continues_on_another_worker(nr: Nornir, cluster: DaskCluster) 
     cluster.kill(pid)
 
 
-@pytest.mark.usefixtures("in_campaign")
+@pytest.mark.campaign
 @pytest.mark.parametrize("has_begun", [False, True])
 def test_a_frozen_worker_changes_nothing_later(
     nr: Nornir, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_begun: bool
@@ -375,7 +369,7 @@ def test_a_frozen_worker_changes_nothing_later(
     wait_for(lambda: is_unlocked(tmp_path), SECONDS, "the release of the lock")
 
 
-@pytest.mark.usefixtures("in_campaign")
+@pytest.mark.campaign
 def test_a_killed_scheduler(nr: Nornir, cluster: DaskCluster, tmp_path: Path) -> None:
     """The run ends with a report. The same Nornir object works again when Dask is back."""
     assert cluster.scheduler
@@ -388,7 +382,8 @@ def test_a_killed_scheduler(nr: Nornir, cluster: DaskCluster, tmp_path: Path) ->
     assert not survey(nr, process, FAR).missing
 
 
-@pytest.mark.usefixtures("in_campaign", "nr")
+@pytest.mark.campaign
+@pytest.mark.usefixtures("nr")
 def test_a_killed_controller_leaves_no_lock(tmp_path: Path) -> None:
     """The command line uses the workers, too. The lock lasts as long as the running command."""
     program = [sys.executable, "-m", "nornir_stack.cli.main"]
@@ -403,7 +398,8 @@ def test_a_killed_controller_leaves_no_lock(tmp_path: Path) -> None:
     assert not (tmp_path / "second").exists()
 
 
-@pytest.mark.usefixtures("in_campaign", "nr")
+@pytest.mark.campaign
+@pytest.mark.usefixtures("nr")
 def test_a_script_need_not_close_its_connections(tmp_path: Path) -> None:
     """It ends without a message of Dask."""
     script = "import nornir_stack as s; nr = s.open('.'); assert not s.survey(nr, lambda task: 1, s.hosts('far1')).missing"

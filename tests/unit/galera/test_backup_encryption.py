@@ -11,12 +11,11 @@ from nornir_stack import RefusedError, Secret
 from nornir_stack.secret import reveal
 from nornir_stack.tasks.galera.backups.encryption import DECRYPT, ENCRYPT, with_password
 from tests.unit.fleets import fleet
-from tests.unit.readers import needs
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [needs("rclone"), pytest.mark.heavy]
+pytestmark = pytest.mark.heavy
 PASSWORD = "-pass word \\ $HOME"
 FILES = {"data.tar.zst": b"rows", "binlogs/mysql-bin.000001": b"events", "tables/results.txt": b"", "manifest.json": b"{}"}
 

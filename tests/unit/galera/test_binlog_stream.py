@@ -32,7 +32,6 @@ from nornir_stack.tasks.galera.backups.windows import describe_windows, find_win
 from nornir_stack.tasks.galera.list_backups import age_problems, check_place
 from tests.unit.galera.test_backup import DAY, FULL, NOW, ONE, WELL, shelf
 from tests.unit.galera.test_restore import EMPTY, LIVE, seen
-from tests.unit.readers import needs
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -202,7 +201,6 @@ class Streamed:
         return {name: (self.data / name).read_bytes() for name in (f"mysql-bin.{number:06}" for number in numbers)}
 
 
-@needs("rclone")
 @pytest.mark.heavy
 def test_copies_only_new_parts(tmp_path: Path) -> None:
     """Each pass copies what is new. A restore joins the parts to the same logs, and finds a missing part."""
@@ -226,7 +224,6 @@ def test_copies_only_new_parts(tmp_path: Path) -> None:
         member.joined(tmp_path / "again")
 
 
-@needs("rclone")
 @pytest.mark.heavy
 def test_logs_that_do_not_continue(tmp_path: Path) -> None:
     """After a state transfer, another log can have the same name. The copy ends, and the store keeps what it has."""

@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, UPLOAD
-from tests.unit.readers import needs
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [needs("rclone"), pytest.mark.heavy]
+pytestmark = pytest.mark.heavy
 OLD, BROKEN, NEW = "20261101T000000Z-full", "20261102T000000Z-full", "20261103T000000Z-full"
 
 

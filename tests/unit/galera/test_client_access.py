@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import stat
 import subprocess
 from dataclasses import replace
@@ -29,8 +28,6 @@ SYNCED = "wsrep_cluster_status\tPrimary\nwsrep_local_state\t4\nwsrep_local_state
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    if not shutil.which("mariadbd"):
-        pytest.skip("needs mariadbd (package mariadb-server-core)")
     running = Server(tmp_path_factory.mktemp("mariadb"))
     running.start()
     yield running
@@ -43,6 +40,7 @@ def ask(server: Server, sql: str) -> dict[str, str]:
     return {name: value for name, _, value in (row.partition("\t") for row in rows)}
 
 
+@pytest.mark.heavy
 def test_the_server_selects_what_stops_clients(server: Server) -> None:
     """The condition selects each variable that stops clients. This server has no network and is not a Galera member."""
     condition = f"SHOW GLOBAL VARIABLES WHERE {blocks_clients()}"

@@ -10,13 +10,12 @@ import pytest
 
 from tests import ROOT
 from tests.unit.connections.test_mysql import Server
-from tests.unit.readers import needs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytestmark = [needs("mariadbd", "mariadb", "mariadb-dump"), pytest.mark.heavy]
+pytestmark = pytest.mark.heavy
 # The private server runs already, and stays.
 SCRIPT = 'start_server() { socket=$PRIVATE; }\nstop_server() { [ ! -e "$run/failed" ]; }\n'
 SCRIPT += (ROOT / "tasks/galera/backups/copy_tables.sh").read_text()

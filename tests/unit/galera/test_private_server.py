@@ -10,12 +10,11 @@ import pytest
 
 from tests import ROOT
 from tests.unit.connections.test_mysql import Server
-from tests.unit.readers import needs
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [needs("mariadbd", "mariadb", "mariadb-admin"), pytest.mark.heavy]
+pytestmark = pytest.mark.heavy
 # The server runs as the user of the test, with a time limit for statements and folders of a running server as its only options.
 SCRIPT = """
 chown() { :; }

@@ -11,13 +11,12 @@ import pytest
 from nornir_stack.tasks.galera.restore_drill import count_tables, table_problems
 from tests import ROOT
 from tests.unit.connections.test_mysql import Server
-from tests.unit.readers import needs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytestmark = [needs("mariadbd", "mariadb"), pytest.mark.heavy]
+pytestmark = pytest.mark.heavy
 FOLDER = ROOT / "tasks/galera/backups"
 RECORD = f'client=mariadb run=.\n{(FOLDER / "record_tables.sh").read_text()}record_tables "$1"\n'
 # The private server runs already, and stays.

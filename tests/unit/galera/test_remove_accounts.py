@@ -15,7 +15,6 @@ from nornir_stack.tasks.galera.setup.privileges import parse_shown_grant, split_
 from tests.unit.connections.test_mysql import Server
 from tests.unit.fleets import fleet
 from tests.unit.galera.test_client_access import ask
-from tests.unit.readers import needs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -24,7 +23,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import BoundTask
 
-pytestmark = [needs("mariadbd", "mariadb"), pytest.mark.heavy]
+pytestmark = pytest.mark.heavy
 COLUMNS = "SELECT (id, name) ON shop.users"
 
 

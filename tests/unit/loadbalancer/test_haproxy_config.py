@@ -24,7 +24,7 @@ from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, SocketPath, c
 from nornir_stack.tasks.loadbalancer.virtual_ip import check_address_free, check_supported
 from nornir_stack.text import parse_pairs
 from tests import CASES_DIR
-from tests.unit.readers import accepted, needs, read
+from tests.unit.readers import accepted, read
 
 FOLDER = CASES_DIR / "loadbalancer"
 TWO = {"reads": {"port": 3306}, "writes": {"port": 3307, "mode": "single-writer"}}
@@ -233,7 +233,6 @@ def test_the_answer_of_a_member_is_read(answer: bytes, health: HealthAnswer) -> 
     assert health.is_ok == (health.status == 200)
 
 
-@needs("socat")
 @given(path=accepted(SocketPath))
 def test_socat_reads_the_path_of_the_socket(path: str) -> None:
     """Scripts on the load balancer ask the socket through socat, where a colon ends the path."""
@@ -242,7 +241,6 @@ def test_socat_reads_the_path_of_the_socket(path: str) -> None:
 
 
 @pytest.mark.heavy
-@needs("haproxy")
 def test_haproxy_accepts_the_configuration() -> None:
     """The path of the socket is as long as the settings allow."""
     known = inventory(ALL)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -91,9 +90,6 @@ def test_rotation_config() -> None:
 
 def test_old_logs_of_the_distribution_stay(tmp_path: Path) -> None:
     """Debian keeps auth.log for weeks under numbers, and Red Hat under dates. Only our own old logs are limited."""
-    program = shutil.which("logrotate", path="/usr/sbin:/usr/bin")
-    if program is None:
-        pytest.skip("logrotate is not installed")
     log, config = tmp_path / "auth.log", tmp_path / "config"
     theirs = {"auth.log.1", *(f"auth.log.{week}.gz" for week in range(2, 53)), "auth.log-20250101", "auth.log-20241225.gz"}
     for name in theirs:
@@ -101,7 +97,7 @@ def test_old_logs_of_the_distribution_stay(tmp_path: Path) -> None:
     config.write_text(rotation_config([f"{tmp_path}/*.log"], 2, Size.parse("1K")))
     for hour in range(4):
         log.write_text(f"{hour}" * 2000)
-        subprocess.run([program, "--state", tmp_path / "state", config], check=True)
+        subprocess.run(["logrotate", "--state", tmp_path / "state", config], check=True)
         newest = max(tmp_path.glob("auth.log.nornir-stack-*"))
         newest.rename(f"{log}.nornir-stack-170000000{hour}")  # the time of another hour
     assert {name: (tmp_path / name).read_text() for name in theirs} == {name: name for name in theirs}
@@ -124,7 +120,6 @@ def test_labels_are_valid_file_names() -> None:
             config_path(label)
 
 
-@pytest.mark.skipif(not shutil.which("logrotate"), reason="logrotate is not installed")
 @given(paths=st.lists(accepted(PathPattern), min_size=1, max_size=3))
 def test_logrotate_reads_the_patterns(tmp_path_factory: pytest.TempPathFactory, paths: list[str]) -> None:
     """logrotate prints the patterns of a rotation as it reads them."""

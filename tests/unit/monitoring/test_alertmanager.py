@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 import pytest
+from aiosmtpd.controller import Controller
 from hypothesis import given
 from hypothesis import strategies as st
 from ruamel.yaml import YAML
@@ -18,7 +19,7 @@ from nornir_stack.errors import UsageError
 from nornir_stack.secret import Secret
 from nornir_stack.tasks.monitoring.alertmanager import render_config
 from nornir_stack.tasks.monitoring.settings import EmailAddress, Monitoring, Server
-from tests.unit.readers import accepted, needs, read
+from tests.unit.readers import accepted, read
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -29,7 +30,6 @@ SAFE = ":/?#[]@!$&'()*+,;=\"\\{}<>|^`"  # stay as they are, also those that a UR
 
 
 @pytest.mark.heavy
-@needs("amtool")
 @given(email=st.lists(accepted(EmailAddress), max_size=2), server=accepted(Server), token=st.text())
 def test_alertmanager_reads_the_receivers(
     tmp_path_factory: pytest.TempPathFactory, email: list[str], server: str, token: str
@@ -71,9 +71,7 @@ def alertmanager(tmp_path: Path) -> Iterator[tuple[str, queue.Queue[EmailMessage
             mails.put(message_from_bytes(envelope.content, policy=policy.default))
             return "250 OK"
 
-    server = pytest.importorskip("aiosmtpd.controller").Controller(
-        Inbox(), hostname="127.0.0.1", port=free_port(), ready_timeout=60
-    )
+    server = Controller(Inbox(), hostname="127.0.0.1", port=free_port(), ready_timeout=60)
     server.start()
     text = render_config(Monitoring(email=("ops@example.org",), mail_server=f"127.0.0.1:{server.port}"), host="mon1")
     (tmp_path / "config.yml").write_text(text.replace(": 30s", ": 1s").replace(": 5m", ": 1s"))
@@ -89,7 +87,6 @@ def alertmanager(tmp_path: Path) -> Iterator[tuple[str, queue.Queue[EmailMessage
 
 
 @pytest.mark.heavy
-@needs("amtool", "prometheus-alertmanager")
 def test_a_mail_says_what_is_wrong_and_what_helps(alertmanager: tuple[str, queue.Queue[EmailMessage]]) -> None:
     """The subject is the problem. The text has what still works, and the command. A second mail says that it is solved."""
     url, mails = alertmanager

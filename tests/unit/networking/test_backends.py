@@ -28,7 +28,7 @@ from nornir_stack.tasks.networking.observe import LinkState, NetworkState, statu
 from nornir_stack.tasks.networking.settings import Route
 from tests.unit.fleets import fleet
 from tests.unit.networking.declared import HOST, NETWORK_NODE, links
-from tests.unit.readers import accepted, needs, read
+from tests.unit.readers import accepted, read
 from tests.unit.system.cases import cases
 
 if TYPE_CHECKING:
@@ -102,7 +102,6 @@ def test_ifupdown_has_the_options_of_open_vswitch() -> None:
 
 
 @pytest.mark.heavy
-@needs("ifquery")
 @given(name=accepted(Device))
 def test_ifupdown_reads_the_links(tmp_path_factory: pytest.TempPathFactory, name: str) -> None:
     """`ifquery` reads our file as `ifup` does. Each name that the settings accept is one link with its address."""
@@ -440,7 +439,6 @@ ODD_NETPLAN = {
 
 
 @pytest.mark.heavy
-@needs("netplan")
 @pytest.mark.parametrize("case", ODD_NETPLAN)
 def test_netplan_reads_what_our_parser_refuses(task: Task, case: str) -> None:
     """If our YAML parser refuses a file, netplan prints it. Then only the declared address is removed."""
@@ -453,7 +451,6 @@ def test_netplan_reads_what_our_parser_refuses(task: Task, case: str) -> None:
 
 
 @pytest.mark.heavy
-@needs("netplan")
 @given(name=accepted(Device).filter(lambda name: name != "renderer"))  # netplan has an option of this name beside the links
 def test_netplan_reads_the_links(tmp_path_factory: pytest.TempPathFactory, name: str) -> None:
     """netplan makes the files of networkd from ours. Each name that the settings accept is one link with its address."""

@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 
     Asked = list[tuple[str, str]]
 
-pytest.importorskip("openstack")
 # openstacksdk warns about deprecated calls in its own code
 pytestmark = [pytest.mark.heavy, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from openstack.exceptions import DuplicateResource
 
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.errors import RefusedError
@@ -118,7 +119,7 @@ def test_two_networks_of_one_name_in_a_project() -> None:
 
 
 def duplicate(name: str) -> None:
-    raise pytest.importorskip("openstack.exceptions").DuplicateResource(name)
+    raise DuplicateResource(name)
 
 
 def test_a_user_names_a_network_like_the_provider_network() -> None:

@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from nornir_stack.results import Report
     from tests.unit.openstack.pretend_cloud import State
 
-pytest.importorskip("openstack")
 # openstacksdk warns about deprecated calls in its own code
 pytestmark = [pytest.mark.heavy, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 CLOUD = role("cloud")

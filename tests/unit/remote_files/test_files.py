@@ -16,7 +16,6 @@ from hypothesis import strategies as st
 from nornir_stack.errors import UsageError
 from nornir_stack.remote_files import files
 from nornir_stack.secret import reveal
-from tests.unit.readers import needs_mounts
 
 if TYPE_CHECKING:
     from nornir_stack.commands import Command
@@ -103,12 +102,11 @@ def test_no_copy_means_no_change(tmp_path: Path) -> None:
     assert path.read_text() == "precious"
 
 
+@pytest.mark.heavy
 def test_full_disk_leaves_the_old_file(tmp_path: Path) -> None:
     """On a full file system the old file stays complete, and the error names the reason."""
     mount = tmp_path / "small"
     mount.mkdir()
-    if os.geteuid() != 0:
-        pytest.fail("run as root: this test mounts a small tmpfs")
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", mount], check=True)
     try:
         (mount / "a").write_text("precious")
@@ -182,15 +180,12 @@ def test_a_file_keeps_its_acl(tmp_path: Path, mode: str) -> None:
     path.write_text("old")
     entries = [(1, 6, -1), (2, 4, 33), (4, 0, -1), (16, 4, -1), (32, 0, -1)]  # owner, user 33, group, mask, others
     acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
-    try:
-        os.setxattr(path, name, acl)
-    except OSError:
-        pytest.skip("the file system does not have ACLs")
+    os.setxattr(path, name, acl)
     assert write(path, b"new", mode=mode).returncode == 0
     assert (path.read_text(), os.getxattr(path, name)) == ("new", acl)
 
 
-@needs_mounts
+@pytest.mark.heavy
 def test_a_mounted_file_is_named(tmp_path: Path) -> None:
     """Containers mount /etc/hosts. A rename cannot replace such a file, and mv only says that it is busy."""
     path = tmp_path / "hosts"
@@ -202,12 +197,12 @@ def test_a_mounted_file_is_named(tmp_path: Path) -> None:
     assert (done.returncode, b"is a mount point" in done.stderr, path.read_text()) == (1, True, "old")
 
 
+@pytest.mark.heavy
 def test_an_immutable_file_is_named(tmp_path: Path) -> None:
     """An operator protected the file. mv only says that the operation is not permitted."""
     path = tmp_path / "resolv.conf"
     path.write_text("old")
-    if subprocess.run(["sh", "-c", 'chattr +i "$0"', str(path)], capture_output=True, check=False).returncode:
-        pytest.skip("needs root, and a file system with this flag")
+    subprocess.run(["chattr", "+i", str(path)], check=True)
     try:
         assert b"is immutable" in write(path, b"new").stderr
     finally:

@@ -6,7 +6,7 @@ import shutil
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-import pytest
+from playwright.sync_api import sync_playwright
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -18,12 +18,10 @@ DARK = {**DESKTOP, "color_scheme": "dark"}
 
 @contextmanager
 def open_browser() -> Iterator[Any]:
-    """Start Chromium without a window. Skip the test if this machine has none."""
-    playwright = pytest.importorskip("playwright.sync_api", reason="Playwright is not installed: pip install playwright")
+    """Start Chromium without a window."""
     found = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
-    if not found:
-        pytest.skip("No browser is installed: apt install chromium")
-    with playwright.sync_playwright() as running:
+    assert found, "No browser is installed: apt install chromium"
+    with sync_playwright() as running:
         browser = running.chromium.launch(executable_path=found)
         yield browser
         browser.close()

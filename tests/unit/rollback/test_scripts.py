@@ -98,12 +98,6 @@ def test_tables_that_a_process_owns_are_left_alone(tmp_path: Path) -> None:
     assert "firewalld" not in done.stdout
 
 
-def namespaces() -> bool:
-    """Return whether this machine can create a network namespace with a bridge."""
-    made = "ip link add br0 type bridge && ip link add v1 type veth peer name v2"
-    return subprocess.run(["unshare", "-n", "sh", "-c", made], capture_output=True, check=False).returncode == 0
-
-
 MORE_TRIAL = r"""
 mount -t sysfs none /sys
 D=$1
@@ -143,7 +137,7 @@ cat "$D/network.problems"
         ),
     ],
 )
-@pytest.mark.skipif(not namespaces(), reason="no network namespace with a bridge can be made here")
+@pytest.mark.heavy
 def test_what_could_not_be_taken_away_is_left(tmp_path: Path, broken: str, left: list[str]) -> None:
     """The problems list added addresses, routes, rules and filters that the host could not delete."""
     words = ["unshare", "-n", "-m", "sh", "-c", f"{NETWORK}\n{MORE_TRIAL}", "sh", str(tmp_path), broken]
@@ -169,7 +163,7 @@ cat "$D/network.problems"
 """
 
 
-@pytest.mark.skipif(not namespaces(), reason="no network namespace with a bridge can be made here")
+@pytest.mark.heavy
 @pytest.mark.parametrize("kept", ["whole", "part"])
 def test_devices_that_were_deleted_come_back(tmp_path: Path, kept: str) -> None:
     """A bridge and a veth pair return with their ports, addresses and routes. What cannot be recreated is listed."""

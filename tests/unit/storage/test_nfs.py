@@ -14,7 +14,7 @@ from nornir_stack.tasks.storage.nfs import nfs_exports, render_exports
 from nornir_stack.tasks.storage.settings import Client, Export, Options, Storage
 from nornir_stack.validation import validate
 from tests.unit.fleets import fleet
-from tests.unit.readers import accepted, needs, needs_mounts, read
+from tests.unit.readers import accepted, read
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -53,9 +53,7 @@ cat /var/lib/nfs/etab
 """
 
 
-@needs_mounts
 @pytest.mark.heavy
-@needs("exportfs")
 @given(client=accepted(Client), options=accepted(Options))
 def test_exportfs_reads_clients_and_options(tmp_path_factory: pytest.TempPathFactory, client: str, options: str) -> None:
     """One word that `exportfs` does not know ends all exports of the file. A plain name needs an entry in the DNS."""

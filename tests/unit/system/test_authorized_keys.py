@@ -14,7 +14,7 @@ from nornir_stack.selection import all_hosts
 from nornir_stack.settings import Line
 from nornir_stack.tasks.system.authorized_keys import _PROBE, active_keys, authorized_keys, key_files, merge_keys
 from nornir_stack.tasks.system.settings import find_public_key
-from tests.unit.readers import accepted, needs
+from tests.unit.readers import accepted
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -57,7 +57,6 @@ def test_sshd_decides_where_keys_are(option: str, files: list[str]) -> None:
     assert key_files(option, "ops", "/home/ops") == files
 
 
-@needs("ssh-keygen")
 @given(key=st.sampled_from([ONE, TWO]), end=st.integers(20), comment=accepted(Line))
 def test_sshd_reads_the_keys_that_are_accepted(
     tmp_path_factory: pytest.TempPathFactory, key: str, end: int, comment: str

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.system.automatic_updates import dnf_excludes, needrestart_rules, unattended_upgrades_blacklist
-from tests.unit.readers import needs, read
+from tests.unit.readers import read
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -25,7 +25,6 @@ def test_dnf_excludes() -> None:
     assert dnf_excludes(once, ("mariadb", "galera")) == once
 
 
-@needs("perl")
 @pytest.mark.parametrize("unit", ["mariadb", "mariadb@db1", "a.b+c", "my_unit-2"])
 def test_needrestart_reads_the_units(unit: str) -> None:
     """In Perl, `@db1` is a variable. needrestart would stop with an error, and restart nothing after an upgrade."""
@@ -34,7 +33,6 @@ def test_needrestart_reads_the_units(unit: str) -> None:
     assert read("perl", "-", f"{unit}.service", f"{unit}@x.service", f"x{unit}.service", stdin=script) == "1 1 0"
 
 
-@needs("apt-config")
 @pytest.mark.parametrize("name", ["libstdc++6", "mariadb", "lib.x", "a_b@c"])
 def test_apt_reads_the_excluded_packages(name: str, tmp_path: Path) -> None:
     """unattended-upgrades gets the regular expressions from apt."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from contextlib import contextmanager
 from pathlib import Path
@@ -73,16 +72,7 @@ def namespace() -> Iterator[Kernel]:
         process.stdin.close()
 
 
-def can_unshare() -> bool:
-    if not all(map(shutil.which, ("nft", "unshare", "nsenter"))):
-        return False
-    return subprocess.run(["unshare", "-n", "nft", "list", "ruleset"], capture_output=True, check=False).returncode == 0
-
-
-needs_kernel = pytest.mark.skipif(not can_unshare(), reason="needs root, unshare and nft on this machine")
-
-
-@needs_kernel
+@pytest.mark.heavy
 @pytest.mark.parametrize("case", cases("firewall/nftables.yaml"))
 def test_render_edit(case: dict[str, Any]) -> None:
     """Every chain that filters gets our rules before the first one that rejects. Other rules and chains stay."""
@@ -102,7 +92,7 @@ def test_render_edit(case: dict[str, Any]) -> None:
                 assert is_accepted(opening, chain.accepts) == (opening.version in chain.versions)
 
 
-@needs_kernel
+@pytest.mark.heavy
 @pytest.mark.parametrize("case", cases("firewall/nftables.yaml"))
 def test_old_rules_are_removed(case: dict[str, Any]) -> None:
     """Fewer ports and sources leave fewer rules. An empty rule set restores the first state."""
@@ -117,7 +107,7 @@ def test_old_rules_are_removed(case: dict[str, Any]) -> None:
         assert before == kernel.run("nft", "list", "ruleset")
 
 
-@needs_kernel
+@pytest.mark.heavy
 @pytest.mark.parametrize("case", cases("firewall/nftables.yaml"))
 def test_the_file_restores_the_rules(case: dict[str, Any]) -> None:
     """After a reboot (the host's own rules, then our file, in one transaction) no change is necessary."""
@@ -129,7 +119,7 @@ def test_the_file_restores_the_rules(case: dict[str, Any]) -> None:
         assert kernel.has_exactly(GALERA)
 
 
-@needs_kernel
+@pytest.mark.heavy
 def test_the_file_loads_without_its_chain() -> None:
     """After a chain was renamed, nftables.service still loads the rules of the host."""
     with namespace() as kernel:
@@ -172,7 +162,7 @@ table ip kube-proxy {
 """
 
 
-@needs_kernel
+@pytest.mark.heavy
 def test_lists_of_other_programs_do_not_close_a_port() -> None:
     """fail2ban, CrowdSec and kube-proxy reject single clients and services. Ports of Galera count as open, and no chain is edited."""
     openings = list_openings(GALERA).values()
@@ -186,7 +176,7 @@ def test_lists_of_other_programs_do_not_close_a_port() -> None:
         assert [chain.path for chain in chains if chain.is_filtering] == ["ip crowdsec crowdsec-chain-input"]
 
 
-@needs_kernel
+@pytest.mark.heavy
 def test_which_chains_a_boot_creates(tmp_path: Path) -> None:
     """The main file and its includes decide, not the chains that programs created since. A file that cannot load is an error."""
     (tmp_path / "rules.nft").write_text(DROP)
@@ -203,7 +193,7 @@ def test_which_chains_a_boot_creates(tmp_path: Path) -> None:
         assert before == kernel.run("nft", "list", "ruleset")
 
 
-@needs_kernel
+@pytest.mark.heavy
 def test_rules_after_a_reject_are_moved() -> None:
     """A new rule that rejects can come before ours. Then our rules move."""
     with namespace() as kernel:

@@ -8,7 +8,7 @@ from nornir_stack.errors import UsageError
 from nornir_stack.tasks.system.firewall_backends import firewalld, iptables
 from nornir_stack.tasks.system.firewall_backends.nftables import render_file
 from nornir_stack.tasks.system.firewall_backends.rules import is_accepted, list_openings, rule_set
-from tests.unit.system.test_firewall_nftables import namespace, needs_kernel
+from tests.unit.system.test_firewall_nftables import namespace
 
 VRRP = rule_set("vrrp", ["vrrp"], ["10.0.0.21", "10.0.0.22"])
 OPENINGS = list_openings(VRRP)
@@ -24,7 +24,7 @@ def test_the_name_of_the_protocol() -> None:
         rule_set("x", ["carp"], ["10.0.0.21"])
 
 
-@needs_kernel
+@pytest.mark.heavy
 def test_nftables() -> None:
     """The kernel accepts the rule and lists it unchanged. The permanent file creates the same rule."""
     with namespace() as kernel:

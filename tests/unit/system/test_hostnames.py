@@ -23,7 +23,7 @@ from nornir_stack.tasks.system.hostnames import (
 )
 from nornir_stack.tasks.system.settings import HostName
 from tests.unit.fleets import fleet
-from tests.unit.readers import accepted, needs_mounts, read
+from tests.unit.readers import accepted, read
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -132,7 +132,7 @@ def test_template_of_cloud_init_is_found() -> None:
     assert not _TEMPLATE.search("127.0.0.1 localhost")
 
 
-@needs_mounts
+@pytest.mark.heavy
 @given(names=st.lists(accepted(HostName), min_size=1, max_size=3, unique_by=str.lower))
 def test_the_resolver_reads_the_names(tmp_path_factory: pytest.TempPathFactory, names: list[str]) -> None:
     """A name that looks like an address, such as 10.1, is refused. The resolver would not search it in the file."""

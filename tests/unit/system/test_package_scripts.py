@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from typing import TYPE_CHECKING
 
@@ -132,8 +131,6 @@ def test_dnf_holds(host: Path) -> None:
 @pytest.fixture
 def refresh(tmp_path: Path) -> Callable[..., subprocess.CompletedProcess[str]]:
     """Fetch lists with the real apt, which has all its files below tmp_path. One repository there has a package."""
-    if shutil.which("apt-get") is None:
-        pytest.skip("apt is not installed")
     for folder in ("good", "etc/sources.list.d", "lists/partial", "cache"):
         (tmp_path / folder).mkdir(parents=True)
     (tmp_path / "good/Packages").write_text("Package: wanted\nVersion: 1\nArchitecture: all\nFilename: ./w.deb\nSize: 1\n")

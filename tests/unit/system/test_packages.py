@@ -22,7 +22,7 @@ from nornir_stack.tasks.system.package_managers.transaction import (
 )
 from nornir_stack.tasks.system.packages import MANAGERS, check_request, installed_versions, packages_to_hold
 from tests import CASES_DIR
-from tests.unit.readers import needs, read
+from tests.unit.readers import read
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -180,7 +180,6 @@ def test_names_are_arguments() -> None:
     assert apt.transaction_command(todo, 5).argv[-2:] == ("g++", "socat-")
 
 
-@needs("dpkg-query")
 def test_a_library_of_another_architecture_does_not_count(tmp_path: Path) -> None:
     """Programs of the host cannot load it. A program of another architecture counts, because it can be installed only once."""
     entry = "Package: {}\nStatus: install ok installed\nVersion: 1\nArchitecture: {}\nMulti-Arch: {}\n\n"

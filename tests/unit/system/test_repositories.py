@@ -23,7 +23,7 @@ from nornir_stack.tasks.system.repositories import (
 )
 from nornir_stack.tasks.system.settings import Url
 from tests.unit.fleets import fleet
-from tests.unit.readers import accepted, needs, read
+from tests.unit.readers import accepted, read
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -77,7 +77,6 @@ def test_with_mirror() -> None:
     assert with_mirror_in_repo(once, {"http://dl.rocky": "http://m/rocky"}) == once
 
 
-@needs("apt-config")
 @given(uri=accepted(Url))
 def test_apt_reads_the_proxy(tmp_path_factory: pytest.TempPathFactory, uri: str) -> None:
     """A quote in the URL could end the value, and bring in another option."""
@@ -87,7 +86,6 @@ def test_apt_reads_the_proxy(tmp_path_factory: pytest.TempPathFactory, uri: str)
     assert lines == [f'Acquire::http::Proxy "{uri}";', f'Acquire::https::Proxy "{uri}";']
 
 
-@needs("apt-get")
 @pytest.mark.parametrize(
     ("uri", "suite"),
     [
@@ -105,7 +103,6 @@ def test_apt_reads_the_repository(uri: str, suite: str, tmp_path: Path) -> None:
     assert set(found.splitlines()) == {f"{uri} {suite}"}
 
 
-@needs("apt-get")
 @pytest.mark.parametrize(("other", "refused"), [("vendor.sources", True), ("x.sources", False)])
 def test_a_repository_must_not_stop_apt(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, other: str, *, refused: bool) -> None:
     """apt reads no source if another file has the repository with another key. Our own file can get a new key."""

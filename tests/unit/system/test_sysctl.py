@@ -20,7 +20,7 @@ from nornir_stack.tasks.system.sysctl import (
     sysctl,
     sysctl_path,
 )
-from tests.unit.readers import accepted, needs, read
+from tests.unit.readers import accepted, read
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -74,7 +74,6 @@ def test_a_hidden_file_overrides_nothing() -> None:
     assert overrides == {"net/ipv4/conf/all/accept_redirects": ("/etc/ufw/sysctl.conf", "0")}
 
 
-@needs("sysctl")
 @given(value=accepted(Line))
 def test_procps_reads_the_values(tmp_path_factory: pytest.TempPathFactory, value: str) -> None:
     """Such as a pipe with arguments in kernel.core_pattern. `--dry-run` only prints."""

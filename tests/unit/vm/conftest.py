@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import libvirt
 import pytest
 
 if TYPE_CHECKING:
@@ -19,7 +20,7 @@ _VM = """<domain type='test'><name>{name}</name><memory>65536</memory><os><type>
 @pytest.fixture
 def link() -> Iterator[virConnect]:
     """Connect to libvirt's test driver."""
-    link = pytest.importorskip("libvirt").open("test:///default")
+    link = libvirt.open("test:///default")
     yield link
     link.close()
 

@@ -35,7 +35,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.results import Report
 
-pytest.importorskip("libvirt")
 _NIC = f"<interface type='network'><mac address='{mac_of('vm1', 'control')}'/><source network='control'/></interface>"
 _VM = f"""<domain type='test'><name>vm1</name><memory>65536</memory><vcpu>1</vcpu><os><type>hvm</type></os><devices>
 <disk type='file' device='disk'><source file='/p/vm1-root.qcow2'/><target dev='vda' bus='virtio'/><serial>root</serial></disk>

@@ -5,6 +5,7 @@ from __future__ import annotations
 from ipaddress import ip_address, ip_network
 from unittest.mock import Mock
 
+import libvirt
 import pytest
 
 from nornir_stack.errors import RefusedError
@@ -13,7 +14,6 @@ from nornir_stack.tasks.vm.libvirt_xml.network import network_xml
 from nornir_stack.tasks.vm.networks import BridgePorts, NetworkStatus, _restart, check_management_path, in_use_by, taps_on
 from nornir_stack.tasks.vm.settings import VirtualNetwork
 
-libvirt = pytest.importorskip("libvirt")
 _PLAN = Network(cidr=ip_network("10.0.0.0/24"))
 _NAT = network_xml("control", VirtualNetwork(mode="nat", bridge="eth1", address=ip_address("10.0.0.1")), _PLAN, [])
 

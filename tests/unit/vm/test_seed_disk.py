@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import json
-import shutil
 import subprocess
 import tarfile
 from dataclasses import replace
@@ -12,6 +11,7 @@ from ipaddress import ip_interface
 from typing import TYPE_CHECKING
 
 import pytest
+import yaml  # type: ignore[import-untyped]  # the parser of cloud-init
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -24,8 +24,6 @@ from tests.unit.readers import accepted
 if TYPE_CHECKING:
     from pathlib import Path
 
-needs_mtools = pytest.mark.skipif(shutil.which("mcopy") is None, reason="this machine has no mtools")
-needs_fsck = pytest.mark.skipif(shutil.which("fsck.fat") is None, reason="this machine has no dosfstools")
 _KEY = Secret(literal="-----BEGIN KEY-----\nsecret words\n-----END KEY-----\n")
 _NICS = [GuestNic("52:54:00:00:00:01", ip_interface("10.0.0.11/24"), "10.0.0.1"), GuestNic("52:54:00:00:00:02")]
 IDENTITY = GuestIdentity(
@@ -37,8 +35,6 @@ def read(image: Path, name: str) -> bytes:
     return subprocess.run(["mtype", "-i", str(image), f"::{name}"], check=True, capture_output=True).stdout
 
 
-@needs_fsck
-@needs_mtools
 def test_file_system_is_valid(tmp_path: Path) -> None:
     """It has the label that cloud-init looks for, and all files have their names and contents."""
     image = tmp_path / "seed"
@@ -56,7 +52,6 @@ def test_file_system_is_valid(tmp_path: Path) -> None:
     assert ethernets["nic0"]["routes"] == [{"to": "0.0.0.0/0", "via": "10.0.0.1"}]
 
 
-@needs_mtools
 def test_only_root_can_read_keys(tmp_path: Path) -> None:
     """Otherwise sshd refuses the keys."""
     image = tmp_path / "seed"
@@ -96,8 +91,6 @@ def test_files_must_fit() -> None:
 _NAMES = st.text("abcdefghijklmnopqrstuvwxyz-0123456789", min_size=1, max_size=40).filter(lambda name: name[0] != "-")
 
 
-@needs_fsck
-@needs_mtools
 @settings(max_examples=12, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(files=st.dictionaries(_NAMES, st.binary(max_size=3000), min_size=1, max_size=5))
 def test_all_names_and_sizes_work(tmp_path: Path, files: dict[str, bytes]) -> None:
@@ -111,7 +104,6 @@ def test_all_names_and_sizes_work(tmp_path: Path, files: dict[str, bytes]) -> No
 @given(comment=accepted(Line))
 def test_cloud_init_reads_the_keys(comment: str) -> None:
     """cloud-init reads the file with PyYAML. An emoji in the comment of a key was an error, and no key could log in to the VM."""
-    yaml = pytest.importorskip("yaml")
     key = f"ssh-ed25519 AAAA {comment}"
     text = nocloud(replace(IDENTITY, authorized_keys=[key]))["user-data"]
     assert yaml.safe_load(text.encode())["users"][0]["ssh_authorized_keys"] == [key]
@@ -120,5 +112,4 @@ def test_cloud_init_reads_the_keys(comment: str) -> None:
 @pytest.mark.parametrize("name", ["no", "null", "101"])
 def test_cloud_init_reads_the_name_as_text(name: str) -> None:
     """Without quotes, YAML reads these host names as a flag, as nothing and as a number."""
-    yaml = pytest.importorskip("yaml")
     assert yaml.safe_load(nocloud(replace(IDENTITY, name=name))["meta-data"])["local-hostname"] == name

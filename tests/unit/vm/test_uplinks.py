@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import sys
 from dataclasses import replace
@@ -36,7 +35,7 @@ def route(target: str, link: str, via: str = "") -> RouteState:
     return RouteState(ip_network(target), via, link)
 
 
-@pytest.mark.skipif(shutil.which("nft") is None, reason="nft is not installed (apt: nftables)")
+@pytest.mark.heavy
 @pytest.mark.parametrize("networks", [[PROXY], [BRIDGED], [ROUTED], [PROXY, ROUTED, BRIDGED], []])
 def test_nft_accepts_the_rules(networks: Sequence[PublicNetwork]) -> None:
     """For each mode, for all modes, and for none. A second load gives the same rules."""
@@ -44,8 +43,6 @@ def test_nft_accepts_the_rules(networks: Sequence[PublicNetwork]) -> None:
     done = subprocess.run(
         ["unshare", "--net", "sh", "-c", script], input=rules(networks), capture_output=True, text=True, check=False
     )
-    if "unshare" in done.stderr:
-        pytest.skip("a network namespace needs root")
     assert done.stderr == ""
     first, _, second = done.stdout.partition("==\n")
     assert first == second
@@ -110,13 +107,11 @@ for target in (("203.0.113.10", 8080), ("203.0.113.6", 9), ("192.168.122.10", 80
 """
 
 
-@pytest.mark.skipif(shutil.which("nft") is None, reason="nft is not installed (apt: nftables)")
+@pytest.mark.heavy
 def test_forwarded_ports_and_later_addresses_work() -> None:
     """Ports that the host forwards to VMs behind NAT stay reachable, and so does an address that the interface gets later."""
     command = ["unshare", "--net", "--mount", "sh", "-c", FORWARDED_PORT, "sh", sys.executable]
     done = subprocess.run(command, input=rules([PROXY]), capture_output=True, text=True, check=False)
-    if "unshare" in done.stderr:
-        pytest.skip("a network namespace needs root")
     assert done.stderr == ""
     assert done.stdout.split("\n")[:2] == ["reached", "reached"]
 

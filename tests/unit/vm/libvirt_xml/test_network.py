@@ -6,6 +6,7 @@ from dataclasses import replace
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
+import libvirt
 import pytest
 from hypothesis import given
 
@@ -58,7 +59,7 @@ def test_each_mode_has_its_xml(declared: VirtualNetwork, facts: dict[str, str]) 
 @given(name=accepted(Name), bridge=accepted(Device))
 def test_libvirt_reads_the_names(name: str, bridge: str) -> None:
     """Each name that the settings accept is the name of one network, with its bridge."""
-    link = pytest.importorskip("libvirt").open("test:///default")
+    link = libvirt.open("test:///default")
     declared = VirtualNetwork(bridge=bridge, address=ip_address("10.0.0.1"))
     network = link.networkDefineXML(network_xml(name, declared, _PLAN, ()))
     assert (network.name(), network.bridgeName()) == (name, bridge)
