@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
     from tests.unit.scripted import Script
 
+USER_SETTINGS = ("XDG_STATE_HOME", "NORNIR_STACK_INVENTORY", "SSH_AUTH_SOCK", "FORCE_COLOR", "NO_COLOR")
+
 
 @pytest.fixture(autouse=True)
 def _secrets_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -31,11 +33,16 @@ def _secrets_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(autouse=True)
-def _own_records(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> None:
-    """Keep the records and copies of files that tests write on this machine out of /var/lib."""
-    records = tmp_path_factory.getbasetemp() / "host-records"  # mktemp would list the folders of all earlier tests
-    records.mkdir(exist_ok=True)
-    monkeypatch.setattr("nornir_stack.remote_files.files.HOST_FOLDER", mkdtemp(dir=records))
+def _own_machine(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Give each test its own home, host lock and records of files, and hide the settings of the user who runs it."""
+    machines = tmp_path_factory.getbasetemp() / "machines"  # mktemp would list the folders of all earlier tests
+    machines.mkdir(exist_ok=True)
+    home = mkdtemp(dir=machines)
+    monkeypatch.setenv("HOME", home)
+    monkeypatch.setattr("nornir_stack.execution.locks.HOST_LOCK", f"{home}/lock")
+    monkeypatch.setattr("nornir_stack.remote_files.files.HOST_FOLDER", mkdtemp(dir=machines))
+    for name in USER_SETTINGS:
+        monkeypatch.delenv(name, raising=False)
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from nornir.core import Nornir
-from nornir.core.configuration import Config, LoggingConfig
+from nornir.core.configuration import Config, LoggingConfig, RunnerConfig
 from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 from nornir.plugins.runners import ThreadedRunner
 
@@ -22,5 +22,6 @@ def fleet(roles: Mapping[str, list[str]], data: Mapping[str, dict[str, Any]] | N
             host = hosts.setdefault(name, Host(name, hostname=name, platform="local", groups=ParentGroups()))
             host.groups.append(groups[role])
             host.data.update((data or {}).get(name, {}))
-    config = Config(logging=LoggingConfig(enabled=False))
+    # By default, all configurations of Nornir share one dictionary of options.
+    config = Config(logging=LoggingConfig(enabled=False), runner=RunnerConfig(options={}))
     return Nornir(Inventory(hosts, groups, Defaults()), config, runner=ThreadedRunner())

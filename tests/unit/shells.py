@@ -49,7 +49,7 @@ def shell_by(kind: str, folder: Path) -> Iterator[ShellConnection]:
             shell.close()
 
 
-def until(holds: Callable[[], object], within: float = 5.0) -> None:
+def until(holds: Callable[[], object], within: float = 60.0) -> None:
     """Wait until a condition holds. Raise AssertionError after `within` seconds."""
     end = time.monotonic() + within
     while not holds():

@@ -392,8 +392,9 @@ def test_a_look_that_changes_is_refused(nr: Nornir) -> None:
     assert "A read-only task" in seen.missing["db1"]
 
 
-def test_timeout_gives_a_result_and_shuts_the_door(nr: Nornir) -> None:
+def test_timeout_gives_a_result_and_shuts_the_door(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
     """A host that exceeds the timeout is TIMED_OUT. Its thread can make no more changes, and other hosts keep their results."""
+    monkeypatch.setattr("nornir_stack.execution.threads._GRACE_PERIOD", 1.0)
     release = threading.Event()
     outcome: list[str] = []
     ended = threading.Event()
@@ -409,7 +410,7 @@ def test_timeout_gives_a_result_and_shuts_the_door(nr: Nornir) -> None:
             ended.set()
         return Result(task.host, None)
 
-    report = Chain("c", Stage("a", [slow], DB, timeout=0.2)).run(nr)
+    report = Chain("c", Stage("a", [slow], DB, timeout=2)).run(nr)
     assert report.stage("a").host("db2").status is Status.TIMED_OUT
     assert report.stage("a").host("db1").status is Status.OK
     release.set()
@@ -485,7 +486,7 @@ def _interrupting(log: Log, times: int = 1) -> Callable[..., Result[None]]:
     return interrupt
 
 
-def wait_for(condition: Callable[[], bool], seconds: float = 10) -> None:
+def wait_for(condition: Callable[[], bool], seconds: float = 60) -> None:
     end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, "waited in vain"

@@ -328,7 +328,8 @@ def test_modes_owners_and_folders_of_a_dry_run(run: Run, tmp_path: Path) -> None
     dry = run(build, dry_run=True)
     assert dry.value == ("directory 755", "directory 750", "regular file 640")
     real = run(build)
-    assert (real.value, real.changes, real.diff) == (dry.value, dry.changes, dry.diff)
+    assert (real.value, real.changes) == (dry.value, dry.changes)
+    assert real.diff.replace(f"owner {tmp_path.owner()}", "owner root") == dry.diff  # a dry run expects root as the owner
     assert run(build).changes == tuple(f"set {tmp_path}/a/b/file: mode {mode}" for mode in ("0600", "0640"))
 
 

@@ -19,6 +19,7 @@ from tests import ROOT
 pytestmark = pytest.mark.heavy
 
 _BUILD_SECONDS = 240
+_HOME = str(Path.home())  # the real one, which may have the address of a package index
 _DATA = ("templates", "lists", "rules", "dashboards")  # folders with files that are not modules
 
 
@@ -101,6 +102,7 @@ def copy_sources(source: Path) -> Path:
 
 def run(*argv: str, at: Path) -> str:
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}  # it would lead to the checkout
+    environment["HOME"] = _HOME
     done = subprocess.run(argv, cwd=at, env=environment, capture_output=True, text=True, check=False, timeout=_BUILD_SECONDS)
     assert done.returncode == 0, done.stderr
     return done.stdout

@@ -247,8 +247,8 @@ def test_an_escaped_secret_is_hidden(shown: str) -> None:
 
 def test_an_agent_of_a_command_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
     """Password stores start an agent at their first call, and some agents keep stderr open."""
-    monkeypatch.setattr("nornir_stack.secret._COMMAND_SECONDS", 4)
-    assert Secret("cmd:sh -c 'sleep 5 >/dev/null & echo sesame-open'").reveal() == "sesame-open"
+    monkeypatch.setattr("nornir_stack.secret._COMMAND_SECONDS", 20)
+    assert Secret("cmd:sh -c 'sleep 30 >/dev/null & echo sesame-open'").reveal() == "sesame-open"
 
 
 def test_a_pipe_serves_all_hosts() -> None:

@@ -68,9 +68,9 @@ def write_vm_files(root: Path, name: str, address: str, *, authorized: str, host
     for relative, (mode, text) in files.items():
         path = root / relative
         path.parent.mkdir(mode=0o700 if path.parent.name == ".ssh" else 0o755, parents=True, exist_ok=True)
-        path.touch(mode=mode)
-        path.chmod(mode)
+        path.touch(mode=0o600)
         path.write_text(text)
+        path.chmod(mode)
 
 
 def write_disk(root: Path, image: Path, *, free_mib: int) -> None:

@@ -401,7 +401,7 @@ def test_a_killed_run_is_shown_from_its_events(place: Path, capsys: pytest.Captu
 def test_a_locked_host_has_exit_code_4(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """The error and `lock show` name the owner of the lock. `lock break` releases the lock."""
     process = started("run", FORM, f"until={place / 'go'}")
-    until((place / "go.db1").exists, within=20)
+    until((place / "go.db1").exists)
     assert main(["run", FORM, "--wait", "0"]) == 4
     err = capsys.readouterr().err
     assert f"pid {process.pid} since " in err
@@ -441,8 +441,8 @@ def said(process: subprocess.Popen[str], wanted: str) -> None:
 def test_an_interrupted_run_has_exit_code_130(place: Path, number: signal.Signals) -> None:
     """After SIGINT, SIGTERM or SIGHUP, running steps finish and no other step starts. The report is printed and recorded."""
     process = started("run", FORM, f"until={place / 'go'}")
-    until((place / "go.db1").exists, within=20)
-    until((place / "go.db2").exists, within=20)
+    until((place / "go.db1").exists)
+    until((place / "go.db2").exists)
     process.send_signal(number)
     said(process, "Stopping after the running steps")
     (place / "go").touch()
@@ -540,13 +540,13 @@ def test_a_lost_terminal_does_not_lose_the_report(place: Path) -> None:
     words = program("run", FORM, f"until={place / 'go'}")
     process = subprocess.Popen(words, cwd=ROOT, env=env, stdin=worker, stdout=worker, stderr=worker)
     os.close(worker)
-    until((place / "go.db1").exists, within=20)
-    until((place / "go.db2").exists, within=20)
+    until((place / "go.db1").exists)
+    until((place / "go.db2").exists)
     os.close(controller)
     process.send_signal(signal.SIGHUP)
     process.send_signal(signal.SIGHUP)
     journal = next((place / "state").rglob("events.jsonl"))
-    until(lambda: '"interrupt"' in journal.read_text(), within=20)
+    until(lambda: '"interrupt"' in journal.read_text())
     (place / "go").touch()
     assert process.wait(timeout=30) != 0
     report = last_report(place)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -27,11 +26,10 @@ def sleep(task: Task) -> Result[None]:
 
 def test_a_task_ends_after_the_timeout(place: Path) -> None:
     """The command on the host ends, too."""
-    began = time.monotonic()
-    assert main(["run", f"{HERE}:sleep", "--limit", "db1", "--timeout", "0.3"]) == 1
-    assert time.monotonic() - began < 30
+    assert main(["run", f"{HERE}:sleep", "--limit", "db1", "--timeout", "2"]) == 1
     report = Report.from_json(max((place / "state").rglob("report.json")).read_text())
     assert report.hosts == {"db1": Status.TIMED_OUT}
+    assert "The command was ended." in report.stages[0].host("db1").error
 
 
 def test_forks_limit_the_hosts_that_work_at_the_same_time(place: Path) -> None:

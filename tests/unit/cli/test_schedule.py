@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -19,6 +18,7 @@ from nornir_stack.cli.registry import entries, find
 from nornir_stack.cli.schedule_files import Site, crontab_files, plan_files, systemd_files
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.common_keys import ScheduleData
+from nornir_stack.results import Report, Status
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -294,9 +294,9 @@ def test_a_job_ends_at_its_time_limit(
     """A task that hangs is aborted, and later steps do not start. The message says so."""
     monkeypatch.setattr(schedule, "_ABORT_SECONDS", 0.2)
     made_up_job(Step("run", FORM, (f"until={tmp_path}/never",)), Step("run", "tests.unit.made_up:broken"), timeout=1)
-    began = time.monotonic()
     assert main(["schedule", "run", "status"]) == 0
-    assert time.monotonic() - began < 10
+    (record,) = (tmp_path / "state").rglob("report.json")
+    assert Status.CANCELLED in Report.from_json(record.read_text()).hosts.values()
     assert "The job was stopped, because it did not end within 1.0 s." in capsys.readouterr().out
 
 

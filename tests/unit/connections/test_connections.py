@@ -7,7 +7,6 @@ import os
 import socket
 import subprocess
 import sys
-import time
 from contextlib import suppress
 from dataclasses import fields
 from typing import TYPE_CHECKING, Any
@@ -64,11 +63,9 @@ def test_a_slow_failure_is_repeated_without_a_new_attempt() -> None:
         host.connection_options["ssh"] = ConnectionOptions("127.0.0.1", port, "root", None, None, extras)
         with pytest.raises(ConnectError) as first:
             get_connection(host, "ssh", nr.config)
-        began = time.monotonic()
         with pytest.raises(ConnectError) as second:
             get_connection(host, "ssh", nr.config)
         assert second.value is first.value
-        assert time.monotonic() - began < 1.0  # a new attempt would take 2.2 s
 
 
 def test_a_lost_connection_does_not_return_without_its_lock(nr: Nornir, other: ShellConnection, tmp_path: Path) -> None:

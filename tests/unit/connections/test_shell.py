@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
 import threading
+from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
+from uuid import uuid4
 
 import pytest
 
@@ -41,6 +44,22 @@ pytestmark = pytest.mark.heavy
 def shell(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ShellConnection]:
     with shell_by(request.param, tmp_path_factory.mktemp("ssh")) as opened:
         yield opened
+
+
+@contextmanager
+def time_limit_after(file: Path) -> Iterator[None]:
+    """Let the time limit of the next command begin when this file has content. A slow machine then cannot end it too early."""
+    exchange = Session.exchange
+
+    def begin(session: Session, *args: Any) -> tuple[PendingReply, Reply]:
+        patch.undo()
+        begun = exchange(session, *args)
+        until(lambda: file.exists() and file.read_text("utf-8"))
+        return begun
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Session, "exchange", begin)
+        yield
 
 
 def answers(shell: ShellConnection) -> bool:
@@ -112,15 +131,14 @@ def test_ending_a_command_spares_older_processes(shell: ShellConnection, tmp_pat
     """A daemon of an earlier command keeps running, and so do the processes that it starts."""
     script = """
         cd "$1"
-        { >up; until [ -e flag ]; do sleep 0.05; done; >began; sleep 600; :; } >/dev/null 2>&1 &
+        { >up; until [ -e flag ]; do sleep 0.05; done; echo x >began; sleep 600; :; } >/dev/null 2>&1 &
         until [ -e up ]; do sleep 0.05; done
         echo $! $PPID
     """
     pid, same = map(int, shell.run(sh(script, str(tmp_path)), timeout=10).text.split())
     assert int(shell.run(sh("echo $PPID"), timeout=10).text) == same
-    with pytest.raises(TimedOutError, match="and was ended"):
-        shell.run(sh('cd "$1"; >flag; until [ -e began ]; do sleep 0.05; done; sleep 60 & sleep 61', str(tmp_path)), timeout=4)
-    assert (tmp_path / "began").exists()
+    with time_limit_after(tmp_path / "began"), pytest.raises(TimedOutError, match="and was ended"):
+        shell.run(sh('cd "$1"; >flag; sleep 60 & sleep 61', str(tmp_path)), timeout=0.3)
     with pytest.raises(TimedOutError, match="and was ended"):
         shell.run(sh("sleep 60", stdin="x" * (INLINE_STDIN + 1)), timeout=0.2)
     assert runs(pid)
@@ -149,12 +167,13 @@ def test_stdin_arrives_byte_for_byte(shell: ShellConnection, size: int) -> None:
 
 
 @pytest.mark.parametrize("size", [100, INLINE_STDIN + 1, 5_000_000])
-def test_stdin_that_is_not_read_does_not_reach_the_shell(shell: ShellConnection, size: int) -> None:
+def test_stdin_that_is_not_read_does_not_reach_the_shell(shell: ShellConnection, size: int, tmp_path: Path) -> None:
     """The shell would run it as commands."""
-    assert shell.run(Command(("true",), b"touch /tmp/poisoned; exit\n" * (size // 26 + 1)), timeout=60).exit_code == 0
+    line = f"touch {tmp_path}/poisoned; exit\n".encode()
+    assert shell.run(Command(("true",), line * (size // len(line) + 1)), timeout=60).exit_code == 0
     assert shell.run(sh("head -c 3; exit 5", stdin=b"abcdef" * size), timeout=60).out == b"abc"
     assert answers(shell)
-    assert not Path("/tmp/poisoned").exists()  # noqa: S108  the file must not exist
+    assert not (tmp_path / "poisoned").exists()
 
 
 def test_a_secret_in_stdin_is_in_no_process_list(shell: ShellConnection) -> None:
@@ -206,7 +225,7 @@ def test_the_environment_does_not_depend_on_the_login(monkeypatch: pytest.Monkey
 def test_timeout_ends_the_command_and_not_the_connection(shell: ShellConnection, tmp_path: Path, script: str) -> None:
     """The error names the command. All of its processes have ended."""
     pids = tmp_path / "pids"
-    with pytest.raises(TimedOutError, match="sleep 60"):
+    with time_limit_after(pids), pytest.raises(TimedOutError, match="sleep 60"):
         shell.run(sh(f"echo $$ >{pids}; {script}"), timeout=0.3)
     assert not runs(int(pids.read_text("utf-8")))
     assert answers(shell)
@@ -216,7 +235,7 @@ def test_timeout_ends_the_command_and_not_the_connection(shell: ShellConnection,
 def test_a_timeout_ends_other_process_groups_too(shell: ShellConnection, tmp_path: Path) -> None:
     """A process that left the group but not the session is ended."""
     pid = tmp_path / "pid"
-    with pytest.raises(TimedOutError):
+    with time_limit_after(pid), pytest.raises(TimedOutError):
         shell.run(sh(f"set -m; sleep 60 & echo $! >{pid}; wait"), timeout=0.3)
     assert not runs(int(pid.read_text("utf-8")))
     assert answers(shell)
@@ -380,17 +399,16 @@ def test_a_command_that_could_not_be_ended_may_still_run(monkeypatch: pytest.Mon
 
     monkeypatch.setattr("nornir_stack.connections.shell.connection.Session", none)
     monkeypatch.setattr("nornir_stack.connections.shell.connection._LAST_OUTPUT_SECONDS", 0.1)
-    if kind == "interrupt":
-        threading.Timer(0.2, shell.interrupt).start()
+    before = shell.interrupt if kind == "interrupt" else None
     kinds = {"timeout": TimedOutError, "interrupt": CancelledError}
     with pytest.raises(kinds[kind], match="could not be ended and may still run on the host"):
-        shell.run(command("sleep", "2"), timeout=0.1 if kind == "timeout" else 10)
+        shell.run(command("sleep", "30"), timeout=0.1 if kind == "timeout" else 60, before=before)
     shell.close()
 
 
 @pytest.mark.parametrize(("error", "told"), [(SecretError, TimedOutError), (KeyboardInterrupt, KeyboardInterrupt)])
 def test_late_output_of_a_timed_out_command_is_dropped(
-    monkeypatch: pytest.MonkeyPatch, error: type[BaseException], told: type[BaseException]
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, error: type[BaseException], told: type[BaseException]
 ) -> None:
     """The output is also dropped if sudo's password cannot be read again, and after a second Ctrl-C."""
     shell = ShellConnection(LocalTransport())
@@ -402,8 +420,9 @@ def test_late_output_of_a_timed_out_command_is_dropped(
         broken.setattr("nornir_stack.connections.shell.connection.Session", none)
         broken.setattr("nornir_stack.connections.shell.connection._LAST_OUTPUT_SECONDS", 0.1)
         with pytest.raises(told):
-            shell.run(sh("sleep 0.5; echo first"), timeout=0.1)
-    assert shell.run(sh("sleep 0.5; echo second"), timeout=10).out == b"second\n"
+            shell.run(sh(f"until [ -e {tmp_path}/go ]; do sleep 0.05; done; echo first; >{tmp_path}/printed"), timeout=0.1)
+    second = f"cd {tmp_path}; >go; until [ -e printed ]; do sleep 0.05; done; echo second"
+    assert shell.run(sh(second), timeout=60).out == b"second\n"
     shell.close()
 
 
@@ -420,9 +439,18 @@ class UserTransport(LocalTransport):
         return super().start(line.replace("exec sh'", f"exec setpriv --reuid {self._uid} sh'"), received, ended)
 
 
-def test_each_unprivileged_user_has_another_lock_file(tmp_path: Path) -> None:
+@pytest.fixture
+def lock_name() -> Iterator[str]:
+    """Return a name that no other run uses, and delete the folders that shells create for it in /tmp."""
+    name = f"nornir-stack-test-{uuid4().hex}"
+    yield name
+    subprocess.run(["rm", "-rf", f"/tmp/{name}-1001", f"/tmp/{name}-1002"], check=True)  # noqa: S108  the shell's folders
+
+
+@pytest.mark.heavy
+def test_each_unprivileged_user_has_another_lock_file(lock_name: str) -> None:
     """One user's shells exclude each other. The file of one user does not lock out the next one."""
-    path = f"/run/lock/{tmp_path.parent.name}-{tmp_path.name}"
+    path = f"/run/lock/{lock_name}"
     ann, again, bob = (ShellConnection(UserTransport(uid)) for uid in (1001, 1001, 1002))
     ann.lock(path, "ann")
     with pytest.raises(LockedError, match="ann"):
@@ -436,14 +464,15 @@ def test_each_unprivileged_user_has_another_lock_file(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["link", "other owner", "writable"])
-def test_the_lock_of_a_user_is_in_a_private_folder(tmp_path: Path, kind: str) -> None:
+@pytest.mark.heavy
+def test_the_lock_of_a_user_is_in_a_private_folder(tmp_path: Path, lock_name: str, kind: str) -> None:
     """Another user could put a link at the path in /tmp. Then the lock would overwrite, and `lock break` delete, its target."""
-    name, target = f"{tmp_path.parent.name}-{tmp_path.name}", tmp_path / "target"
+    target = tmp_path / "target"
     target.mkdir()
     (target / "lock").write_text("precious")
     for path in (target, target / "lock"):
         os.chown(path, 1001, 1001)
-    folder = Path("/tmp") / f"{name}-1001"  # noqa: S108  the folder that the shell uses
+    folder = Path("/tmp") / f"{lock_name}-1001"  # noqa: S108  the folder that the shell uses
     if kind == "link":
         folder.symlink_to(target)
     else:
@@ -452,11 +481,10 @@ def test_the_lock_of_a_user_is_in_a_private_folder(tmp_path: Path, kind: str) ->
         folder.chmod(0o777)
     shell = ShellConnection(UserTransport(1001))
     with pytest.raises(ConnectError, match="not a folder that only this user can write"):
-        shell.lock(f"/run/lock/{name}", "ann")
-    assert shell.break_lock(f"/run/lock/{name}") == ""
+        shell.lock(f"/run/lock/{lock_name}", "ann")
+    assert shell.break_lock(f"/run/lock/{lock_name}") == ""
     assert (target / "lock").read_text() == "precious"
     shell.close()
-    folder.unlink() if kind == "link" else folder.rmdir()
 
 
 @pytest.fixture

@@ -99,7 +99,7 @@ def test_a_command_that_cannot_be_interrupted(monkeypatch: pytest.MonkeyPatch) -
         if task.host.name == "db2":
             release.wait(30)
 
-    found = run(hang, lambda: Deadline(deadline=time.monotonic() + 0.1))
+    found = run(hang, lambda: Deadline(deadline=time.monotonic() + 2))
     release.set()
     assert [found[name].failed for name in HOSTS] == [False, True, False]
     assert isinstance(found["db2"][0].exception, TimedOutError)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import subprocess
 import threading
-import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -44,6 +43,8 @@ from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_recover import HELD
 from tests.unit.galera.test_rolling_restart import WELL
+from tests.unit.readers import read
+from tests.unit.shells import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -247,7 +248,7 @@ def test_age_of_an_sst(shell: str, tmp_path: Path) -> None:
     (program := tmp_path / "wsrep_sst_rsync").write_text("#!/bin/sh\nread -r line\n")
     program.chmod(0o755)
     with subprocess.Popen([program], stdin=subprocess.PIPE) as running:
-        time.sleep(1.2)  # ages are whole seconds, so there is no condition to wait for
+        until(lambda: int(read("ps", "-o", "etimes=", "-p", str(running.pid))) >= 1)
         words = (str(tmp_path), "mariadb", str(program), "no-backup.service")
         done = subprocess.run([shell, "-c", _SCRIPT, "sh", *words], capture_output=True, text=True, check=True)
         running.communicate(b"\n")

@@ -52,7 +52,6 @@ def called(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(session, "PRELUDE", prelude)
     monkeypatch.setattr(runs, "get_topology", lambda _inventory: None)
     monkeypatch.setattr(runs, "_PAUSE", 0.01)
-    monkeypatch.setattr(runs, "_REPORT_SECONDS", 0.5)
     return tmp_path / "called"
 
 
@@ -85,6 +84,7 @@ def test_the_scheduler_adds_the_node_at_the_same_moment(called: Path, monkeypatc
 
 def test_a_node_that_is_not_added_to_the_cell(called: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A node that is not added is an error. A stopped node delays nothing, and a dry run does not wait."""
+    monkeypatch.setattr(runs, "_REPORT_SECONDS", 0.5)
     silent = ComputeHosts(ALIVE, frozenset(), frozenset())
     plan = run(Nova(called, silent), monkeypatch, dry_run=True)
     assert plan.changed == ("s c1: add n1 to Nova's cell",)
