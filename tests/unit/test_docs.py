@@ -32,7 +32,6 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-pytestmark = pytest.mark.heavy
 
 PAGES = sorted([ROOT / "README.md", ROOT / "SECURITY.md", *(ROOT / "docs").rglob("*.md")])
 NOTEBOOK = ROOT / "docs/explanation/cloud-of-2015.md"

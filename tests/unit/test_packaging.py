@@ -16,8 +16,6 @@ from packaging.requirements import Requirement
 
 from tests import ROOT
 
-pytestmark = pytest.mark.heavy
-
 _BUILD_SECONDS = 240
 _HOME = str(Path.home())  # the real one, which may have the address of a package index
 _DATA = ("templates", "lists", "rules", "dashboards")  # folders with files that are not modules
@@ -108,6 +106,7 @@ def run(*argv: str, at: Path) -> str:
     return done.stdout
 
 
+@pytest.mark.heavy
 def test_the_wheel_has_every_file_of_the_packages(wheel: Path) -> None:
     """The wheel has all modules, templates and the typing marker, each once. It has no tests."""
     expected = {
@@ -120,6 +119,7 @@ def test_the_wheel_has_every_file_of_the_packages(wheel: Path) -> None:
     assert sorted(found) == sorted(expected)
 
 
+@pytest.mark.heavy
 def test_the_wheel_works_away_from_the_checkout(wheel: Path, tmp_path: Path) -> None:
     """In a separate environment, the installed package imports its tasks, lists all chains, and has the templates of `init`."""
     run(sys.executable, "-m", "venv", "--without-pip", str(tmp_path / "venv"), at=tmp_path)
@@ -141,6 +141,7 @@ def test_the_wheel_works_away_from_the_checkout(wheel: Path, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("has_link", [True, False])
+@pytest.mark.heavy
 def test_editors_find_an_editable_install(tmp_path: Path, has_link: bool) -> None:
     """They read paths in .pth files, but do not run import hooks. A clone without links works, but only Python finds its modules."""
     source = copy_sources(tmp_path / "source")

@@ -167,7 +167,6 @@ def test_a_survey_is_a_mapping() -> None:
     assert dataclasses.replace(SURVEY, answers={"db1": Member("Donor")})["db1"] == Member("Donor")
 
 
-@pytest.mark.heavy
 def test_a_survey_becomes_a_table_of_pandas() -> None:
     """Each field is a column. An answer without fields is in the column `value`."""
     assert SURVEY.to_pandas().to_csv() == "host,state\ndb1,Synced\ndb2,Joined\n"

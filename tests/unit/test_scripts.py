@@ -15,8 +15,6 @@ from tests import ROOT
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
-
 
 @pytest.mark.parametrize("program", sorted((ROOT / "scripts" / "maintenance").glob("*.py")), ids=lambda path: path.stem)
 def test_maintenance_programs(program: Path, tmp_path: Path) -> None:

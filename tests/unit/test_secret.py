@@ -208,7 +208,6 @@ def test_what_nornir_logs_of_a_task_that_failed_is_masked(caplog: pytest.LogCapt
     assert VALUE not in caplog.text
 
 
-@pytest.mark.heavy
 def test_a_command_leaves_stdin_to_the_caller() -> None:
     """A command that reads stdin, as ssh does, does not take the remaining lines of a `while read` loop."""
     code = "from nornir_stack.secret import Secret; Secret('cmd:sh -c \"cat; echo sesame-open\"').reveal(); print(input())"

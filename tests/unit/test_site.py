@@ -16,11 +16,11 @@ from tests import ROOT
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
 
 REFERENCE = ROOT / "docs/reference"
 
 
+@pytest.mark.heavy
 def test_the_site_builds(tmp_path: Path) -> None:
     """The strict build finds no broken link, no page loads anything from elsewhere, and notebooks have their outputs."""
     shutil.copytree(ROOT / "docs", tmp_path / "docs")

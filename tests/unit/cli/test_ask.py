@@ -7,7 +7,6 @@ import pty
 import subprocess
 from typing import TYPE_CHECKING
 
-import pytest
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
 from nornir_stack.cli.main import main
@@ -18,9 +17,10 @@ from tests.unit.cli.test_cli import FORM, program
 if TYPE_CHECKING:
     from pathlib import Path
 
+    import pytest
+
     from nornir_stack.results import Result
 
-pytestmark = pytest.mark.heavy
 HERE = "tests.unit.cli.test_ask"
 
 

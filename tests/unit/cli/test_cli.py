@@ -34,7 +34,6 @@ from tests.unit.shells import until
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-pytestmark = pytest.mark.heavy
 
 FORM = "tests.unit.made_up:form"
 TOUCH = "tests.unit.made_up:touch"

@@ -17,8 +17,6 @@ from tests import ROOT
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
-
 
 @pytest.mark.parametrize(
     ("line", "wanted"),

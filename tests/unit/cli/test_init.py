@@ -17,7 +17,6 @@ from nornir_stack.inventory import load
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
 
 FILES = [
     *(".vscode/settings.json", "cron.d/nornir-stack-my-cloud", "explore.ipynb", "inventory/.schema.json"),

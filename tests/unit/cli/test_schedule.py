@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from argparse import Namespace
     from collections.abc import Callable, Mapping
 
-pytestmark = pytest.mark.heavy
 
 SITE = Site(Path("/srv/cloud/inventory"), "ops", "/opt/nornir-stack/bin/nornir-stack")
 ODD = Site(Path("/srv/my 100% $cloud/inventory"), "ops", "/usr/bin/true")
@@ -130,6 +129,7 @@ def test_chains_of_jobs_exist(step: Step) -> None:
 
 
 @pytest.mark.parametrize("site", [SITE, ODD], ids=["plain", "odd"])
+@pytest.mark.heavy
 def test_systemd_accepts_the_units(site: Site, tmp_path: Path) -> None:
     """`systemd-analyze verify` and `calendar` find nothing wrong, also with special characters in the path."""
     folder = tmp_path / "units"

@@ -37,8 +37,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.local import LocalProcess
 
-pytestmark = pytest.mark.heavy
-
 
 @pytest.fixture(scope="module", params=KINDS)
 def shell(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ShellConnection]:

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.shell.connection import ShellConnection
 
-pytestmark = pytest.mark.heavy
 MARK = nonce()
 LIVE = settings(max_examples=40, deadline=None, suppress_health_check=list(HealthCheck), derandomize=False)
 

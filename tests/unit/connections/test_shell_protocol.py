@@ -15,7 +15,6 @@ from nornir_stack.secret import reveal
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
 
 SHELLS = (["dash"], ["bash", "--posix"])
 

@@ -42,8 +42,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.shell.connection import ShellConnection
 
-pytestmark = pytest.mark.heavy
-
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[SshServer]:

@@ -49,7 +49,6 @@ def hosts_with(*names: str, workers: int = 1) -> Nornir:
     return nr
 
 
-@pytest.mark.heavy
 def test_dead_hosts_do_not_hold_back_others(tmp_path: Path) -> None:
     """One host works at a time, and the last one answers while three before it still wait for their TCP connections."""
     register_connections()

@@ -14,7 +14,6 @@ from tests import ROOT
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
 
 SCRIPT = """
 import os, signal, sys, threading

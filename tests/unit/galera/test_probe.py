@@ -38,7 +38,6 @@ from nornir_stack.tasks.galera.planning.member import (
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
 
 UUID = "d3124bc8-1605-11e4-aa3d-ab44303c044a"
 OTHER = "47bbe2e2-1606-11e4-8593-2a6d8335bc79"

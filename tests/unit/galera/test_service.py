@@ -23,7 +23,6 @@ from tests.unit.shells import runs, until
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
 
 SHELLS = ("dash", "bash")
 

@@ -115,7 +115,6 @@ def test_open_runs_tasks_and_writes_no_log(tmp_path: Path, monkeypatch: pytest.M
     assert sorted(path.name for path in tmp_path.iterdir()) == sorted(f"{name}.yaml" for name in FILES)
 
 
-@pytest.mark.heavy
 def test_open_imports_no_connection_plugin() -> None:
     """The import of netmiko's plugin takes half a second. InitNornir still works afterwards."""
     script = (

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.validation import DataPath
 
-pytestmark = pytest.mark.heavy
 
 FILES = ("hosts", "groups", "defaults")
 CASES = {path.stem: YAML(typ="safe").load(path) for path in sorted((CASES_DIR / "inventory").glob("*.yaml"))}

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     Asked = list[tuple[str, str]]
 
 # openstacksdk warns about deprecated calls in its own code
-pytestmark = [pytest.mark.heavy, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+pytestmark = pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")
 
 
 class Server(BaseHTTPRequestHandler):

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from tests.unit.openstack.pretend_cloud import State
 
 # openstacksdk warns about deprecated calls in its own code
-pytestmark = [pytest.mark.heavy, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+pytestmark = pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")
 CLOUD = role("cloud")
 
 

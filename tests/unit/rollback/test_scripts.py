@@ -18,7 +18,6 @@ from tests import CASES_DIR
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.heavy
 
 NETWORK = scripts._read("network_state")
 WORDS = st.text(alphabet=st.characters(blacklist_categories=["Cs"], blacklist_characters="\0"), max_size=20)

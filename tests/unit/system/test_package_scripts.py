@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.commands import Command
 
-pytestmark = pytest.mark.heavy
 
 # `installed` has a line `NAME SOURCE` for each package. The first call of apt-get or dnf finds a lock.
 STUBS = {
@@ -138,9 +137,8 @@ def refresh(tmp_path: Path) -> Callable[..., subprocess.CompletedProcess[str]]:
     options = {"Dir::Etc": tmp_path / "etc", "Dir::State::lists": tmp_path / "lists", "Dir::Cache": tmp_path / "cache"}
     options["Dir::State::status"] = tmp_path / "status"
     config = tmp_path / "apt.conf"
-    config.write_text(
-        "".join(f'{key} "{value}";\n' for key, value in options.items()) + 'APT::Sandbox::User "root";\nAcquire::Retries "0";\n'
-    )
+    others = {"APT::Sandbox::User": "root", "Acquire::Retries::Delay": "false"}
+    config.write_text("".join(f'{key} "{value}";\n' for key, value in (options | others).items()))
 
     def run_refresh(*sources: str, required: tuple[str, ...] = ()) -> subprocess.CompletedProcess[str]:
         (tmp_path / "etc/sources.list").write_text("".join(f"deb {source}\n" for source in sources))

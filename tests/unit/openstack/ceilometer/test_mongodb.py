@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from nornir_stack.chain import BoundTask
     from nornir_stack.results import Report
 
-pytestmark = pytest.mark.heavy
 
 HELLO = {"ok": 1, "maxWireVersion": 21, "minWireVersion": 0, "isWritablePrimary": True, "maxBsonObjectSize": 1 << 24}
 
