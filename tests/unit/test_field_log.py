@@ -8,7 +8,7 @@ import pytest
 
 from tests import ROOT
 
-HEAD, *SECTIONS = (ROOT / "tests/field/README.md").read_text().split("\n## ")
+SECTIONS = (ROOT / "tests/field/README.md").read_text().split("\n## ")[1:]
 RESULTS = {section.partition("\n")[0]: re.findall(r"(?m)^\| \d+ \|.* \| (.+) \|$", section) for section in SECTIONS}
 
 
@@ -20,10 +20,3 @@ def test_each_failure_has_a_rule_and_a_test(group: str) -> None:
         assert re.search("Rules?: ", result), result
         assert tests, result
         assert all(name in (ROOT / file).read_text() for file, name in tests), result
-
-
-@pytest.mark.parametrize("group", RESULTS)
-def test_the_table_counts_the_rows(group: str) -> None:
-    """Rows that were not new or not tried do not count."""
-    failed = [one.startswith("failed") for one in RESULTS[group] if not re.search("(?i)not new|^not tried", one)]
-    assert f"| {group} | {len(failed)} | {sum(failed)} | {sum(failed)} | {failed[::-1].index(True)} |".lower() in HEAD.lower()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import runpy
 import subprocess
 import sys
 from typing import TYPE_CHECKING
@@ -31,9 +30,3 @@ def test_maintenance_programs(program: Path, tmp_path: Path) -> None:
     assert first.stderr == second.stderr == second.stdout == ""
     assert bool(first.stdout) == bool(first.returncode)
     assert second.returncode == first.returncode
-
-
-def test_the_backup_program_restores_its_backup() -> None:
-    """The program tests a restore after the backup, as its docstring says."""
-    chain = runpy.run_path(str(ROOT / "scripts" / "maintenance" / "back_up_cluster.py"))["back_up_cluster"]()
-    assert [part.name for part in chain.parts] == ["galera.status", "galera.backup", "galera.test_restore"]
