@@ -1,6 +1,6 @@
 """Write the reference pages from docstrings, settings classes and test cases: python scripts/reference.py [FOLDER].
 
-scripts/docs runs this first. tests/unit/test_site.py fails if a page is not up to date.
+scripts/docs runs this first. tests/unit/test_docs_site.py fails if a page is not up to date.
 """
 
 from __future__ import annotations

@@ -38,14 +38,14 @@ if TYPE_CHECKING:
 
 PACKAGE = "nornir_stack.tasks.galera"
 PAGE = Path(__file__).parent / "mutation.md"
-DECIDED = ("plan", "edge_cases", "health", "recover", "interruptions")
+DECIDED = ("planning_plan", "planning_cases", "health", "recover", "interruptions")
 # A module's tests, those first that are likeliest to fail soon; "states" is a sample of all states.
 RULES = {
-    "member": ("member", "edge_cases", "health", "probe", "states"),
+    "member": ("member", "planning_cases", "health", "probe", "states"),
     "probe": ("probe_parser", "probe"),
     "plan": DECIDED,
     "components": (*DECIDED, "alive", "states"),
-    "health": ("health", "edge_cases", "recover", "rolling_restart", "interruptions", "states"),
+    "health": ("health", "planning_cases", "recover", "rolling_restart", "interruptions", "states"),
     "divergence": (*DECIDED, "states"),
     "bootstrap": (*DECIDED, "states"),
     "recovery": (*DECIDED, "states"),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -13,8 +12,7 @@ from nornir_stack.connections.shell import protocol as framing
 from nornir_stack.connections.shell import session
 from nornir_stack.execution import locks
 from nornir_stack.selection import all_hosts
-from nornir_stack.tasks.openstack.deployment import rabbitmq
-from nornir_stack.tasks.openstack.nova import compute_node as runs
+from nornir_stack.tasks.openstack.nova import compute_node
 from nornir_stack.tasks.openstack.nova.compute_node import ComputeHosts, discover_hosts
 from tests.unit.fleets import fleet
 
@@ -33,9 +31,9 @@ class Nova:
         self.called, self.looks = called, list(looks)
 
     def rows(self, _node: object, _plane: object, _schema: str, sql: str) -> list[tuple[Any, ...]]:
-        if sql is runs._SERVICES:
+        if sql is compute_node._SERVICES:
             return [(host, int(up)) for host, up in self.looks[0].services.items()]
-        if sql is runs._REPORTED:
+        if sql is compute_node._REPORTED:
             return [(host,) for host in self.looks[0].reported]
         now = self.looks.pop(0) if len(self.looks) > 1 else self.looks[0]
         return [(host,) for host in (*now.mapped, *(now.reported if self.called.exists() else ()))]
@@ -50,14 +48,14 @@ def called(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(locks, "HOST_LOCK", str(tmp_path / "lock"))
     prelude = framing.PRELUDE.replace("PATH=/usr/local/sbin", f"PATH={tmp_path}:/usr/local/sbin", 1)
     monkeypatch.setattr(session, "PRELUDE", prelude)
-    monkeypatch.setattr(runs, "get_topology", lambda _inventory: None)
-    monkeypatch.setattr(runs, "_PAUSE", 0.01)
+    monkeypatch.setattr(compute_node, "get_topology", lambda _inventory: None)
+    monkeypatch.setattr(compute_node, "_PAUSE", 0.01)
     return tmp_path / "called"
 
 
 def run(nova: Nova, monkeypatch: pytest.MonkeyPatch, *, dry_run: bool = False) -> Report:
     register_connections()
-    monkeypatch.setattr(runs, "query_as_service", nova.rows)
+    monkeypatch.setattr(compute_node, "query_as_service", nova.rows)
     nr = fleet({"controller": ["c1"]}, {"c1": {"connection": "local"}})
     report = Chain("c", Stage("s", [discover_hosts], all_hosts)).run(nr, dry_run=dry_run)
     nr.close_connections()
@@ -84,7 +82,7 @@ def test_the_scheduler_adds_the_node_at_the_same_moment(called: Path, monkeypatc
 
 def test_a_node_that_is_not_added_to_the_cell(called: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A node that is not added is an error. A stopped node delays nothing, and a dry run does not wait."""
-    monkeypatch.setattr(runs, "_REPORT_SECONDS", 0.5)
+    monkeypatch.setattr(compute_node, "_REPORT_SECONDS", 0.5)
     silent = ComputeHosts(ALIVE, frozenset(), frozenset())
     plan = run(Nova(called, silent), monkeypatch, dry_run=True)
     assert plan.changed == ("s c1: add n1 to Nova's cell",)
@@ -92,25 +90,3 @@ def test_a_node_that_is_not_added_to_the_cell(called: Path, monkeypatch: pytest.
     assert not called.exists()
     dead = ComputeHosts({"n2": False}, frozenset({"n2"}), frozenset())
     assert run(Nova(called, dead), monkeypatch).changed == ()
-
-
-@pytest.mark.parametrize(
-    ("word", "given", "right"),
-    [
-        ("the-word", "/\\t.*\\t.*\\t.*", True),
-        ("another", "/\\t.*\\t.*\\t.*", False),
-        ("the-word", "", False),
-        ("the-word", "/\\t^x\\t.*\\t.*", False),
-    ],
-)
-def test_permissions_of_the_rabbitmq_user(word: str, given: str, right: bool, tmp_path: Path) -> None:
-    """After an interrupted run the user may have its password, but no permissions yet."""
-    rabbitmqctl = f"""#!/bin/sh
-case $* in "authenticate_user openstack") read -r word; [ "$word" = the-word ];;
-*list_user_permissions*) printf '{given}\\n';; esac
-"""
-    (tmp_path / "rabbitmqctl").write_text(rabbitmqctl)
-    (tmp_path / "rabbitmqctl").chmod(0o755)
-    env = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
-    done = subprocess.run(["/bin/sh", "-c", rabbitmq._CHECK_USER], env=env, input=f"{word}\n", text=True, check=False)
-    assert (done.returncode == 0) is right

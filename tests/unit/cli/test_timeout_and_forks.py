@@ -14,7 +14,7 @@ from nornir_stack.results import Report, Result, Status
 if TYPE_CHECKING:
     from pathlib import Path
 
-HERE = "tests.unit.cli.test_limits"
+HERE = "tests.unit.cli.test_timeout_and_forks"
 
 
 def sleep(task: Task) -> Result[None]:
