@@ -414,11 +414,12 @@ def test_late_output_of_a_timed_out_command_is_dropped(
     def none(*_: object) -> Session:
         raise error
 
+    first = f"cd {tmp_path}; echo x >begun; trap '' PIPE; until [ -e go ]; do sleep 0.05; done; echo first; >printed"
     with monkeypatch.context() as broken:
         broken.setattr("nornir_stack.connections.shell.connection.Session", none)
         broken.setattr("nornir_stack.connections.shell.connection._LAST_OUTPUT_SECONDS", 0.1)
-        with pytest.raises(told):
-            shell.run(sh(f"until [ -e {tmp_path}/go ]; do sleep 0.05; done; echo first; >{tmp_path}/printed"), timeout=0.1)
+        with time_limit_after(tmp_path / "begun"), pytest.raises(told):
+            shell.run(sh(first), timeout=0.1)
     second = f"cd {tmp_path}; >go; until [ -e printed ]; do sleep 0.05; done; echo second"
     assert shell.run(sh(second), timeout=60).out == b"second\n"
     shell.close()
