@@ -81,6 +81,7 @@ def test_cleaning_up_removes_only_the_hosts_own_link(monkeypatch: pytest.MonkeyP
 
     monkeypatch.setattr(container, "run", run)
     monkeypatch.setattr(machine, "has_systemd", lambda: True)
+    monkeypatch.setattr(machine, "remove", lambda _: None)
     nodes = tuple(HostSpec(name, f"10.99.0.1{number}/24") for number, name in enumerate(("control", "control2")))
     lab = Lab(LabSpec("unit", IPv4Network("10.99.0.0/24"), nodes))
     for node in lab.hosts.values():

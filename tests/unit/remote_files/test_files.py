@@ -96,7 +96,7 @@ def test_no_copy_means_no_change(tmp_path: Path) -> None:
     """If the copy of the old file fails, for example on a full disk, the file does not change."""
     path = tmp_path / "a"
     path.write_text("precious")
-    Path(read(path).store).mkdir(exist_ok=True)
+    Path(read(path).store).mkdir(parents=True, exist_ok=True)
     (Path(read(path).store) / "replaced").write_text("not a folder")
     assert write(path, b"new").returncode != 0
     assert path.read_text() == "precious"

@@ -133,6 +133,7 @@ def test_a_partial_report_knows_what_hosts_do_now() -> None:
 CELL = """
 from nornir_stack import Chain, Node, Stage, all_hosts
 from nornir_stack.connections.plugins import register_connections
+from nornir_stack.execution import locks
 from tests.unit.fleets import fleet
 
 def work(task):
@@ -144,6 +145,7 @@ def pressed(event):
     if event.kind == "interrupt":
         open("{0}/pressed", "w").close()
 
+locks.HOST_LOCK = "{0}/lock"
 register_connections()
 nr = fleet(dict(db=["one"]), dict(one=dict(connection="local")))
 Chain("trial", Stage("first", [work], all_hosts), Stage("second", [work], all_hosts)).run(nr, listeners=[pressed])
