@@ -60,6 +60,7 @@ def test_the_script_fails_if_a_host_does_not_answer(folder: Path) -> None:
     assert "gone: no answer: " in done.stdout
 
 
+@pytest.mark.heavy  # the health check lets apt simulate an upgrade for each host
 def test_the_notebook_runs(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each cell runs without an error."""
     monkeypatch.chdir(folder)
