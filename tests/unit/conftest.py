@@ -81,7 +81,7 @@ def dask_settings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "both_runners" in metafunc.fixturenames and metafunc.config.getoption("campaign"):
-        metafunc.parametrize("both_runners", ["threads", pytest.param("dask", marks=pytest.mark.heavy)], indirect=True)
+        metafunc.parametrize("both_runners", ["threads", pytest.param("dask", marks=pytest.mark.campaign)], indirect=True)
 
 
 @pytest.fixture
