@@ -75,11 +75,12 @@ def plan_encryption(survey: Survey[ConversionState]) -> Chain:
     """Plan the first restart of each member that does not encrypt yet.
 
     Raises:
-        RefusedError: The cluster is not healthy, or the certificates of the operator have problems.
+        RefusedError: A host does not answer, the cluster is not healthy, or the certificates of the operator have problems.
     """
     members = {host: one for host, one in survey.items() if one.tls}
     plain = [host for host, one in members.items() if one.tls and not one.tls.encrypted]
     if not plain:
+        survey.require_all()  # a member without an answer may not encrypt
         return Chain("no change", reasons=["All members encrypt replication traffic."])
     restarts = _restart_chains(survey, plain)
     if problems := certificate_problems(Survey({host: one.tls for host, one in members.items() if one.tls})):

@@ -1,0 +1,92 @@
+"""`galera.enable_tls`, and the certificates of the library, on scripted hosts."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack.tasks.galera.add_member import add_member
+from nornir_stack.tasks.galera.enable_tls import enable_tls
+from nornir_stack.tasks.galera.rolling_restart import rolling_restart
+from nornir_stack.tasks.galera.settings import LIBRARY_TLS
+from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, AUTHORITY
+from nornir_stack.tasks.galera.tls_check import check_tls
+from tests.unit.galera.model_cluster import restarted
+
+if TYPE_CHECKING:
+    from tests.unit.galera.model_cluster import NewCluster
+
+
+TWO = ("synced A 9", "synced A 9")
+FILES = {"ca": "/etc/ca.pem", "cert": "/etc/db.pem", "private_key": "/etc/db.key"}
+
+
+def test_a_conversion(galera: NewCluster) -> None:
+    """Each member restarts twice, and can connect to the others at all times. A second run changes nothing."""
+    cluster = galera(*TWO)
+    cluster.succeed(enable_tls())
+    assert cluster.actions == restarted("db2", "db1", "db2", "db1")
+    assert [server.encryption for server in cluster.servers.values()] == ["tls", "tls"]
+    cluster.assert_order("db1: write accept-unencrypted", "db1: write member.pem")
+    cluster.site.changes.clear()
+    cluster.test_row = ""
+    cluster.succeed(enable_tls())
+    assert cluster.site.changes == []
+
+
+def test_a_member_that_does_not_encrypt_after_its_restart(galera: NewCluster) -> None:
+    """The others keep accepting it."""
+    cluster = galera(*TWO)
+    cluster.when("db1: undrain", lambda: cluster["db1"].variables.pop("wsrep_provider_options"))
+    assert "db1 would lose the cluster" in cluster.fail(enable_tls())
+    assert cluster.actions == restarted("db2", "db1")
+    assert ACCEPT_PLAIN in cluster.site["db2"].files
+
+
+@pytest.mark.parametrize(
+    ("settings", "votes", "reason"),
+    [
+        ({"tls": False}, 0, "galera.tls is false"),
+        ({"tls": FILES}, 0, "/etc/db.pem does not exist"),
+        ({}, 1, "has an arbitrator"),
+    ],
+)
+def test_a_conversion_that_is_not_possible(galera: NewCluster, settings: dict[str, Any], votes: int, reason: str) -> None:
+    """A restarted member could not join."""
+    cluster = galera(*TWO, **settings)
+    cluster.arbitrator_votes = votes
+    for name in cluster.servers:
+        cluster.site[name].answer("read the certificate", "now 1\nabsent /etc/db.pem")
+    assert reason in cluster.refuse(enable_tls())
+
+
+def test_a_member_without_an_answer(galera: NewCluster) -> None:
+    """The run does not report that all members encrypt."""
+    cluster = galera("synced A 9", "gone")
+    cluster.encrypt()
+    assert "No answer from db2" in cluster.refuse(enable_tls())
+
+
+def test_a_certificate_that_is_not_valid_is_renewed(galera: NewCluster) -> None:
+    """The server reads it without a restart. `galera.check_tls` only reads."""
+    cluster = galera(*TWO)
+    cluster.encrypt()
+    cluster.site["db2"].files[LIBRARY_TLS.cert] = "damaged"
+    cluster.succeed(check_tls())
+    assert cluster.site.changes == []
+    cluster.succeed(rolling_restart())
+    assert cluster.log == ["db2: write ca.pem", "db2: write member.pem"]
+    assert cluster.site.changes[-1] == "db2: SET GLOBAL wsrep_provider_options = 'socket.ssl_reload=1'"
+    assert not [change for change in cluster.site.changes if change.startswith("db1")]
+
+
+def test_a_member_that_is_added_during_a_conversion(galera: NewCluster) -> None:
+    """It gets a certificate of the cluster's CA, and also accepts the members that do not encrypt yet."""
+    cluster = galera("synced A 9", "empty")
+    cluster.encrypt()
+    del cluster.site["db2"].files[AUTHORITY], cluster.site["db2"].files[LIBRARY_TLS.cert]
+    cluster.site["db1"].files[ACCEPT_PLAIN] = "."
+    cluster.succeed(add_member(member="db2"))
+    assert cluster["db2"].encryption == "both"
+    assert cluster.site["db2"].files[AUTHORITY] == cluster.site["db1"].files[AUTHORITY]
