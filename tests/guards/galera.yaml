@@ -1,0 +1,145 @@
+# The life of a Galera cluster. planning/ has a mutation test of its own: tests/unit/galera/mutation.md.
+dangerous:
+  tasks/galera/member/actions.py:
+    danger: Bootstraps, promotes, kills, stops and starts servers, and empties the data directory after an interrupted SST.
+    tests:
+      - tests/unit/galera/test_member_guards.py
+      - tests/unit/galera/test_recover_guards.py
+      - tests/unit/galera/test_deploy_guards.py
+  tasks/galera/member/datadir.py:
+    danger: Archives data directories, and renames or edits the state files that decide about an SST or a bootstrap.
+    tests:
+      - tests/unit/galera/test_member_guards.py
+      - tests/unit/galera/test_recover_guards.py
+  tasks/galera/member/disk_space.py:
+    danger: Refuses an SST or an archive that cannot end.
+    tests:
+      - tests/unit/galera/test_recover_guards.py
+      - tests/unit/galera/test_add_member_guards.py
+  tasks/galera/member/observe.py:
+    danger: Refuses a start with leftovers of a bootstrap, another position, or data in another folder.
+    tests:
+      - tests/unit/galera/test_member_guards.py
+      - tests/unit/galera/test_recover_guards.py
+  tasks/galera/member/position.py:
+    danger: Replays InnoDB's log, edits the state file, and rolls back XA transactions.
+    tests:
+      - tests/unit/galera/test_member_guards.py
+      - tests/unit/galera/test_recover_guards.py
+  tasks/galera/member/service.py:
+    danger: Stops and starts servers.
+    tests:
+      - tests/unit/galera/test_recover_guards.py
+      - tests/unit/galera/test_rolling_restart_guards.py
+  tasks/galera/stages.py:
+    danger: Orders the bootstrap, the stops and the SSTs of all commands that start members.
+    tests:
+      - tests/unit/galera/test_recover_guards.py
+      - tests/unit/galera/test_deploy_guards.py
+  tasks/galera/alive_check.py:
+    danger: Prevents a bootstrap while another server is alive.
+    tests:
+      - tests/unit/galera/test_recover_guards.py
+  tasks/galera/checks.py:
+    danger: Has the checks between the steps, and the guard of the role db.
+    tests:
+      - tests/unit/galera/test_rolling_guards.py
+      - tests/unit/galera/test_recover_guards.py
+      - tests/unit/galera/test_deploy_guards.py
+  tasks/galera/deploy.py:
+    danger: Bootstraps a cluster, and lets members take an SST.
+    tests:
+      - tests/unit/galera/test_deploy_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+      - tests/unit/galera/test_recover_guards.py
+  tasks/galera/recover.py:
+    danger: Bootstraps a cluster, and gives up the data of members.
+    tests:
+      - tests/unit/galera/test_recover_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+  tasks/galera/rolling.py:
+    danger: Drains and restarts a member.
+    tests:
+      - tests/unit/galera/test_rolling_restart_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+      - tests/unit/galera/test_upgrade_guards.py
+  tasks/galera/rolling_restart.py:
+    danger: Restarts all members.
+    tests:
+      - tests/unit/galera/test_rolling_restart_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+  tasks/galera/restart_preflight.py:
+    danger: Reads what forbids a restart.
+    tests:
+      - tests/unit/galera/test_rolling_restart_guards.py
+  tasks/galera/upgrade.py:
+    danger: Stops members for an upgrade that cannot be undone.
+    tests:
+      - tests/unit/galera/test_upgrade_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+  tasks/galera/upgrade_preflight.py:
+    danger: Reads what forbids an upgrade.
+    tests:
+      - tests/unit/galera/test_upgrade_guards.py
+  tasks/galera/add_member.py:
+    danger: Lets a member take an SST, which replaces its data.
+    tests:
+      - tests/unit/galera/test_add_member_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+  tasks/galera/remove_member.py:
+    danger: Stops and disables a member.
+    tests:
+      - tests/unit/galera/test_remove_member_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+  tasks/galera/change_address.py:
+    danger: Restarts a member with another address, and closes ports for the old one.
+    tests:
+      - tests/unit/galera/test_change_address_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+  tasks/galera/enable_tls.py:
+    danger: Restarts all members, and makes them refuse unencrypted connections.
+    tests:
+      - tests/unit/galera/test_enable_tls_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+  tasks/galera/tls_check.py:
+    danger: Refuses a start after which a member could not connect.
+    tests:
+      - tests/unit/galera/test_enable_tls_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+      - tests/unit/galera/test_tls_check.py
+  tasks/galera/arbitrator.py:
+    danger: Overwrites the configuration of garbd, and restarts it.
+    tests:
+      - tests/unit/galera/test_deploy_arbitrator_guards.py
+  tasks/galera/health_endpoint.py:
+    danger: Drains members, and restarts the socket that load balancers check.
+    tests:
+      - tests/unit/galera/test_deploy_guards.py
+      - tests/unit/galera/test_rolling_restart_guards.py
+  tasks/galera/setup/certificates.py:
+    danger: Replaces the certificates with which members connect.
+    tests:
+      - tests/unit/galera/test_enable_tls_guards.py
+      - tests/unit/galera/test_deploy_guards.py
+  tasks/galera/setup/cluster_address.py:
+    danger: Overwrites the addresses at which a member looks for its cluster.
+    tests:
+      - tests/unit/galera/test_add_member_guards.py
+  tasks/galera/setup/install.py:
+    danger: Overwrites the configuration of the server.
+    tests:
+      - tests/unit/galera/test_deploy_guards.py
+  tasks/galera/setup/lost_clients.py:
+    danger: Refuses a configuration that locks out clients.
+    tests:
+      - tests/unit/galera/test_deploy_guards.py
+  tasks/galera/setup/package_upgrade.py:
+    danger: Stops a server and replaces its packages.
+    tests:
+      - tests/unit/galera/test_rolling_restart_guards.py
+      - tests/unit/galera/test_upgrade_guards.py
+  tasks/galera/setup/repository.py:
+    danger: Installs packages next to a running server, which an upgrade would restart.
+    tests:
+      - tests/unit/galera/test_upgrade_guards.py
+      - tests/unit/galera/test_deploy_guards.py

@@ -1,0 +1,89 @@
+"""`galera.add_member` and `galera.replace_member` on scripted hosts."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack.tasks.galera.add_member import add_member, replace_member
+from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator
+from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
+from tests.unit.galera.model_server import GIB
+
+if TYPE_CHECKING:
+    from tests.unit.galera.model_cluster import NewCluster
+
+
+ADDRESSES = "10.0.0.1 10.0.0.2 10.0.0.3"
+
+
+def test_a_new_member(galera: NewCluster) -> None:
+    """The others accept its address before it starts, and do not restart."""
+    cluster = galera("synced A 9", "synced A 9", "empty", arbitrators=1)
+    cluster.succeed(deploy_arbitrator())
+    config = cluster["db1"].product.config
+    cluster.site["db1"].files[config] = cluster.site["db1"].files[config].replace(",10.0.0.3", "")
+    cluster.site["db3"].files[DRAIN_FLAG] = ""
+    cluster.succeed(add_member(member="db3"))
+    assert cluster.actions == ["db3: start by SST"]
+    cluster.assert_order(
+        f"db3: open galera for {ADDRESSES}",
+        "db3: write zz-nornir-stack-galera.cnf",
+        f"db1: open galera for {ADDRESSES}",
+        "db1: gcomm://10.0.0.1,10.0.0.2,10.0.0.3",
+        "db3: save state",
+        "db3: start by SST",
+        "db3: start galera-health.socket",
+        "db3: enable mariadb.service",
+        "db3: remove galera-health.drained",
+    )
+    assert cluster.site["db2"].commands("set wsrep_cluster_address") == []
+
+
+@pytest.mark.parametrize(
+    ("line", "backup_first", "expected"),
+    [
+        ("down A 7", True, ["lb1: backup without db2", "db2: start"]),
+        ("down A 7", False, ["db2: start"]),
+        ("empty", True, ["db2: start by SST"]),
+    ],
+)
+def test_a_backup_precedes_the_replacement_of_data(
+    galera: NewCluster, line: str, backup_first: bool, expected: list[str]
+) -> None:
+    """A member without data needs none."""
+    cluster = galera("synced A 9", line)
+    cluster.succeed(replace_member(member="db2", backup_first=backup_first))
+    assert cluster.actions == expected
+
+
+def test_data_of_another_cluster(galera: NewCluster) -> None:
+    """The member does not start."""
+    cluster = galera("synced A 9", "down B 20")
+    assert "Joining would erase its data" in cluster.fail(add_member(member="db2"))
+    assert cluster.actions == []
+
+
+@pytest.mark.parametrize(
+    ("lines", "field", "value", "reason"),
+    [
+        (("down A 9", "empty"), "can_start", True, "db1 is down"),
+        (("synced A 9", "empty"), "free_bytes", GIB // 2, "an SST needs 1.1 GiB"),
+        (("synced A 9", "empty"), "free_bytes", 1 << 20, "only 1 MiB are free"),
+        (("synced A 9", "empty"), "version", "10.6.1", "cannot take an SST from a newer donor"),
+    ],
+)
+def test_a_member_that_cannot_join(galera: NewCluster, lines: tuple[str, ...], field: str, value: object, reason: str) -> None:
+    """No host is prepared, and a stopped cluster is never bootstrapped."""
+    cluster = galera(*lines)
+    setattr(cluster["db2"], field, value)
+    assert reason in cluster.refuse(add_member(member="db2"))
+
+
+def test_a_member_that_was_not_deployed_by_the_library(galera: NewCluster) -> None:
+    """It could not find the new member after a restart."""
+    cluster = galera("synced A 9", "empty")
+    del cluster.site["db1"].files[cluster["db1"].product.config]
+    assert "zz-nornir-stack-galera.cnf does not exist" in cluster.fail(add_member(member="db2"))
+    assert cluster.actions == []

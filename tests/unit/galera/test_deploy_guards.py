@@ -1,0 +1,151 @@
+"""`galera.deploy` on scripted hosts: it bootstraps at most once, and never overwrites data."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import Secret
+from nornir_stack.tasks.galera.adopt import adopt
+from nornir_stack.tasks.galera.deploy import deploy
+from nornir_stack.tasks.galera.settings import LIBRARY_TLS
+
+if TYPE_CHECKING:
+    from tests.unit.galera.model_cluster import NewCluster
+
+
+def test_a_new_cluster(galera: NewCluster) -> None:
+    """Members are prepared, one is bootstrapped, and the others join. A second run touches no file or unit."""
+    cluster = galera("empty", "empty", "empty", databases=["shop"])
+    cluster.systems["db1"].missing.add("mariadb-server")
+    cluster.succeed(deploy())
+    assert cluster.actions == [
+        "db1: initialize",
+        "db1: bootstrap",
+        "db2: start by SST",
+        "db3: start by SST",
+        "db1: restart while drained",
+    ]
+    cluster.assert_order(
+        "db1: write hosts",
+        "db1: write 52nornir-stack-unattended",
+        "db1: install",
+        "db1: open galera for 10.0.0.1 10.0.0.2 10.0.0.3",
+        "db1: write member.pem",
+        "db1: write zz-nornir-stack-galera.cnf",
+        "db1: bootstrap",
+        "db1: open balancers for 10.0.0.4",
+        "db1: start galera-health.socket",
+        "db1: enable mariadb.service",
+    )
+    assert "db1: CREATE SCHEMA IF NOT EXISTS `shop`" in cluster.site.changes
+    assert cluster["db1"].encryption == "tls"
+    cluster.site.changes.clear()
+    cluster.succeed(deploy())
+    assert not [change for change in cluster.site.changes if "systemctl" in change or "write" in change]
+
+
+@pytest.mark.parametrize("line", ["foreign", "unsafe 0 -1"])
+def test_data_that_an_sst_replaces_are_archived(galera: NewCluster, line: str) -> None:
+    """db2 has databases of unknown origin, of which the cluster may have no copy."""
+    cluster = galera("synced A 9", line)
+    cluster.succeed(deploy())
+    assert cluster.actions[-2:] == ["db2: archive", "db2: start by SST"]
+
+
+def test_a_running_cluster_keeps_running_without_tls(galera: NewCluster) -> None:
+    """No member restarts. With a certificate, a restarted member could not join the others."""
+    cluster = galera("synced A 9", "down A 7")
+    cluster.succeed(deploy())
+    assert cluster.actions == ["db2: start"]
+    assert LIBRARY_TLS.cert not in cluster.site["db1"].files
+
+
+@pytest.mark.parametrize(
+    ("lines", "reason"),
+    [
+        (("synced A 9", "down B 20"), "Joining would erase its data"),
+        (("unsafe 0 -1", "empty"), "there are databases on db1"),
+        (("outside A 9", "outside A 9"), "Run galera.recover"),
+    ],
+)
+def test_servers_with_other_data(galera: NewCluster, lines: tuple[str, ...], reason: str) -> None:
+    """Not even their configuration is written."""
+    assert reason in galera(*lines).refuse(deploy())
+
+
+def test_a_member_without_an_answer(galera: NewCluster) -> None:
+    """It could be part of a running cluster, and could have the CA. No member is bootstrapped."""
+    cluster = galera("empty", "gone")
+    assert "db2: no answer" in cluster.fail(deploy())
+    assert cluster.actions == []
+
+
+def test_a_missing_secret(galera: NewCluster) -> None:
+    """The run ends before it installs a server without its root password."""
+    cluster = galera("empty", root_password=Secret("file:/nonexistent/password"))
+    assert "/nonexistent/password" in cluster.refuse(deploy())
+
+
+def test_clients_that_the_configuration_would_lock_out(galera: NewCluster) -> None:
+    """The file is not written, because any later restart would use it."""
+    cluster = galera("synced A 9")
+    cluster["db1"].serve_named_users("shop@web1")
+    assert "would lock out shop@web1" in cluster.refuse(deploy())
+
+
+@pytest.mark.parametrize("line", ["empty", "down A 9"])
+def test_a_configuration_that_another_file_overrides(galera: NewCluster, line: str) -> None:
+    """The former file is restored, or the new one is removed. The server does not start."""
+    cluster = galera(line)
+    server = cluster["db1"]
+    server.overrides = {"innodb_flush_log_at_trx_commit": "0"}
+    before = server.host.files.get(server.product.config)
+    assert "use innodb_flush_log_at_trx_commit = 0" in cluster.fail(deploy())
+    assert server.host.files.get(server.product.config) == before
+    assert cluster.actions == []
+
+
+def test_an_installation_that_would_upgrade_a_running_server(galera: NewCluster) -> None:
+    """The package would restart all members together."""
+    cluster = galera("synced A 9")
+    cluster.systems["db1"].missing.add("mariadb-backup")
+    cluster.systems["db1"].offered = "10.11.9"
+    assert "the version of mariadb-server would change" in cluster.fail(deploy())
+    assert "db1: install" not in cluster.log
+
+
+def test_a_release_that_is_too_old(galera: NewCluster) -> None:
+    """It would not start with the configuration."""
+    cluster = galera("empty")
+    cluster["db1"].version = "10.5.1"
+    assert "MariaDB 10.5.1 is not supported" in cluster.fail(deploy())
+    assert cluster["db1"].product.config not in cluster.site["db1"].files
+
+
+def test_the_server_needs_its_data_disk(galera: NewCluster) -> None:
+    """Without the disk, the server would find no data and take an SST to the system disk."""
+    cluster = galera("empty", data_mount="/var/lib/mysql")
+    cluster.succeed(deploy())
+    cluster.assert_order("db1: write 50-nornir-stack-mount.conf", "db1: bootstrap")
+
+
+def test_another_program_on_the_health_port(galera: NewCluster) -> None:
+    """Its port is not taken."""
+    cluster = galera("synced A 9")
+    cluster.site["db1"].answer("list the programs on the health ports", 'LISTEN 0 5 *:9200 *:* users:(("xinetd",pid=7,fd=5))')
+    assert "xinetd already listens on port 9200" in cluster.fail(deploy())
+    assert "db1: write galera-health.socket" not in cluster.log
+
+
+def test_a_member_that_fails_at_the_end(galera: NewCluster) -> None:
+    """The run succeeds only with a complete cluster."""
+    cluster = galera("synced A 9", "synced A 9")
+    cluster.when("db2: enable mariadb.service", cluster["db2"].crash)
+    assert "db2 is down" in cluster.fail(deploy())
+
+
+def test_adopt_needs_all_servers(galera: NewCluster) -> None:
+    """A proposal without the values of db2 would let `galera.deploy` overwrite them."""
+    assert "the server does not answer SQL" in galera("synced A 9", "down A 9").refuse(adopt())

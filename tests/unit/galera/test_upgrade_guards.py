@@ -1,0 +1,119 @@
+"""`galera.upgrade` on scripted hosts: a backup first, then one member at a time."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import hosts
+from nornir_stack.tasks.galera.upgrade import upgrade, upgrade_release
+
+if TYPE_CHECKING:
+    from tests.unit.galera.model_cluster import Cluster, NewCluster
+
+
+RELEASE = {"version": "11.8"}
+TWO = ("synced A 9", "synced A 9")
+
+
+def offer(cluster: Cluster) -> Cluster:
+    for name in cluster.servers:
+        cluster.systems[name].offered = "11.8.2"
+    return cluster
+
+
+def upgraded(name: str) -> list[str]:
+    steps = ("download", "drain", "stop while drained", "install 11.8.2", "start", "upgrade tables", "undrain")
+    return [f"{name}: {step}" for step in steps]
+
+
+def test_an_upgrade(galera: NewCluster) -> None:
+    """The writer is last. Each server writes all pages before its stop. A second run changes nothing."""
+    cluster = offer(galera(*TWO, release=RELEASE))
+    cluster["db2"].variables["innodb_change_buffering"] = "all"
+    cluster.succeed(upgrade())
+    assert cluster.actions == ["lb1: backup", *upgraded("db2"), *upgraded("db1")]
+    changes = cluster.site.changes
+    assert changes[changes.index("db2: systemctl stop mariadb.service") - 1] == "db2: innodb_fast_shutdown = 0"
+    assert changes[changes.index("db1: systemctl stop mariadb.service") - 1] == "db1: innodb_fast_shutdown = 1"
+    assert not [change for change in changes if "lists" in change]
+    changes.clear()
+    cluster.succeed(upgrade())
+    assert changes == []
+
+
+def test_the_backup_precedes_the_new_repository(galera: NewCluster) -> None:
+    """The backup needs the tools of the old release."""
+    repository = {"uri": "https://mirror.example.org/11.8", "key": "/etc/mariadb.gpg", "suite": "trixie"}
+    cluster = galera(*TWO, release={**RELEASE, "repository": repository})
+    cluster.when("db2: add repository", lambda: offer(cluster))
+    cluster.succeed(upgrade())
+    cluster.assert_order("lb1: backup", "db2: add repository", *upgraded("db2"))
+    assert cluster.site["db2"].commands(f"refresh {repository['uri']}")
+
+
+def test_an_interrupted_upgrade(galera: NewCluster) -> None:
+    """db2 runs the new release already, so only its tables are upgraded. A backup would not be of the old release."""
+    cluster = offer(galera(*TWO, release=RELEASE))
+    cluster.systems["db2"].offered = ""
+    cluster["db2"].version = cluster["db2"].running_version = "11.8.2"
+    cluster["db2"].has_old_tables = True
+    cluster.drain("db2")
+    cluster.succeed(upgrade())
+    assert cluster.actions == ["db2: upgrade tables", "db2: undrain", *upgraded("db1")]
+
+
+def test_a_crashed_member(galera: NewCluster) -> None:
+    """Only the old release can replay its redo log."""
+    cluster = offer(galera("synced A 9", "crashed A 7", release=RELEASE))
+    cluster.succeed(upgrade(backup_first=False))
+    assert cluster.actions[:5] == ["db2: download", "db2: drain", "db2: wsrep-recover", "db2: install 11.8.2", "db2: start"]
+
+
+@pytest.mark.parametrize(
+    ("settings", "reason"),
+    [
+        ({}, "The inventory names no release"),
+        ({"release": {"version": "11.4"}}, "is not supported"),
+        (
+            {
+                "release": RELEASE,
+                "product": "percona",
+                "sst_method": "xtrabackup-v2",
+                "server_options": {"pxc_encrypt_cluster_traffic": "OFF"},
+            },
+            "supports only MariaDB",
+        ),
+    ],
+)
+def test_a_release_that_is_not_possible(galera: NewCluster, settings: dict[str, Any], reason: str) -> None:
+    """Not even the backup is taken."""
+    assert reason in offer(galera(*TWO, **settings)).refuse(upgrade())
+
+
+def test_the_task_needs_a_release(galera: NewCluster) -> None:
+    """Without one, the server is not stopped."""
+    assert "names no release" in offer(galera(*TWO)).site.refusal(upgrade_release, on=hosts("db1"))
+
+
+@pytest.mark.parametrize(
+    ("field", "value", "reason"),
+    [
+        ("prepared_xa", 1, "prepared XA transactions"),
+        ("overrides", {"tx_isolation": "SERIALIZABLE"}, "does not start with the option tx_isolation"),
+        ("version", "12.1.2", "A downgrade is impossible"),
+        ("version", "10.6.1", "An upgrade from there to 11.8 is not supported"),
+    ],
+)
+def test_a_problem_that_appears_after_the_preflight(galera: NewCluster, field: str, value: object, reason: str) -> None:
+    """Each member is checked again before its stop."""
+    cluster = offer(galera(*TWO, release=RELEASE))
+
+    def change_server() -> None:
+        setattr(cluster["db2"], field, value)
+        cluster["db2"].running_version = cluster["db2"].version
+
+    cluster.when("db2: drain", change_server)
+    assert reason in cluster.fail(upgrade(backup_first=False))
+    assert cluster.actions == ["db2: download", "db2: drain", "db2: undrain"]
