@@ -87,3 +87,15 @@ def test_a_member_that_was_not_deployed_by_the_library(galera: NewCluster) -> No
     del cluster.site["db1"].files[cluster["db1"].product.config]
     assert "zz-nornir-stack-galera.cnf does not exist" in cluster.fail(add_member(member="db2"))
     assert cluster.actions == []
+
+
+def test_a_member_without_an_answer(galera: NewCluster) -> None:
+    """The others do not get its address."""
+    assert "No answer from db2" in galera("synced A 9", "gone").refuse(add_member(member="db2"))
+
+
+def test_a_member_that_has_joined(galera: NewCluster) -> None:
+    """An interrupted run is completed without a backup or a start."""
+    cluster = galera("synced A 9", "synced A 9")
+    cluster.succeed(replace_member(member="db2"))
+    assert cluster.actions == []

@@ -7,12 +7,15 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Secret
-from nornir_stack.tasks.galera.adopt import adopt
 from nornir_stack.tasks.galera.deploy import deploy
+from nornir_stack.tasks.galera.health_endpoint import health_endpoint
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
+from nornir_stack.tasks.galera.setup.certificates import AUTHORITY
+from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
     from tests.unit.galera.model_cluster import NewCluster
+    from tests.unit.scripted import Script
 
 
 def test_a_new_cluster(galera: NewCluster) -> None:
@@ -76,10 +79,25 @@ def test_servers_with_other_data(galera: NewCluster, lines: tuple[str, ...], rea
 
 
 def test_a_member_without_an_answer(galera: NewCluster) -> None:
-    """It could be part of a running cluster, and could have the CA. No member is bootstrapped."""
+    """It could be part of a running cluster. No member is bootstrapped."""
     cluster = galera("empty", "gone")
     assert "db2: no answer" in cluster.fail(deploy())
     assert cluster.actions == []
+
+
+def test_a_member_that_vanishes_may_have_the_authority(galera: NewCluster) -> None:
+    """The others do not get a second CA."""
+    cluster = galera("empty", "empty")
+    cluster.when("step encryption", lambda: setattr(cluster.site["db2"], "reachable", False))
+    cluster.fail(deploy())
+    assert AUTHORITY not in cluster.site["db1"].files
+
+
+def test_a_new_cluster_without_tls(galera: NewCluster) -> None:
+    """It gets no certificates, which a later run would begin to use."""
+    cluster = galera("empty", tls=False)
+    cluster.succeed(deploy())
+    assert LIBRARY_TLS.cert not in cluster.site["db1"].files
 
 
 def test_a_missing_secret(galera: NewCluster) -> None:
@@ -146,6 +164,8 @@ def test_a_member_that_fails_at_the_end(galera: NewCluster) -> None:
     assert "db2 is down" in cluster.fail(deploy())
 
 
-def test_adopt_needs_all_servers(galera: NewCluster) -> None:
-    """A proposal without the values of db2 would let `galera.deploy` overwrite them."""
-    assert "the server does not answer SQL" in galera("synced A 9", "down A 9").refuse(adopt())
+def test_no_health_endpoint_without_a_load_balancer(scripted: Script) -> None:
+    """No port is opened."""
+    site = scripted(fleet({"db": ["db1"], "loadbalancer": []}))
+    assert site.run(health_endpoint).exit_code == 0
+    assert site.changes == []

@@ -29,6 +29,7 @@ def test_a_conversion(galera: NewCluster) -> None:
     assert cluster.actions == restarted("db2", "db1", "db2", "db1")
     assert [server.encryption for server in cluster.servers.values()] == ["tls", "tls"]
     cluster.assert_order("db1: write accept-unencrypted", "db1: write member.pem")
+    assert not [change for change in cluster.site.changes if "ssl_reload" in change]  # the servers did not encrypt yet
     cluster.site.changes.clear()
     cluster.test_row = ""
     cluster.succeed(enable_tls())
@@ -90,3 +91,21 @@ def test_a_member_that_is_added_during_a_conversion(galera: NewCluster) -> None:
     cluster.succeed(add_member(member="db2"))
     assert cluster["db2"].encryption == "both"
     assert cluster.site["db2"].files[AUTHORITY] == cluster.site["db1"].files[AUTHORITY]
+
+
+def test_a_conversion_with_files_of_the_operator(galera: NewCluster) -> None:
+    """The library adds no certificates. After an interruption, a member that is complete does not restart again."""
+    cluster = galera(*TWO, tls=FILES, sst_method="rsync")
+    for name in cluster.servers:
+        cluster.site[name].answer("read the certificate", "now 2\nfrom 1\nuntil 9999999\nmatches")
+    cluster.when("step refuse unencrypted/db1/drain", lambda: cluster["db2"].maintenance.append("backup mysqldump"))
+    cluster.fail(enable_tls())
+    cluster["db2"].maintenance.clear()
+    cluster.succeed(enable_tls())
+    assert cluster.actions == restarted("db2", "db1", "db2", "db1")
+    assert AUTHORITY not in cluster.site["db1"].files
+
+
+def test_check_tls_needs_all_members(galera: NewCluster) -> None:
+    """A member without an answer could have a wrong certificate."""
+    assert "No answer from db2" in galera("synced A 9", "gone").refuse(check_tls())

@@ -37,7 +37,7 @@ NON_PRIMARY = ("outside A 8", "outside A 9", "outside A 8")
         (("synced A 9", "synced A 9", "outside A 7"), {}, ["db3: stop", "db3: start"]),
         (("outside A 7", "down A 9", "down A 8"), {}, ["db1: stop", *STARTED_FROM_DB2]),
         (("seeking A 7", "down A 9", "down A 8"), {}, ["db1: kill", "db1: wsrep-recover", *STARTED_FROM_DB2]),
-        (NON_PRIMARY, {}, ["db2: promote"]),
+        (("outside A 8", "outside A 9", "down A 7"), {}, ["db2: promote", "db3: start"]),
         (("down A 7", "down A 9 last", "gone"), {"lost": ["db3"]}, ["db2: bootstrap", "db1: start", STARTED_FROM_DB2[-1]]),
         (DB3_DIVERGED, {"keep_data_of": "db1"}, ["db3: archive", "db3: start by SST"]),
         (
@@ -242,7 +242,7 @@ def test_an_sst_without_enough_space(galera: NewCluster) -> None:
 
 
 def test_the_rest_of_an_interrupted_sst(galera: NewCluster) -> None:
-    """The old receiver is killed, and exactly the data directory is emptied. Its data are not worth an XA recovery."""
+    """The old receiver is killed, and exactly the data directory is emptied."""
     cluster = galera("synced A 9", "synced A 9", "unsafe A 7")
     cluster["db3"].printed += ["marker sst_in_progress", 'holder users:(("socat",pid=41,fd=3))']
     cluster.succeed(recover())
@@ -359,9 +359,11 @@ def test_a_state_transfer_without_progress(galera: NewCluster) -> None:
 def test_a_member_that_still_lists_a_crashed_one(galera: NewCluster) -> None:
     """No member stops while the others disagree about who is in the cluster. They could need its vote."""
     cluster = galera("synced A 9", "synced A 9", "outside A 7")
-    listed = [cluster["db1"], cluster["db2"], cluster["db3"]]
-    cluster.stale_view = listed
+    cluster.stale_view = list(cluster.servers.values())
     assert "reports wsrep_cluster_size 3 instead of 2" in cluster.refuse(recover())
+    cluster.when("step wait for membership", lambda: setattr(cluster, "stale_view", None))
+    cluster.succeed(recover())
+    assert cluster.actions == ["db3: stop", "db3: start"]
 
 
 def test_a_member_that_reconnects_is_not_stopped(galera: NewCluster) -> None:
@@ -446,3 +448,27 @@ def test_a_dry_run_changes_nothing(galera: NewCluster) -> None:
     report = cluster.site.run(recover(), dry_run=True)
     assert cluster.site.changes == []
     assert report.changed[-1].endswith("db2: systemctl restart mariadb.service")
+
+
+def test_replication_is_tested_after_a_promotion(galera: NewCluster) -> None:
+    """The last round has nothing to start, but the run has changed the cluster."""
+    cluster = galera("outside A 8", "outside A 9")
+    cluster["db2"].replicates = False
+    assert "Replication does not work" in cluster.fail(recover())
+
+
+def test_a_member_is_stopped_and_given_up_in_one_step(galera: NewCluster) -> None:
+    """After an interruption between two steps, it would look like a member that only fell behind."""
+    cluster = galera("synced A 9", "outside A 12")
+    cluster.site["db2"].answer(f"size of {DATADIR}", "mounted yes")  # which prevents only an archive
+    cluster.succeed(recover(keep_data_of="db1", backup_first=False))
+    changes = [change for change in cluster.site.changes if "stop" in change]
+    assert changes == ["db2: stop mariadb.service and discard its state file"]
+
+
+def test_an_ist_needs_no_space_for_a_copy(galera: NewCluster) -> None:
+    """Only an SST is refused on a small disk."""
+    cluster = galera("synced A 9", "down A 7")
+    cluster["db2"].free_bytes = GIB // 20
+    cluster.succeed(recover())
+    assert cluster.actions == ["db2: start"]
