@@ -16,6 +16,11 @@ dangerous:
     tests:
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_add_member_guards.py
+    survivors:
+      "join_blockers: no filter: one.member.in_service":
+        Another member that is not in service is a blocker already (health_problems).
+      "join_blockers: no filter: host != name (2)":
+        The member has answered here, so it is not among the missing ones.
   tasks/galera/member/observe.py:
     danger: Refuses a start with leftovers of a bootstrap, another position, or data in another folder.
     tests:
@@ -36,10 +41,19 @@ dangerous:
     tests:
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_deploy_guards.py
+      - tests/unit/galera/test_rolling_guards.py
+    survivors:
+      "_remerge_stages: no filter: member.non_primary and member.wsrep":
+        The mutant only adds a wait, which reads.
+      "build_stages: no filter: members":
+        A stage without hosts sends nothing.
   tasks/galera/alive_check.py:
     danger: Prevents a bootstrap while another server is alive.
     tests:
       - tests/unit/galera/test_recover_guards.py
+    survivors:
+      "lost_member_stages: never: not lost":
+        Without lost members the stage only reads, and finds no problem.
   tasks/galera/checks.py:
     danger: Has the checks between the steps, and the guard of the role db.
     tests:
@@ -52,6 +66,13 @@ dangerous:
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_recover_guards.py
+    survivors:
+      "_sync_databases: no step: Plan('differences', account_differences, _name_differences, hosts(writer))":
+        The step only adds remarks to the report.
+      "_sync_databases: no filter: member.synced":
+        It chooses the member that is read for these remarks. on_first_synced chooses the one that writes.
+      "_preflight: never: set(survey.missing) - set(lost)":
+        The mutant only checks more, and earlier. The step `cluster` refuses a member without an answer.
   tasks/galera/recover.py:
     danger: Bootstraps a cluster, and gives up the data of members.
     tests:
@@ -68,6 +89,9 @@ dangerous:
     tests:
       - tests/unit/galera/test_rolling_restart_guards.py
       - tests/unit/galera/test_rolling_guards.py
+    survivors:
+      "plan_restarts: no filter: target.maintenance":
+        Only members are looked up in the mapping.
   tasks/galera/restart_preflight.py:
     danger: Reads what forbids a restart.
     tests:
@@ -77,6 +101,11 @@ dangerous:
     tests:
       - tests/unit/galera/test_upgrade_guards.py
       - tests/unit/galera/test_rolling_guards.py
+    survivors:
+      "plan_upgrade: never: all((one.has_repository for one in member_preflights(early).values()))":
+        A shortcut. The mutant finds the repositories configured, and repeats the preflight.
+      "plan_members: no filter: one.release":
+        The release is only used for the warnings of the report.
   tasks/galera/upgrade_preflight.py:
     danger: Reads what forbids an upgrade.
     tests:
@@ -91,6 +120,9 @@ dangerous:
     tests:
       - tests/unit/galera/test_remove_member_guards.py
       - tests/unit/galera/test_rolling_guards.py
+    survivors:
+      "plan_removal: no filter: host != name":
+        The list is only used for the sentences of the report.
   tasks/galera/change_address.py:
     danger: Restarts a member with another address, and closes ports for the old one.
     tests:
@@ -101,6 +133,9 @@ dangerous:
     tests:
       - tests/unit/galera/test_enable_tls_guards.py
       - tests/unit/galera/test_rolling_guards.py
+    survivors:
+      "plan_encryption: no filter: one.tls (2)":
+        The members were selected by the same condition. It only narrows the type.
   tasks/galera/tls_check.py:
     danger: Refuses a start after which a member could not connect.
     tests:
@@ -125,6 +160,7 @@ dangerous:
     danger: Overwrites the addresses at which a member looks for its cluster.
     tests:
       - tests/unit/galera/test_add_member_guards.py
+      - tests/unit/galera/test_remove_member_guards.py
   tasks/galera/setup/install.py:
     danger: Overwrites the configuration of the server.
     tests:
@@ -143,3 +179,6 @@ dangerous:
     tests:
       - tests/unit/galera/test_upgrade_guards.py
       - tests/unit/galera/test_deploy_guards.py
+    survivors:
+      "configure_repository: always: node.gate.changes or (forecast and manager.parse_simulation(node.read(":
+        It only saves an update of the package lists, which endangers nothing.

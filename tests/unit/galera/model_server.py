@@ -360,6 +360,7 @@ class Server:
     def _answer_sql(self) -> None:
         for table in ("information_schema.", "mysql.global_priv", "SELECT user, host, privileges", "Max_used_connections"):
             self.sql(table, list)
+        self.sql("SET GLOBAL", list)
         self.sql("FROM mysql.user", lambda: [{"User": "mysql"}])
         self.sql("SHOW GLOBAL VARIABLES", self._show_variables)
         self.sql("SHOW GLOBAL STATUS LIKE 'wsrep", self._show_status)

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 
 RELEASE = {"version": "11.8"}
+REPOSITORY = {"uri": "https://mirror.example.org/11.8", "key": "/etc/mariadb.gpg", "suite": "trixie"}
 TWO = ("synced A 9", "synced A 9")
 
 
@@ -39,18 +40,27 @@ def test_an_upgrade(galera: NewCluster) -> None:
     assert changes[changes.index("db1: systemctl stop mariadb.service") - 1] == "db1: innodb_fast_shutdown = 1"
     assert not [change for change in changes if "lists" in change]
     changes.clear()
+    cluster.test_row = ""
     cluster.succeed(upgrade())
     assert changes == []
 
 
 def test_the_backup_precedes_the_new_repository(galera: NewCluster) -> None:
     """The backup needs the tools of the old release."""
-    repository = {"uri": "https://mirror.example.org/11.8", "key": "/etc/mariadb.gpg", "suite": "trixie"}
-    cluster = galera(*TWO, release={**RELEASE, "repository": repository})
+    cluster = galera(*TWO, release={**RELEASE, "repository": REPOSITORY})
     cluster.when("db2: add repository", lambda: offer(cluster))
     cluster.succeed(upgrade())
     cluster.assert_order("lb1: backup", "db2: add repository", *upgraded("db2"))
-    assert cluster.site["db2"].commands(f"refresh {repository['uri']}")
+    assert cluster.site["db2"].commands(f"refresh {REPOSITORY['uri']}")
+
+
+def test_a_cluster_that_has_the_release(galera: NewCluster) -> None:
+    """Its repositories stay as they are."""
+    cluster = galera(*TWO, release={**RELEASE, "repository": REPOSITORY})
+    for server in cluster.servers.values():
+        server.version = server.running_version = "11.8.2"
+    cluster.succeed(upgrade())
+    assert cluster.site.changes == []
 
 
 def test_an_interrupted_upgrade(galera: NewCluster) -> None:
