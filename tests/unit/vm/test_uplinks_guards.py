@@ -1,0 +1,176 @@
+"""What `vm.uplink_rules` and `vm.deploy_uplinks` send to hypervisors, and what they refuse."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import hosts
+from nornir_stack.tasks.vm.uplinks import _COMPARE, RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
+from tests.unit.fleets import fleet
+from tests.unit.scripted import _CLOCK, Reply, reasons
+from tests.unit.vm.hypervisors import HV1
+from tests.unit.vm.rollbacks import accept_network_change, saved_files, sent_script, start_script
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from nornir_stack.commands import Command
+    from tests.unit.scripted import Script, ScriptedHost, Site
+
+_RANGE = "111.0.0.0/28"
+_FORWARD = "/proc/sys/net/ipv4/ip_forward"
+
+
+@dataclass
+class Kernel:
+    """The network of a host. After a network change it has the rules, forwarding, and proxy ARP on eth0, but not `missing`."""
+
+    host: ScriptedHost
+    links: tuple[str, ...] = ("eth0", "eth1", "virbr2")
+    route_device: str = "virbr2"
+    dynamic: bool = False
+    proxy_arp: tuple[str, ...] = ()
+    missing: str = ""
+
+    def __post_init__(self) -> None:
+        self.host.answer("read the network", self._describe)
+        self.host.answer("compare the rules", lambda _: "rules\x1e" + ("rules" if self._has("rules") else ""))
+        accept_network_change(self.host)
+
+    def _has(self, part: str) -> bool:
+        return bool(start_script(self.host)) and part != self.missing
+
+    def _describe(self, _: Command) -> str:
+        address = {"local": "203.0.113.10", "prefixlen": 24, "dynamic": self.dynamic}
+        proxy_arp = ("eth0",) if self._has("proxy_arp") else self.proxy_arp
+        settings = [f"/proc/sys/net/ipv4/conf/{name}/proxy_arp 1" for name in proxy_arp]
+        empty = "routes6 rules rules6 kernel tx_checksum_offload_disabled units files management_address configured_links dns"
+        sections = dict.fromkeys(empty.split(), "") | {
+            "links": json.dumps([{"ifname": name} for name in self.links]),
+            "addresses": json.dumps([{"ifname": "eth0", "addr_info": [address]}]),
+            "routes": json.dumps([{"dst": _RANGE, "dev": self.route_device}]),
+            "sysctl": "\n".join([f"{_FORWARD} {int(self._has('forwarding'))}", *settings]),
+        }
+        return "".join(f"\x1e{name}\n{text}" for name, text in sections.items())
+
+
+@pytest.fixture
+def site(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
+    """Return two hypervisors that answer ARP requests for a public network, a network node and a router."""
+    monkeypatch.setattr("nornir_stack.rollback.apply.time", _CLOCK)
+    uplinks = {"uplinks": {"networks": {"external": {"mode": "proxy_arp", "interface": "eth0", "bridge": "virbr2"}}}}
+    data: dict[str, dict[str, Any]] = {"hv1": uplinks, "hv2": uplinks, "gate": {"router": {"dialect": "linux"}}}
+    nr = fleet({"hypervisor": ["hv1", "hv2"], "network": ["net1"], "router": ["gate"]}, data)
+    nr.inventory.defaults.data["networks"] = {"external": {"cidr": _RANGE, "kind": "public", "gateway": "111.0.0.1"}}
+    for host in nr.inventory.hosts.values():
+        host.defaults = nr.inventory.defaults
+    return scripted(nr)
+
+
+def test_rules_are_loaded_with_a_rollback_of_all_that_changes(site: Site) -> None:
+    """An earlier run enabled proxy ARP on eth1. The rollback enables it again, and disables what is new."""
+    host = site["hv1"]
+    host.files[UNIT_FILE] = unit_file(["eth1"])
+    Kernel(host, proxy_arp=("eth1",))
+    assert reasons(site.run(uplink_rules, on=HV1)) == ""
+    assert len(site.changes) == 1
+    links = [f"/etc/systemd/system/{target}.wants/{UNIT}" for target in ("multi-user.target", "nftables.service")]
+    assert saved_files(host) == [RULES, UNIT_FILE, *links]
+    steps = sent_script(host, "steps.sh")
+    assert steps.index("eth1/proxy_arp 0") < steps.index(f"systemctl restart {UNIT}")
+    restore = sent_script(host, "restore.sh")
+    for text in ("systemctl daemon-reload", "eth0/proxy_arp 0", "eth1/proxy_arp 1", _FORWARD):
+        assert text in restore
+
+
+def test_host_as_declared_stays(site: Site) -> None:
+    """A restart of the unit interrupts the public networks."""
+    host = site["hv1"]
+    Kernel(host)
+    site.run(uplink_rules, on=HV1)
+    host.files[RULES] = str(host.commands("compare the rules")[0].stdin)
+    host.files[UNIT_FILE] = unit_file(["eth0"], forward=True)
+    site.changes.clear()
+    assert reasons(site.run(uplink_rules, on=HV1)) == ""
+    assert site.changes == []
+
+
+def test_proxy_arp_that_is_still_declared_is_not_disabled(site: Site) -> None:
+    """Only the rules change."""
+    host = site["hv1"]
+    host.files[UNIT_FILE] = unit_file(["eth0"], forward=True)
+    Kernel(host, proxy_arp=("eth0",))
+    assert reasons(site.run(uplink_rules, on=HV1)) == ""
+    assert "proxy_arp" not in sent_script(host, "steps.sh")
+
+
+@pytest.mark.parametrize(
+    ("missing", "reason"),
+    [
+        ("rules", "The loaded rules are not those"),
+        ("forwarding", "Forwarding is disabled"),
+        ("proxy_arp", "Proxy ARP is disabled"),
+    ],
+)
+def test_incomplete_change_is_rolled_back_before_the_next_hypervisor(site: Site, missing: str, reason: str) -> None:
+    """This holds even in a stage that has both hypervisors in one batch."""
+    Kernel(site["hv1"], missing=missing)
+    Kernel(site["hv2"])
+    assert f"was rolled back. {reason}" in reasons(site.run(uplink_rules, on=hosts("hv1", "hv2")))
+    assert start_script(site["hv2"]) == ""
+
+
+@pytest.mark.parametrize(
+    ("state", "reason"),
+    [
+        ({"links": ("virbr2",)}, "the interface eth0 does not exist"),
+        ({"route_device": "eth1"}, "leads to eth1, not to virbr2"),
+        ({"dynamic": True}, "by DHCP"),
+    ],
+)
+def test_rules_that_would_block_the_host_are_refused(site: Site, state: dict[str, Any], reason: str) -> None:
+    """They do not fit its network."""
+    Kernel(site["hv1"], **state)
+    assert reason in site.refusal(uplink_rules, on=HV1)
+
+
+@pytest.mark.parametrize(
+    ("answer", "reason"),
+    [(Reply(exit_code=3, err="syntax error"), "nft refuses the rules: syntax error"), (Reply("missing"), "is not installed")],
+)
+def test_proxy_arp_is_not_enabled_without_rules(site: Site, answer: Reply, reason: str) -> None:
+    """The host would answer for the addresses of others."""
+    Kernel(site["hv1"])
+    site["hv1"].answer("compare the rules", answer)
+    assert reason in site.refusal(uplink_rules, on=HV1)
+
+
+def test_private_network_gets_no_uplink(site: Site) -> None:
+    """It could be reached from outside."""
+    Kernel(site["hv1"])
+    site.nr.inventory.defaults.data["networks"]["external"]["kind"] = "private"
+    assert "network 'external' is private" in site.refusal(uplink_rules, on=HV1)
+
+
+def test_script_tries_the_rules_only_in_a_new_network_namespace(tmp_path: Path) -> None:
+    """On the host itself, the comparison only lists rules. Here `unshare` does not run its command."""
+    for name in ("nft", "unshare"):
+        (tmp_path / name).write_text(f'#!/bin/sh\necho {name} "$1" >>{tmp_path}/calls\n')
+        (tmp_path / name).chmod(0o755)
+    subprocess.run(["/bin/sh", "-c", _COMPARE, "sh", "table"], input=b"", env={"PATH": str(tmp_path)}, check=True)
+    assert (tmp_path / "calls").read_text().splitlines() == ["unshare --net", "nft -s", "nft -s", "nft -s"]
+
+
+@pytest.mark.parametrize(("broken", "changed"), [("net1", []), ("hv1", []), ("hv2", ["hv1"]), ("gate", ["hv1", "hv2"])])
+def test_deployment_ends_at_the_first_host_that_fails(site: Site, broken: str, changed: list[str]) -> None:
+    """Network nodes come first, then each hypervisor, then the routers that send traffic to them."""
+    for name in site.nr.inventory.hosts:
+        Kernel(site[name])
+    site[broken].answer("read the network", Reply(exit_code=1, err="broken"))
+    assert "broken" in reasons(site.run(deploy_uplinks()))
+    assert [change.partition(":")[0] for change in site.changes] == changed
