@@ -140,7 +140,7 @@ def test_delete_keeps_disks_that_another_hypervisor_has_open(site: Site, hv1: Hy
     assert f"a running VM has {ROOT_DISK} open" in site.refusal(deletion, on=HV1)
 
 
-@pytest.mark.parametrize("image_format", ["qcow2"])
+@pytest.mark.parametrize("image_format", ["qcow2", "raw"])
 def test_script_finds_the_lock_of_a_running_vm(tmp_path: Path, image_format: str) -> None:
     """QEMU locks byte 101 of an image that it writes (RAW_LOCK_PERM_BASE in its block/file-posix.c)."""
     paths = [tmp_path / name for name in ("open", "closed", "absent")]
