@@ -185,6 +185,7 @@ def _create_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
         search_domains=dns.search,
     )
     seed = volumes.VolumeSpec(seed_pool(settings, vm), volume_of(host.name, "seed"), _SEED_SIZE, raw=True)
+    hotplug.check_disks_unused(host.name, [_path(node, seed)], state.domains)  # an existing file is replaced below
     spec = DomainSpec(
         name=host.name,
         uuid=identity.instance_id,

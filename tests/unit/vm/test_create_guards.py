@@ -112,3 +112,10 @@ def test_foreign_vm_gets_no_root_disk(site: Site, hv1: Hypervisor) -> None:
     hv1.add_vm(state="off")
     hv1.vm().detachDeviceFlags(disk("root", ROOT_DISK, "vda"), libvirt.VIR_DOMAIN_AFFECT_CONFIG)
     assert "no disk has the serial 'root'" in site.refusal(create, on=HV1)
+
+
+def test_disk_of_another_vm_is_not_replaced_by_the_seed_disk(site: Site, hv1: Hypervisor) -> None:
+    """A clone keeps the seed disk of its original. A raw disk of another VM can have this name too."""
+    hv1.add_volume(SEED_DISK)
+    hv1.add_vm("web", disk("data", SEED_DISK, format="raw"))
+    assert f"its disk would be {SEED_DISK}, and web uses that" in site.refusal(create, on=HV1)
