@@ -76,6 +76,9 @@ dangerous:
   tasks/vm/migration/location.py:
     danger: Decides which of two VMs is the old one.
     tests: [tests/unit/vm/test_migrate_guards.py]
+  tasks/vm/migration/manifest.py:
+    danger: Decides whether the disks of a VM may be copied, and computes the checksums that prove a copy.
+    tests: [tests/unit/vm/test_migrate_guards.py]
   tasks/vm/migration/preflight.py:
     danger: Has the refusals that come before a VM is shut down.
     tests: [tests/unit/vm/test_migrate_guards.py]

@@ -106,6 +106,21 @@ def test_storage_vm_gets_its_exports(site: Site, hv1: Hypervisor) -> None:
     assert "/srv is not a directory" in site.refusal(deploy(timeout=10))
 
 
+def test_storage_vm_gets_its_volume_groups(site: Site, hv1: Hypervisor) -> None:
+    """Here their device is not a disk."""
+    hv1.add_vm()
+    add_role(site, "storage")
+    site.nr.inventory.hosts["vm1"].data["storage"] = {"volume_groups": {"vg": {"devices": ["/disk"]}}}
+    assert "'/disk' is not a path in /dev" in site.refusal(deploy(timeout=10))
+
+
+def test_hypervisor_gets_libvirt_first(site: Site, hv1: Hypervisor) -> None:
+    """The library installs it only on Debian."""
+    hv1.shell.answer("find libvirt")
+    hv1.shell.files["/etc/os-release"] = 'ID=rocky\nID_LIKE=rhel\nVERSION_ID="9.4"\n'
+    assert "hv1: libvirt is not installed" in site.refusal(deploy(timeout=10))
+
+
 def test_only_a_nic_without_an_address_becomes_a_port(site: Site, hv1: Hypervisor) -> None:
     """The address of a port does not work. Here the guest does not have the other NIC yet."""
     hv1.add_vm("vm1", nic_xml("vm1", "data"))

@@ -109,9 +109,10 @@ def test_nic_is_attached_and_detached_once(site: Site, hv1: Hypervisor) -> None:
     """The running VM and its definition both change, and the other NIC stays."""
     hv1.add_network("data", "virbr2")
     hv1.add_vm()
-    for task, networks in ((attach_nic, ["control", "data"]), (detach_nic, ["control"])):
+    attach, detach = bind(attach_nic, vm="vm1", network="data"), bind(detach_nic, vm="vm1", network="data")
+    for task, networks in ((attach, ["control", "data"]), (detach, ["control"])):
         for _ in range(2):
-            assert reasons(site.run(bind(task, vm="vm1", network="data"), on=HV1)) == ""
+            assert reasons(site.run(task, on=HV1)) == ""
         assert networks_of(hv1) == [networks, networks]
     assert hv1.calls == ["attachDevice vm1", "detachDevice vm1"]
 

@@ -152,6 +152,17 @@ def test_script_finds_the_lock_of_a_running_vm(tmp_path: Path, image_format: str
     assert [line.split()[0] for line in output.splitlines()] == ["held", "free", "free"]
 
 
+def test_script_finds_the_backing_file_of_a_running_vm(tmp_path: Path) -> None:
+    """qemu-img reads a locked image only with --force-share."""
+    base, clone = tmp_path / "base", tmp_path / "clone"
+    base.write_bytes(bytes(512))
+    subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", base, clone], check=True)
+    with clone.open() as image:
+        fcntl.lockf(image, fcntl.LOCK_SH, 1, 101)
+        output = subprocess.check_output(["sh", "-c", IMAGE_FILES, "sh", clone], text=True)
+    assert f":{base.stat().st_ino} {clone}\n" in output
+
+
 @pytest.mark.parametrize("script", [DISK_LOCKS, IMAGE_FILES], ids=["disk_locks", "image_files"])
 def test_scripts_fail_without_qemu_img(tmp_path: Path, script: str) -> None:
     """Otherwise each disk would seem unused."""

@@ -204,6 +204,16 @@ def test_guest_that_does_not_shut_down_is_not_switched_off_or_copied(site: Site,
     assert site.changes == ["hv2: shut down vm1"]
 
 
+def test_vm_that_starts_again_is_not_copied(
+    site: Site, hv1: Hypervisor, hv2: Hypervisor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Another program starts it just after the shutdown. A copy of its disks would be inconsistent."""
+    hv2.add_vm()
+    monkeypatch.setattr(libvirt.virDomain, "setAutostart", lambda vm, _: vm.create())
+    site.run(migration())
+    assert (hv1.calls, hv2.calls) == ([], ["shutdown vm1", "create vm1"])
+
+
 def share_root_disk(hv1: Hypervisor) -> None:
     """Make hv1 see the root disk of hv2, as on NFS."""
     hv1.add_volume(ROOT_DISK)

@@ -174,3 +174,11 @@ def test_deployment_ends_at_the_first_host_that_fails(site: Site, broken: str, c
     site[broken].answer("read the network", Reply(exit_code=1, err="broken"))
     assert "broken" in reasons(site.run(deploy_uplinks()))
     assert [change.partition(":")[0] for change in site.changes] == changed
+
+
+def test_hypervisor_gets_its_links_before_its_rules(site: Site) -> None:
+    """The rules need its routes. Here a declared NIC does not exist."""
+    for name in site.nr.inventory.hosts:
+        Kernel(site[name])
+    site.nr.inventory.hosts["hv1"].data["networking"] = {"links": {"eth9": {"mtu": 9000}}}
+    assert "eth9" in site.refusal(deploy_uplinks())
