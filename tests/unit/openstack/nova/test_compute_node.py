@@ -1,0 +1,145 @@
+"""What `nova.compute_node` and `nova.discover_hosts` change, and when nova-compute may restart."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import bind, hosts
+from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
+from nornir_stack.tasks.openstack.services.nova import NOVA_CONF, RESUME
+from nornir_stack.tasks.system.services import restart_service
+from tests.unit.openstack.cloud_hosts import COMPUTE_STATE, cloud_fleet, run_script, unit_changes
+from tests.unit.openstack.memory_cloud import MemoryCloud
+from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node
+from tests.unit.scripted import Reply, reasons
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from tests.unit.scripted import Script, Site
+
+N1 = hosts("n1")
+DISCOVER = "c1: add n1 to Nova's cell"
+VIRSH = """
+case $3 in
+list) echo "{vms}" ;;
+dumpxml) case $4 in nova) echo http://openstack.org/xmlns/libvirt/nova/1.1 ;; lost) exit 1 ;; esac ;;
+esac
+"""
+
+
+def build(scripted: Script, pools: dict[str, Any] | None = None) -> Site:
+    roles = {"controller": ["c1"], "compute": ["n1", "n2"], "hypervisor": ["n1"] if pools else []}
+    site = scripted(cloud_fleet(roles, {"n1": {"hypervisor": {"pools": pools or {}}}}))
+    for name in ("n1", "n2"):
+        script_compute_node(site[name], "nova-compute")
+    return site
+
+
+@pytest.mark.parametrize(
+    ("vms", "is_running", "registrations"),
+    [("vm1 vm2", False, 1), ("vm1", True, 0), ("vm1 nova", False, 0), ("vm1 lost", False, 0), ("", False, 0)],
+)
+def test_novas_protection_stays_on_a_host_that_may_have_instances(
+    scripted: Script, tmp_path: Path, *, vms: str, is_running: bool, registrations: int
+) -> None:
+    """A registered nova-compute starts, although its database does not know the instances of the host."""
+    site = build(scripted)
+    programs = {"virsh": VIRSH.format(vms=vms), "systemctl": "true" if is_running else "false"}
+    site["n1"].answer("list the VMs", lambda command: run_script(command, tmp_path, programs))
+    assert site.run(compute_node, on=N1).ok == ("lost" not in vms)
+    assert site.changes.count("n1: register nova-compute next to other VMs") == registrations
+
+
+@pytest.mark.parametrize(("runuser", "folders"), [("true", [("/srv/vms",)]), ("false", [])])
+def test_nova_loses_access_only_to_pools_that_it_does_not_need(
+    scripted: Script, tmp_path: Path, runuser: str, folders: list[tuple[str]]
+) -> None:
+    """Without access to /var/lib, Nova would not reach the disks of its instances."""
+    site = build(scripted, {"vms": {"path": "/srv/vms"}, "above": {"path": "/var/lib"}, "lvm": {"volume_group": "vg"}})
+    site["n1"].answer("look into the pools", lambda command: run_script(command, tmp_path, {"runuser": runuser}))
+    assert site.run(compute_node, on=N1).ok
+    assert [command.argv[4:] for command in site["n1"].commands("setfacl -m user:nova:--- --")] == folders
+
+
+def test_nova_does_not_restart_while_it_sees_the_disks_of_vms(scripted: Script) -> None:
+    """nova-compute would no longer report the host."""
+    site = build(scripted, {"vms": {"path": "/srv/vms"}})
+    site["n1"].answer("look into the pools", "/srv/vms\n")
+    site["n1"].answer("setfacl", Reply(exit_code=1))
+    assert "Deny the user nova access to /srv/vms" in reasons(site.run(compute_node, on=N1))
+    assert unit_changes(site) == []
+
+
+def test_the_choices_of_an_operator_stay_in_nova_conf(scripted: Script) -> None:
+    """With another `host`, the instances would belong to a service that does not exist."""
+    site = build(scripted, {"vms": {"path": "/srv/vms"}})
+    site["n1"].answer("look into the pools")
+    options = ["reserved_host_memory_mb = 7", f"{RESUME} = false", "host = old-name"]
+    site["n1"].files[NOVA_CONF] = "\n".join(["[DEFAULT]", *options, ""])
+    assert site.run(compute_node, on=N1).ok
+    assert set(site["n1"].files[NOVA_CONF].splitlines()) > set(options)
+
+
+@pytest.mark.parametrize(
+    ("has_instances", "systemctl_of_n2", "restarts"),
+    [
+        (True, "true", ["n1: restart nova-compute"]),
+        (True, '[ "$2" = is-enabled ]', []),
+        (True, "false", ["n1: restart nova-compute"]),
+        (False, '[ "$2" = is-enabled ]', ["n1: restart nova-compute"]),
+    ],
+)
+def test_a_node_with_instances_is_not_interrupted_while_another_is_down(
+    scripted: Script, tmp_path: Path, *, has_instances: bool, systemctl_of_n2: str, restarts: list[str]
+) -> None:
+    """A node is down if its nova-compute is enabled, but does not run."""
+    site = build(scripted)
+    for name in ("n1", "n2"):
+        (tmp_path / name).mkdir()
+    if has_instances:
+        (tmp_path / "n1/instance-1.xml").touch()
+
+    def answer(name: str, systemctl: str) -> None:
+        folder = tmp_path / name
+        programs, paths = {"systemctl": systemctl}, {COMPUTE_STATE: folder}
+        site[name].answer(COMPUTE_STATE, lambda command: run_script(command, folder, programs, paths))
+
+    answer("n1", "true")
+    answer("n2", systemctl_of_n2)
+    report = site.run(bind(restart_service, unit="nova-compute.service"), on=N1)
+    assert unit_changes(site) == restarts
+    assert ("n2: nova-compute is enabled, but does not run" in reasons(report)) == (not restarts)
+
+
+def test_a_new_configuration_does_not_restart_nova_while_another_node_is_lost(scripted: Script) -> None:
+    """The task asks the guard of the compute nodes before the restart."""
+    site = build(scripted)
+    site["n2"].reachable = False
+    assert "No answer from the compute node n2" in reasons(site.run(compute_node, on=N1))
+    assert unit_changes(site) == []
+
+
+@pytest.mark.parametrize(
+    ("needs", "changes"), [("discover_hosts", [DISCOVER]), ("--by-service", [DISCOVER, "c1: return n1 to Nova's cell"])]
+)
+def test_a_node_joins_the_cell_once_after_its_first_report(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, needs: str, changes: list[str]
+) -> None:
+    """Only a node that was removed earlier needs the second command."""
+    site = build(scripted)
+    cell = Cell(site["c1"], monkeypatch)
+    cell.needs, cell.reported = needs, set()
+    MemoryCloud(monkeypatch).work.append(lambda: cell.reported.add("n1"))
+    for _ in range(2):
+        assert site.run(discover_hosts, on=hosts("c1")).ok
+        assert site.changes == changes
+
+
+def test_a_node_that_never_reports_is_an_error(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """nova-manage would ignore the node, and succeed."""
+    site = build(scripted)
+    Cell(site["c1"], monkeypatch).reported.clear()
+    assert "n1: not added to Nova's cell" in site.refusal(discover_hosts, on=hosts("c1"))

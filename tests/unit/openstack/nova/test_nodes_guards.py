@@ -1,0 +1,462 @@
+"""What `nova.drain_node`, `evacuate_node`, `remove_node`, `add_node` and `replace_node` send, and when they refuse."""
+
+from __future__ import annotations
+
+import socket
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import ConnectError, ConnectReason, UsageError, bind
+from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.nova.deregister import deregister_node
+from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node, migrate_instances
+from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
+from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, unit_changes
+from tests.unit.openstack.memory_cloud import ComputeCloud
+from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node
+from tests.unit.openstack.pretend_cloud import NEEDS, number
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir_stack import Chain
+    from tests.unit.scripted import Script, Site
+
+ROLES = {"controller": ["c1"], "compute": ["n1", "n2"]}
+DRAINED = {"status": "disabled", "why": "nornir-stack: drained"}
+EVACUATE = evacuate_node(node="n1", fenced="n1")
+FENCE = ["cloud1: declare n1 down", "cloud1: disable n1"]
+DELETE_RECORDS = ["cloud1: delete nova-compute of n1 in Nova", "cloud1: delete neutron-openvswitch-agent of n1 in Neutron"]
+
+
+@pytest.fixture
+def cloud(monkeypatch: pytest.MonkeyPatch) -> ComputeCloud:
+    cloud = ComputeCloud(monkeypatch)
+    cloud.state.boot("other", "n2")
+    return cloud
+
+
+def build(scripted: Script, **roles: list[str]) -> Site:
+    site = scripted(cloud_fleet({**ROLES, **roles}))
+    for name in ("n1", "n2"):
+        script_compute_node(site[name], "nova-compute", "neutron-openvswitch-agent", "ceilometer-agent-compute")
+    return site
+
+
+@pytest.fixture
+def site(scripted: Script) -> Site:
+    return build(scripted)
+
+
+def answer_probe(site: Site, reason: ConnectReason) -> None:
+    """Let the controller's connection to the SSH port of n1 fail."""
+
+    def connect() -> socket.socket:
+        raise ConnectError("the connection failed", reason)
+
+    site["c1"].sockets[ADDRESSES["n1"], 22] = connect
+
+
+def cut_power(site: Site, cloud: ComputeCloud) -> None:
+    cloud.state.at("n1")["up"] = False
+    site["n1"].reachable = False
+    answer_probe(site, ConnectReason.TIMEOUT)
+
+
+def leave_unconfirmed(cloud: ComputeCloud, kind: str) -> None:
+    """Add the instance `moved`, whose old disk is still on n1."""
+    cloud.state.boot("moved", "n2", "VERIFY_RESIZE")
+    migration = {"instance_uuid": number("moved"), "source_compute": "n1", "status": "finished", "migration_type": kind}
+    cloud.state.migrations.append(migration)
+
+
+def after_actions(cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch, event: Callable[[], object]) -> None:
+    """Let something happen each time that Nova has accepted an action on an instance."""
+    real_act = cloud.state.act
+
+    def act(*arguments: Any) -> tuple[int, Any]:
+        answer = real_act(*arguments)
+        event()
+        return answer
+
+    monkeypatch.setattr(cloud.state, "act", act)
+
+
+def test_a_drain_disables_the_node_before_it_moves_its_instances(site: Site, cloud: ComputeCloud) -> None:
+    """Running instances migrate live and stopped ones cold. Instances of other nodes stay, and a second run has no work."""
+    cloud.state.boot("web", "n1")
+    cloud.state.boot("old", "n1", "SHUTOFF")
+    leave_unconfirmed(cloud, "migration")
+    assert site.run(drain_node(node="n1")).ok
+    assert site.changes == [
+        "cloud1: disable n1",
+        "cloud1: migrate web from n1 (live)",
+        "cloud1: migrate old from n1 (cold)",
+        "cloud1: confirm the migration of moved, which deletes its copy on n1",
+        "cloud1: confirm the migration of old, which deletes its copy on n1",
+    ]
+    assert cloud.places == {"other": "ACTIVE on n2", "web": "ACTIVE on n2", "old": "SHUTOFF on n2", "moved": "SHUTOFF on n2"}
+    assert cloud.state.at("n1").items() >= DRAINED.items()
+    assert cloud.state.at("n2")["status"] == "enabled"
+    assert "n1 is already disabled" in str(site.run(drain_node(node="n1")))
+
+
+def test_a_drain_keeps_the_reason_of_an_operator_and_a_running_migration(site: Site, cloud: ComputeCloud) -> None:
+    """With the library's reason, `nova.add_node` would enable the node again."""
+    cloud.state.at("n1").update(status="disabled", why="fan broken")
+    cloud.state.boot("web", "n1", "MIGRATING")
+    cloud.server("web").update(task="migrating", next={"host": "n2", "status": "ACTIVE"})
+    assert site.run(drain_node(node="n1")).ok
+    assert site.changes == []
+    assert cloud.places["web"] == "ACTIVE on n2"
+
+
+@pytest.mark.parametrize("work", [drain_node(node="n1"), bind(migrate_instances, node="n1")], ids=["chain", "task"])
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        (lambda cloud: cloud.state.at("n1").update(up=False), "nova-compute is down"),
+        (lambda cloud: cloud.state.at("n2").update(up=False), "No other compute node is enabled and up"),
+        (lambda cloud: cloud.state.at("n2").update(DRAINED), "No other compute node is enabled and up"),
+        (lambda cloud: cloud.state.given[number("other")][number("n2")].update(VCPU=8), "No other compute node has this free"),
+        (lambda cloud: cloud.server("web").update(task="image_snapshot"), "Nova is busy"),
+        (lambda cloud: cloud.server("web").update(status="SUSPENDED"), "Nova cannot migrate it"),
+        (lambda cloud: leave_unconfirmed(cloud, "resize"), "moved left n1 in a resize that is not confirmed"),
+    ],
+)
+def test_a_drain_that_cannot_finish_does_not_begin(
+    site: Site, cloud: ComputeCloud, work: Any, event: Callable[[ComputeCloud], None], reason: str
+) -> None:
+    """The node stays enabled, and no instance moves."""
+    cloud.state.boot("web", "n1")
+    event(cloud)
+    assert reason in site.refusal(work, on=CLOUD)
+
+
+def test_a_cloud_that_does_not_answer_is_named(site: Site, cloud: ComputeCloud) -> None:
+    """The error does not blame the inventory."""
+    cloud.reachable = False
+    assert "No answer from cloud1" in site.refusal(drain_node(node="n1"))
+
+
+@pytest.mark.parametrize("is_dead", [False, True])
+@pytest.mark.parametrize(
+    ("outcome", "reason"),
+    [
+        ({"next": {"status": "ACTIVE"}}, "it is ACTIVE on n1"),
+        ({"next": {"host": "n2", "status": "ERROR"}}, "it is ERROR on n2"),
+        ({"next": None}, "Nova has not finished after 60 minutes"),
+    ],
+)
+def test_no_instance_moves_after_one_that_failed(
+    site: Site, cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch, *, outcome: dict[str, Any], reason: str, is_dead: bool
+) -> None:
+    """The cause may damage the next instance too."""
+    cloud.state.boot("web", "n1")
+    cloud.state.boot("db", "n1")
+    after_actions(cloud, monkeypatch, lambda: cloud.server("web").update(outcome))
+    if is_dead:
+        cut_power(site, cloud)
+    report = site.run(EVACUATE if is_dead else drain_node(node="n1"))
+    assert reason in reasons(report)
+    assert cloud.places["db"] == "ACTIVE on n1"
+
+
+def test_a_drain_fails_if_an_instance_arrives(site: Site, cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a success, the operator would turn the node off."""
+    cloud.state.boot("web", "n1")
+    after_actions(cloud, monkeypatch, lambda: cloud.state.boot("late", "n1"))
+    assert "late is still on n1" in reasons(site.run(drain_node(node="n1")))
+
+
+def test_a_dead_node_is_fenced_in_nova_before_its_instances_are_rebuilt(site: Site, cloud: ComputeCloud) -> None:
+    """Only the selected instances are rebuilt. A run on the empty node does not probe it."""
+    cloud.state.boot("web", "n1")
+    cloud.state.boot("db", "n1")
+    cut_power(site, cloud)
+    assert site.run(evacuate_node(node="n1", fenced="n1", instances=["web"])).ok
+    assert site.changes == [*FENCE, "cloud1: rebuild web on another compute node than n1"]
+    assert cloud.places == {"other": "ACTIVE on n2", "web": "ACTIVE on n2", "db": "ACTIVE on n1"}
+    assert site.run(EVACUATE).ok
+    assert site.changes[3:] == ["cloud1: rebuild db on another compute node than n1"]
+    site["n1"].reachable = True
+    assert site.run(EVACUATE).ok
+
+
+def test_a_running_rebuild_is_not_started_again(site: Site, cloud: ComputeCloud) -> None:
+    """The other instances come first, because this rebuild may be stuck."""
+    cloud.state.boot("web", "n1", "REBUILD")
+    cloud.server("web").update(task="rebuild_spawning")
+    cloud.state.boot("db", "n1")
+    cut_power(site, cloud)
+    assert "web: Nova has not finished" in reasons(site.run(EVACUATE))
+    assert site.changes == [*FENCE, "cloud1: rebuild db on another compute node than n1"]
+
+
+def test_an_evacuation_fails_if_an_instance_is_on_the_node_again(
+    site: Site, cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The chain reads all instances again at its end."""
+    cloud.state.boot("web", "n1")
+    cloud.state.boot("db", "n1")
+    cut_power(site, cloud)
+    after_actions(cloud, monkeypatch, lambda: cloud.server("web").update(host="n1"))
+    assert "web is still on n1" in reasons(site.run(EVACUATE))
+
+
+def revive_during_probe(site: Site, cloud: ComputeCloud) -> None:
+    def connect() -> socket.socket:
+        cloud.state.at("n1")["up"] = True
+        raise ConnectError("no answer", ConnectReason.TIMEOUT)
+
+    site["c1"].sockets[ADDRESSES["n1"], 22] = connect
+
+
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        (lambda _, cloud: cloud.state.at("n1").update(up=True), "nova-compute was up within the last minute"),
+        (revive_during_probe, "nova-compute is up again"),
+        (lambda site, _: setattr(site["n1"], "reachable", True), "n1 answers, so its instances may run"),
+        (lambda site, _: site["c1"].sockets.update({(ADDRESSES["n1"], 22): socket.socket}), "it accepts SSH connections"),
+        (lambda site, _: answer_probe(site, ConnectReason.CLOSED), "it refuses SSH connections"),
+        (lambda site, _: answer_probe(site, ConnectReason.OTHER), "cannot find out whether the compute node answers"),
+        (lambda site, _: setattr(site["c1"], "reachable", False), "c1: no answer"),
+        (lambda _, cloud: cloud.server("web").update(status="PAUSED"), "Nova cannot evacuate it"),
+        (lambda _, cloud: cloud.state.at("n2").update(DRAINED), "No other compute node is enabled and up"),
+    ],
+)
+def test_a_node_that_may_run_is_not_evacuated(
+    site: Site, cloud: ComputeCloud, event: Callable[[Site, ComputeCloud], None], reason: str
+) -> None:
+    """Two copies of an instance would write to the same disks. Each sign of life is enough, and so is a failed probe."""
+    cloud.state.boot("web", "n1")
+    cut_power(site, cloud)
+    event(site, cloud)
+    assert reason in site.refusal(EVACUATE)
+
+
+def test_a_controller_that_fails_during_its_probe_proves_nothing(site: Site, cloud: ComputeCloud) -> None:
+    """The timeout is then that of the controller, not of the compute node."""
+    cloud.state.boot("web", "n1")
+    cut_power(site, cloud)
+
+    def connect() -> socket.socket:
+        site["c1"].reachable = False
+        raise ConnectError("the controller is lost", ConnectReason.TIMEOUT)
+
+    site["c1"].sockets[ADDRESSES["n1"], 22] = connect
+    assert "No answer from c1" in site.refusal(EVACUATE)
+
+
+@pytest.mark.parametrize(
+    ("roles", "chain", "reason"),
+    [
+        ({}, evacuate_node(node="n1"), "add fenced=n1"),
+        ({}, evacuate_node(node="n1", fenced="n1", instances=["wbe"]), "Unknown instance: wbe"),
+        ({"controller": [], "storage": ["c1"]}, EVACUATE, "no host with the role controller"),
+        ({"cloud": ["cloud1", "cloud2"]}, EVACUATE, "2 hosts with the role cloud"),
+    ],
+)
+def test_an_evacuation_needs_a_complete_request(
+    scripted: Script, cloud: ComputeCloud, roles: dict[str, list[str]], chain: Chain, reason: str
+) -> None:
+    """The node is really dead here."""
+    site = build(scripted, **roles)
+    cloud.state.boot("web", "n1")
+    cut_power(site, cloud)
+    assert reason in site.refusal(chain)
+
+
+@pytest.mark.parametrize(
+    ("command", "arguments", "reason"),
+    [
+        (evacuate_node, {"node": "n1", "fenced": "n2"}, "as node=n1"),
+        (remove_node, {"node": "n1", "fenced": "n2"}, "as node=n1"),
+        (replace_node, {"old": "n1", "new": "n2", "fenced": "n2"}, "as old=n1"),
+        (replace_node, {"old": "n1", "new": "n1"}, "cannot replace itself"),
+    ],
+)
+def test_contradicting_names_are_refused(command: Callable[..., Chain], arguments: dict[str, str], reason: str) -> None:
+    """The operator may have cut the power of the wrong host."""
+    with pytest.raises(UsageError, match=reason):
+        command(**arguments)
+
+
+def test_a_removal_stops_the_services_and_deletes_only_the_records_of_its_node(site: Site, cloud: ComputeCloud) -> None:
+    """Running services would register the node again."""
+    cloud.state.at("n1").update(DRAINED)
+    assert site.run(remove_node(node="n1")).ok
+    assert unit_changes(site) == [
+        "n1: stop nova-compute",
+        "n1: disable nova-compute",
+        "n1: stop ceilometer-agent-compute",
+        "n1: disable ceilometer-agent-compute",
+        "n1: stop neutron-openvswitch-agent",
+        "n1: disable neutron-openvswitch-agent",
+    ]
+    assert site.changes[6:] == DELETE_RECORDS
+    assert cloud.requests == [f"DELETE /os-services/{number('service n1')}", "delete_agent agent-n1"]
+
+
+@pytest.mark.parametrize("role", ["network", "controller"])
+def test_a_removed_node_that_routes_keeps_its_agent(scripted: Script, cloud: ComputeCloud, role: str) -> None:
+    """The instances of other nodes would lose their routers."""
+    site = build(scripted, **{role: ["n1"]})
+    cloud.state.at("n1").update(DRAINED)
+    assert site.run(remove_node(node="n1")).ok
+    assert [change for change in site.changes if "neutron" in change] == []
+
+
+def test_an_evacuated_instance_keeps_its_allocation_on_its_new_node(site: Site, cloud: ComputeCloud) -> None:
+    """The fenced node gets no command."""
+    cloud.state.at("n1").update(DRAINED, up=False)
+    cloud.state.given[number("other")][number("n1")] = dict(NEEDS)
+    assert site.run(remove_node(node="n1", fenced="n1")).ok
+    assert site.changes == [f"cloud1: delete the allocation of {number('other')} on n1, which it has left", *DELETE_RECORDS]
+    assert cloud.state.given == {number("other"): {number("n2"): NEEDS}}
+    assert site["n1"].sent == []
+
+
+def test_only_the_provider_of_the_removed_node_is_deleted(
+    site: Site, cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its service was deleted by hand. The provider of another node stays, even if its name fits."""
+    del cloud.state.services[number("service n1")]
+    cloud.state.providers[number("n10")] = "n10"
+    real_provider = cloud.state.provider
+
+    def provider(method: str, words: list[str]) -> tuple[int, Any]:
+        status, body = real_provider(method, words)
+        for row in (body or {}).get("resource_providers", ()):
+            row["name"] = row["name"].replace("n2", "n1.example.org")
+        return status, body
+
+    monkeypatch.setattr(cloud.state, "provider", provider)
+    assert site.run(remove_node(node="n1", fenced="n1")).ok
+    assert cloud.requests == ["delete_agent agent-n1", f"DELETE /resource_providers/{number('n1')}"]
+
+
+def test_a_provider_of_shared_disks_stays(site: Site, cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its name fits the removed node, but it does not have memory."""
+    del cloud.state.services[number("service n1")]
+    monkeypatch.setattr("tests.unit.openstack.pretend_cloud.ROOM", {"VCPU": 8})
+    assert site.run(remove_node(node="n1", fenced="n1")).ok
+    assert cloud.requests == ["delete_agent agent-n1"]
+
+
+def test_the_only_allocation_of_a_consumer_is_not_deleted(site: Site, cloud: ComputeCloud) -> None:
+    """This also holds for a provider whose service was deleted by hand."""
+    del cloud.state.services[number("service n1")]
+    cloud.state.given["unknown"] = {number("n1"): dict(NEEDS)}
+    assert "allocations that belong to no instance there: unknown" in site.refusal(remove_node(node="n1", fenced="n1"))
+
+
+@pytest.mark.parametrize("work", [remove_node(node="n1"), bind(deregister_node, node="n1")], ids=["chain", "task"])
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        (lambda cloud: cloud.state.boot("web", "n1", "SHUTOFF"), "n1 has instances: web"),
+        (lambda cloud: cloud.state.at("n1").update(status="enabled"), "n1 is enabled"),
+        (lambda cloud: leave_unconfirmed(cloud, "migration"), "n1 still has the disks of moved"),
+        (lambda cloud: leave_unconfirmed(cloud, "resize"), "n1 still has the disks of moved"),
+        (lambda cloud: cloud.state.given.update(unknown={number("n1"): NEEDS}), "belong to no instance there: unknown"),
+        (lambda cloud: cloud.state.at("n1").update(host="n1.example.org"), "Nova calls this compute node n1.example.org"),
+    ],
+)
+def test_a_node_in_use_is_not_removed(
+    site: Site, cloud: ComputeCloud, work: Any, event: Callable[[ComputeCloud], None], reason: str
+) -> None:
+    """Its services keep running, too."""
+    cloud.state.at("n1").update(DRAINED)
+    event(cloud)
+    assert reason in site.refusal(work, on=CLOUD)
+
+
+def test_a_node_that_is_up_is_not_removed_as_fenced(site: Site, cloud: ComputeCloud) -> None:
+    """Its services would not be stopped."""
+    cloud.state.at("n1").update(DRAINED)
+    assert "the power is not off" in site.refusal(remove_node(node="n1", fenced="n1"))
+
+
+@pytest.fixture
+def cell(site: Site, monkeypatch: pytest.MonkeyPatch) -> Cell:
+    return Cell(site["c1"], monkeypatch)
+
+
+@pytest.mark.usefixtures("cell")
+def test_a_node_is_enabled_after_it_is_complete(site: Site, cloud: ComputeCloud) -> None:
+    """A second run restarts nothing."""
+    cloud.state.at("n1").update(DRAINED)
+    assert site.run(add_node(node="n1")).ok
+    assert unit_changes(site) == ["n1: restart neutron-openvswitch-agent", "n1: restart nova-compute"]
+    assert site.changes[-2:] == ["c1: add n1 to Nova's cell", "cloud1: enable n1"]
+    assert site.run(add_node(node="n1")).changed == ()
+
+
+@pytest.mark.usefixtures("cell")
+def test_an_evacuated_node_returns_after_it_deleted_its_copies(site: Site, cloud: ComputeCloud) -> None:
+    """nova-compute does this some time after its restart."""
+    assert site.run(add_node(node="n1")).ok
+    site.changes.clear()
+    cloud.state.at("n1").update(DRAINED, forced_down=True)
+    cloud.state.migrations = [{"source_compute": "n1", "status": "done", "migration_type": "evacuation"}]
+    cloud.work.append(cloud.state.migrations.clear)
+    assert site.run(add_node(node="n1")).ok
+    assert site.changes == [
+        "n1: systemctl restart -- nova-compute.service",
+        "cloud1: accept reports of n1 again",
+        "cloud1: enable n1",
+    ]
+
+
+@pytest.mark.usefixtures("cell")
+def test_a_node_without_its_network_agent_stays_disabled(site: Site, cloud: ComputeCloud) -> None:
+    """Its instances would have no network."""
+    cloud.state.at("n1").update(DRAINED)
+    cloud.item("agent", "agent-n1")["is_alive"] = False
+    assert "neutron-openvswitch-agent no longer reports" in reasons(site.run(add_node(node="n1")))
+    assert cloud.requests == []
+
+
+@pytest.mark.parametrize(
+    ("work", "service", "reason"),
+    [
+        (add_node(node="c1"), {}, "c1 does not have the role compute"),
+        (add_node(node="n1"), {"why": "fan broken"}, "an operator disabled this compute node (fan broken)"),
+        (bind(enable_node, node="n1"), {"why": "fan broken"}, "an operator disabled this compute node (fan broken)"),
+        (bind(enable_node, node="n1"), {"up": False}, "nova-compute is down"),
+        (bind(disable_node, node="n9"), {}, "Nova does not know this compute node"),
+    ],
+)
+def test_a_node_that_must_not_get_instances_stays_as_it_is(
+    site: Site, cloud: ComputeCloud, work: Any, service: dict[str, Any], reason: str
+) -> None:
+    """The library enables only running compute nodes that it disabled itself."""
+    cloud.state.at("n1").update(DRAINED | service)
+    assert reason in site.refusal(work, on=CLOUD)
+
+
+@pytest.mark.usefixtures("cell")
+@pytest.mark.parametrize(
+    ("fenced", "moves"),
+    [
+        ("", ["cloud1: disable n1", "cloud1: migrate web from n1 (live)"]),
+        ("n1", [*FENCE, "cloud1: rebuild web on another compute node than n1"]),
+    ],
+)
+def test_a_replacement_adds_then_moves_then_removes(site: Site, cloud: ComputeCloud, fenced: str, moves: list[str]) -> None:
+    """Only a fenced node is evacuated. A second run finds nothing to do."""
+    cloud.state.boot("web", "n1")
+    cloud.state.at("n2").update(DRAINED)
+    if fenced:
+        cut_power(site, cloud)
+        site["n2"].answer(COMPUTE_STATE, "enabled\nrunning\n")
+    chain = replace_node(old="n1", new="n2", fenced=fenced)
+    assert site.run(chain).ok
+    changes = [change for change in site.changes if change.startswith("cloud1") and "allocation" not in change]
+    assert changes == ["cloud1: enable n2", *moves, *DELETE_RECORDS]
+    report = site.run(chain)
+    assert (report.ok, report.changed) == (True, ())
