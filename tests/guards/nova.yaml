@@ -1,7 +1,7 @@
 dangerous:
   tasks/openstack/nova/nodes.py:
     danger: Builds the chains that drain, evacuate and remove compute nodes.
-    tests: [tests/unit/openstack/nova/test_nodes_guards.py]
+    tests: [tests/unit/openstack/nova/test_nodes_guards.py, tests/unit/openstack/test_systems.py]
   tasks/openstack/nova/node_rules.py:
     danger: Decides whether a compute node may be drained, evacuated or removed.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py]
@@ -19,7 +19,7 @@ dangerous:
     tests: [tests/unit/openstack/nova/test_compute_node.py]
   tasks/openstack/nova/compute_node.py:
     danger: Restarts nova-compute, takes access to folders away from it, and bypasses its check for unknown instances.
-    tests: [tests/unit/openstack/nova/test_compute_node.py]
+    tests: [tests/unit/openstack/nova/test_compute_node.py, tests/unit/openstack/test_systems.py]
   tasks/openstack/nova/console.py:
     danger: Restarts the services of Nova, and stops the VNC proxy.
     tests: [tests/unit/openstack/nova/test_deploy_console.py]

@@ -47,8 +47,9 @@ def cloud(monkeypatch: pytest.MonkeyPatch) -> MemoryCloud:
 
 @pytest.fixture
 def site(scripted: Script) -> Site:
-    data = {"cloud1": {"nova": {"instances": {"web": INSTANCE}}}, "db1": {"instance": {**INSTANCE, "address": "10.1.0.11"}}}
-    return scripted(cloud_fleet({"instance": ["db1"]}, data))
+    cloud1 = {"nova": {"instances": {"web": INSTANCE}}}
+    db1 = {"instance": {**INSTANCE, "address": "10.1.0.11"}}
+    return scripted(cloud_fleet({"instance": ["db1"]}, {"cloud1": cloud1, "db1": db1}))
 
 
 def confirmed(site: Site) -> Chain:

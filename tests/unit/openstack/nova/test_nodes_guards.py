@@ -413,6 +413,14 @@ def test_an_evacuated_node_returns_after_it_deleted_its_copies(site: Site, cloud
 
 
 @pytest.mark.usefixtures("cell")
+def test_a_node_that_does_not_answer_stays_disabled(site: Site, cloud: ComputeCloud) -> None:
+    """Nova still shows it as up for one minute."""
+    cloud.state.at("n1").update(DRAINED)
+    site["n1"].reachable = False
+    assert "n1: no answer" in site.refusal(add_node(node="n1"))
+
+
+@pytest.mark.usefixtures("cell")
 def test_a_node_without_its_network_agent_stays_disabled(site: Site, cloud: ComputeCloud) -> None:
     """Its instances would have no network."""
     cloud.state.at("n1").update(DRAINED)
