@@ -1,0 +1,49 @@
+# Patching, power cuts, purges, archives and logs.
+dangerous:
+  tasks/maintenance/patch.py:
+    danger: Takes members and load balancers out of service, and reboots hosts.
+    tests:
+      - tests/unit/maintenance/test_patch_guards.py
+      - tests/unit/maintenance/test_patch.py
+  tasks/maintenance/upgrade_host.py:
+    danger: Upgrades packages, reboots a host, restarts a member, and stops keepalived.
+    tests:
+      - tests/unit/maintenance/test_patch_guards.py
+  tasks/maintenance/pending_updates.py:
+    danger: Reads the role and the state that decide how a host is patched.
+    tests:
+      - tests/unit/maintenance/test_patch_guards.py
+  tasks/maintenance/power.py:
+    danger: Stops all services and the database cluster, and switches hosts off.
+    tests:
+      - tests/unit/maintenance/test_power_guards.py
+      - tests/unit/maintenance/test_power.py
+  tasks/maintenance/service_state.py:
+    danger: Lists the services that a shutdown stops, and remembers them.
+    tests:
+      - tests/unit/maintenance/test_power_guards.py
+  tasks/maintenance/purge.py:
+    danger: Deletes rows of the databases of OpenStack.
+    tests:
+      - tests/unit/maintenance/test_purge_guards.py
+  tasks/maintenance/backup.py:
+    danger: Plans which archives are deleted.
+    tests:
+      - tests/unit/maintenance/test_backup_guards.py
+      - tests/unit/maintenance/test_backup.py
+  tasks/maintenance/archives/run.py:
+    danger: Deletes old and unfinished archives.
+    tests:
+      - tests/unit/maintenance/test_backup_guards.py
+  tasks/maintenance/archives/status.py:
+    danger: Chooses the archives that expire.
+    tests:
+      - tests/unit/maintenance/test_backup_guards.py
+  tasks/maintenance/limit_logs.py:
+    danger: Restarts journald, and deletes old entries of the journal.
+    tests:
+      - tests/unit/maintenance/test_limit_logs.py
+  tasks/maintenance/rotate_logs.py:
+    danger: Empties logs, and deletes old ones.
+    tests:
+      - tests/unit/maintenance/test_limit_logs.py

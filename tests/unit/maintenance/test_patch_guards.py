@@ -1,0 +1,299 @@
+"""`maintenance.patch` on scripted hosts: what it sends, and where it stops."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import Node, Secret
+from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
+from nornir_stack.tasks.maintenance.patch import patch
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from tests.unit.fleets import fleet
+from tests.unit.maintenance.members import GALERA, MEMBERS, Members
+from tests.unit.maintenance.models import Systemd, stand_in
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from nornir_stack.commands import Command
+    from tests.unit.scripted import Script, ScriptedHost, Site
+
+UPGRADE, REBOOT = "upgrade 1 packages", "reboot"
+OPENSSL = "Inst openssl [3.0.14] (3.0.15 Debian:13/stable [amd64])"
+
+
+class Updates:
+    """A host with one update, after which it asks for a reboot.
+
+    Attributes:
+        sections: What the probe prints.
+        after_upgrade: The sections that the upgrade changes.
+    """
+
+    def __init__(self, host: ScriptedHost, **sections: str) -> None:
+        self.sections = {"updates": OPENSSL, "boot-id": "1", "active": "cron.service", "state": "running"}
+        self.sections |= dict.fromkeys(("kernel", "reboot-packages", "drained", "failed"), "") | sections
+        self.after_upgrade = {"updates": "", "reboot-packages": "openssl"}
+        host.answer("age of the package lists", "fresh")
+        host.answer("list updates", self._probe)
+        host.answer("apt-get upgrade", lambda _: self.sections.update(self.after_upgrade))
+        host.answer("systemctl reboot", lambda _: self.sections.update({"boot-id": "2", "reboot-packages": ""}))
+
+    def _probe(self, _: Command) -> str:
+        return "".join(f"\x1e{name}\n{text}\n" for name, text in self.sections.items())
+
+
+def on(host: str, *changes: str) -> list[str]:
+    return [f"{host}: {change}" for change in changes]
+
+
+def two_hosts(scripted: Script, **data: Any) -> tuple[Site, Updates, Updates]:
+    site = scripted(fleet({"web": ["web1", "web2"]}, {"web1": data}))
+    return site, Updates(site["web1"]), Updates(site["web2"])
+
+
+def test_hosts_are_patched_one_after_the_other(scripted: Script) -> None:
+    """Only a host that asks for a reboot gets one. A second run changes nothing."""
+    site, _, second = two_hosts(scripted)
+    second.after_upgrade = {"updates": ""}
+    assert site.run(patch()).ok
+    assert site.run(patch()).ok
+    assert site.changes == [*on("web1", UPGRADE, REBOOT), *on("web2", UPGRADE)]
+
+
+@pytest.mark.parametrize(
+    ("data", "options", "changes"),
+    [
+        ({}, {"reboot": False}, [*on("web1", UPGRADE), *on("web2", UPGRADE)]),
+        ({}, {"nodes": ["web2"]}, on("web2", UPGRADE, REBOOT)),
+        ({"connection": "local"}, {}, [*on("web1", UPGRADE), *on("web2", UPGRADE, REBOOT)]),
+    ],
+)
+def test_hosts_that_do_not_reboot(scripted: Script, data: dict[str, Any], options: dict[str, Any], changes: list[str]) -> None:
+    """The operator can forbid reboots and select hosts. The machine that runs the command never reboots."""
+    site, *_ = two_hosts(scripted, **data)
+    site.run(patch(**options))
+    assert site.changes == changes
+
+
+def test_old_package_lists_are_refreshed_and_a_pending_reboot_needs_no_upgrade(scripted: Script) -> None:
+    """The package manager runs only where it has work."""
+    site, first, _ = two_hosts(scripted)
+    first.sections |= first.after_upgrade
+    site["web1"].answer("age of the package lists", "")
+    assert site.run(patch(nodes=["web1"])).ok
+    assert site.changes == on("web1", "refresh the package lists", REBOOT)
+
+
+def test_a_hypervisor_is_not_patched(scripted: Script) -> None:
+    """Its VMs must move first, also if it has another role too."""
+    site = scripted(fleet({"web": ["hv1"], "hypervisor": ["hv1"]}))
+    Updates(site["hv1"])
+    assert site.run(patch()).exit_code == 3
+    assert site.changes == []
+
+
+@pytest.mark.parametrize(
+    ("sections", "reason"),
+    [({"failed": "cron.service"}, "web2: cron.service failed"), ({"updates": "E: Unmet dependencies."}, "cannot list updates")],
+)
+def test_a_broken_host_stops_all_patching(scripted: Script, sections: dict[str, str], reason: str) -> None:
+    """The healthy host stays unchanged too."""
+    site, _, second = two_hosts(scripted)
+    second.sections |= sections
+    assert reason in site.refusal(patch())
+
+
+@pytest.mark.parametrize(
+    ("sections", "reason"), [({"failed": "cron.service"}, "cron.service failed"), ({"active": ""}, "cron.service stopped")]
+)
+def test_a_harmful_update_reaches_no_second_host(scripted: Script, sections: dict[str, str], reason: str) -> None:
+    """Services that ran before must run again."""
+    site, first, _ = two_hosts(scripted)
+    first.after_upgrade |= sections
+    assert reason in reasons(site.run(patch()))
+    assert site.changes == on("web1", UPGRADE, REBOOT)
+
+
+def test_a_host_that_does_not_come_back_stops_the_run(scripted: Script) -> None:
+    """An answer with the old boot ID does not count."""
+    site, *_ = two_hosts(scripted)
+    site["web1"].answer("systemctl reboot")
+    assert "no answer 10 minutes after the reboot" in reasons(site.run(patch()))
+    assert site.changes == on("web1", UPGRADE, REBOOT)
+
+
+@pytest.mark.parametrize(
+    ("node", "changes"),
+    [
+        (ComputeNode("n1", "s", enabled=False), [UPGRADE, REBOOT]),
+        (ComputeNode("n1", "s", enabled=False, instances=(NodeInstance("i", "web", "ACTIVE"),)), [UPGRADE]),
+        (ComputeNode("n1", "s"), [UPGRADE]),
+        (ComputeNode("n2", "s", enabled=False), [UPGRADE]),
+    ],
+)
+def test_only_an_empty_and_disabled_compute_node_reboots(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, node: ComputeNode, changes: list[str]
+) -> None:
+    """A reboot would stop the instances."""
+    site = scripted(fleet({"compute": ["n1"], "cloud": ["cloud1"]}, {"cloud1": {"connection": "openstack"}}))
+    Updates(site["n1"])
+    stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes((node,))))
+    site.run(patch())
+    assert site.changes == on("n1", *changes)
+
+
+# Database members
+
+DRAIN, UNDRAIN = f"write {DRAIN_FLAG}", f"remove {DRAIN_FLAG}"
+STOP, START = "systemctl stop mariadb.service", "systemctl restart mariadb.service"
+MEMBER_STEPS = [DRAIN, STOP, UPGRADE, REBOOT, START, UNDRAIN]
+
+
+def database(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> tuple[Site, Members, list[Updates]]:
+    site = scripted(fleet({"db": MEMBERS}, GALERA))
+    return site, Members(site, monkeypatch), [Updates(site[name]) for name in MEMBERS]
+
+
+def test_a_member_is_back_in_service_before_the_next_one_leaves(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The packages change only while the server is stopped."""
+    site, *_ = database(scripted, monkeypatch)
+    assert site.run(patch()).ok
+    assert site.changes == [*on("db1", *MEMBER_STEPS), *on("db2", *MEMBER_STEPS), *on("db3", *MEMBER_STEPS)]
+
+
+def test_a_member_that_started_at_boot_is_not_restarted(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It returns to service after mariadb-upgrade has ended."""
+    site, members, _ = database(scripted, monkeypatch)
+    members.faults[f"db1: {REBOOT}"] = {"db1": "synced A 9"}
+    assert site.run(patch(nodes=["db1"])).ok
+    assert site.changes == on("db1", DRAIN, STOP, UPGRADE, REBOOT, UNDRAIN)
+    assert site["db1"].commands("wait for mariadb-upgrade")
+
+
+def test_members_are_not_patched_without_a_healthy_cluster(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Another release of the database needs galera.upgrade."""
+    site, members, updates = database(scripted, monkeypatch)
+    members.states["db3"] = "down A 8"
+    assert "db3 is down" in site.refusal(patch())
+    updates[0].sections["updates"] = "Inst mariadb-server [1:10.11.6-1] (1:11.4.3-1 Debian:13/stable [amd64])"
+    assert "Run galera.upgrade first" in site.refusal(patch())
+
+
+@pytest.mark.parametrize(
+    ("moment", "fault", "reason", "changes"),
+    [
+        (DRAIN, {"db2": "down A 9"}, "db2 is down", [DRAIN, UNDRAIN]),
+        (STOP, {"db1": "crashed A"}, "did not stop cleanly", [DRAIN, STOP]),
+        (REBOOT, {"db2": "down A 9"}, "db2 is down", [DRAIN, STOP, UPGRADE, REBOOT]),
+        (START, {"db1": "synced A 9 conf=4"}, "different values of wsrep_cluster_conf_id", MEMBER_STEPS),
+    ],
+)
+def test_a_fault_of_the_cluster_stops_the_patching(  # noqa: PLR0917  a table
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, moment: str, fault: dict[str, str], reason: str, changes: list[str]
+) -> None:
+    """The cluster is checked before each step. A member that is not Synced stays drained."""
+    site, members, _ = database(scripted, monkeypatch)
+    members.faults[f"db1: {moment}"] = fault
+    assert reason in reasons(site.run(patch(nodes=["db1"])))
+    assert site.changes == on("db1", *changes)
+
+
+def test_the_run_waits_for_the_sst_of_a_rebooted_member(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The member needs some time, which is no fault."""
+    site, members, _ = database(scripted, monkeypatch)
+    members.passing[f"db1: {REBOOT}"] = ["receiving A"] * 6 + ["synced A 9"]
+    assert site.run(patch(nodes=["db1"])).ok
+    assert site.changes == on("db1", DRAIN, STOP, UPGRADE, REBOOT, UNDRAIN)
+
+
+# Load balancers
+
+LEAVE, RETURN = "systemctl stop -- keepalived.service", "systemctl start -- keepalived.service"
+BALANCER_STEPS = [LEAVE, UPGRADE, REBOOT, RETURN]
+
+
+class Balancers:
+    """Two load balancers. lb1 has the virtual IP until its keepalived stops.
+
+    Attributes:
+        faults: A change, to what the probes of load balancers print from that change on.
+    """
+
+    def __init__(self, scripted: Script) -> None:
+        names = ["lb1", "lb2"]
+        settings = {
+            "virtual_address": "10.0.0.9",
+            "listeners": {"writes": {"port": 3307}},
+            "keepalived": {"virtual_router_id": 7, "secret": Secret(literal="vrrpword")},
+        }
+        self.site = scripted(fleet({"loadbalancer": names}, {name: {"loadbalancer": settings} for name in names}))
+        self.faults: dict[str, dict[str, str]] = {}
+        self.updates = {name: Updates(self.site[name]) for name in names}
+        self.systemd = {name: Systemd(self.site[name], "keepalived.service", "haproxy.service") for name in names}
+        self.site["lb1"].answer("read the state of the virtual IP", lambda _: self._probe("lb1"))
+        self.site["lb2"].answer("read the state of the virtual IP", lambda _: self._probe("lb2"))
+
+    def _probe(self, name: str) -> str:
+        for change in self.site.changes:
+            if name in self.faults.get(change, {}):
+                return self.faults[change][name]
+        lines = [unit.removesuffix(".service") for unit in self.systemd[name].running]
+        owner = "lb2" if f"lb1: {LEAVE}" in self.site.changes else "lb1"
+        return "\n".join([*lines, "present"] if name == owner else lines)
+
+
+def test_the_owner_of_the_virtual_ip_leaves_last(scripted: Script) -> None:
+    """Each load balancer is out of service during its upgrade."""
+    site = Balancers(scripted).site
+    assert site.run(patch()).ok
+    assert site.changes == [*on("lb2", *BALANCER_STEPS), *on("lb1", *BALANCER_STEPS)]
+
+
+def test_the_only_serving_load_balancer_is_not_patched(scripted: Script) -> None:
+    """The refusal comes before any other host is patched."""
+    balancers = Balancers(scripted)
+    del balancers.systemd["lb2"].running["haproxy.service"]
+    assert "no load balancer would take the virtual IP" in balancers.site.refusal(patch())
+
+
+def test_the_virtual_ip_stays_if_the_other_load_balancer_fails(scripted: Script) -> None:
+    """The load balancers were healthy when the run began."""
+    balancers = Balancers(scripted)
+    balancers.faults[f"lb2: {REBOOT}"] = {"lb2": "keepalived"}
+    report = balancers.site.run(patch())
+    assert "no load balancer would take the virtual IP" in reasons(report)
+    assert balancers.site.changes == on("lb2", *BALANCER_STEPS)
+
+
+def test_a_standby_stays_if_the_owner_has_no_haproxy(scripted: Script) -> None:
+    """The standby is the only load balancer that could serve."""
+    balancers = Balancers(scripted)
+    del balancers.systemd["lb1"].running["haproxy.service"]
+    assert "lb1 does not run both HAProxy and keepalived" in balancers.site.refusal(patch(nodes=["lb2"]))
+
+
+@pytest.mark.parametrize(
+    ("moment", "fault", "reason", "changes"),
+    [
+        (LEAVE, {"lb2": "keepalived\nhaproxy"}, "did not move from lb1", [LEAVE, RETURN]),
+        (RETURN, {"lb1": "keepalived\nhaproxy\npresent"}, "both have the virtual IP", BALANCER_STEPS),
+    ],
+)
+def test_exactly_one_load_balancer_has_the_virtual_ip(
+    scripted: Script, moment: str, fault: dict[str, str], reason: str, changes: list[str]
+) -> None:
+    """Otherwise the run ends. keepalived starts again in any case."""
+    balancers = Balancers(scripted)
+    balancers.faults[f"lb1: {moment}"] = fault
+    assert reason in reasons(balancers.site.run(patch(nodes=["lb1"])))
+    assert balancers.site.changes == on("lb1", *changes)
+
+
+def test_a_harmful_update_reaches_no_second_load_balancer(scripted: Script) -> None:
+    """The services are checked after keepalived runs again."""
+    balancers = Balancers(scripted)
+    balancers.updates["lb2"].after_upgrade["active"] = ""
+    assert "cron.service stopped" in reasons(balancers.site.run(patch()))
+    assert balancers.site.changes == on("lb2", *BALANCER_STEPS)
