@@ -1,0 +1,170 @@
+# OpenStack without Nova, Neutron, Octavia and Cinder, and the chain for a whole site.
+dangerous:
+  tasks/openstack/ceilometer/compact_plan.py:
+    danger: Decides when the database of samples may be dropped.
+    tests:
+      - tests/unit/openstack/ceilometer/test_compact_mongodb.py
+  tasks/openstack/ceilometer/compact_steps.py:
+    danger: Stops Ceilometer, replaces a dump, and drops and restores the database.
+    tests:
+      - tests/unit/openstack/ceilometer/test_compact_mongodb.py
+  tasks/openstack/ceilometer/mongodb_compact.py:
+    danger: Stops Ceilometer on the other controllers.
+    tests:
+      - tests/unit/openstack/ceilometer/test_compact_mongodb.py
+  tasks/openstack/ceilometer/mongodb_prune.py:
+    danger: Deletes old samples.
+    tests:
+      - tests/unit/openstack/ceilometer/test_compact_mongodb.py
+  tasks/openstack/ceilometer/retention.py:
+    danger: Sets the age at which samples are deleted, and restarts Ceilometer.
+    tests:
+      - tests/unit/openstack/config/test_apply_guards.py
+  tasks/openstack/config/apply.py:
+    danger: Overwrites options, and restarts services.
+    tests:
+      - tests/unit/openstack/config/test_apply_guards.py
+  tasks/openstack/config/restart_if_stale.py:
+    danger: Restarts a service.
+    tests:
+      - tests/unit/openstack/config/test_apply_guards.py
+  tasks/openstack/config/host_name.py:
+    danger: Could rename services, which would lose their instances, ports and volumes.
+    tests:
+      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/config/test_host_name.py
+  tasks/openstack/keystone/catalog.py:
+    danger: Overwrites the URL of an endpoint.
+    tests:
+      - tests/unit/openstack/keystone/test_check_endpoints.py
+  tasks/openstack/keystone/endpoints.py:
+    danger: Plans which endpoints are overwritten.
+    tests:
+      - tests/unit/openstack/keystone/test_check_endpoints.py
+  tasks/openstack/keystone/endpoint_check.py:
+    danger: Chooses and verifies the new URL of an endpoint.
+    tests:
+      - tests/unit/openstack/keystone/test_check_endpoints.py
+      - tests/unit/openstack/keystone/test_endpoint_check.py
+  tasks/openstack/keystone/service_address.py:
+    danger: Chooses the address in the new URL of an endpoint.
+    tests:
+      - tests/unit/openstack/keystone/test_check_endpoints.py
+      - tests/unit/openstack/keystone/test_endpoint_check.py
+  tasks/openstack/keystone/fernet_keys.py:
+    danger: Replaces and deletes the keys of tokens.
+    tests:
+      - tests/unit/openstack/keystone/test_rotate_keys.py
+  tasks/openstack/keystone/ldap.py:
+    danger: Restarts Keystone.
+    tests:
+      - tests/unit/openstack/keystone/test_deploy_ldap.py
+      - tests/unit/openstack/keystone/test_ldap.py
+  tasks/openstack/swift/endpoint.py:
+    danger: Plans the restart of the proxies, and overwrites endpoints.
+    tests:
+      - tests/unit/openstack/swift/test_proxy_guards.py
+  tasks/openstack/swift/proxy.py:
+    danger: Overwrites the file of a proxy, and restarts the proxy.
+    tests:
+      - tests/unit/openstack/swift/test_proxy_guards.py
+  tasks/openstack/swift/proxy_config.py:
+    danger: Refuses files with which a proxy would not work.
+    tests:
+      - tests/unit/openstack/swift/test_proxy_config.py
+  tasks/openstack/swift/s3.py:
+    danger: Plans the restart of the proxies.
+    tests:
+      - tests/unit/openstack/swift/test_proxy_guards.py
+  tasks/openstack/swift/rings.py:
+    danger: Creates rings. With a wrong ring, Swift moves objects to wrong devices.
+    tests:
+      - tests/unit/openstack/test_deploy.py
+      - tests/unit/openstack/swift/test_rings.py
+  tasks/openstack/swift/storage.py:
+    danger: Sets the hash values by which Swift finds objects, and restarts its servers.
+    tests:
+      - tests/unit/openstack/swift/test_storage_node.py
+      - tests/unit/openstack/test_systems.py
+  tasks/openstack/horizon/tune.py:
+    danger: Replaces the MPM of Apache, and restarts Apache.
+    tests:
+      - tests/unit/openstack/horizon/test_tune.py
+  tasks/openstack/horizon/apache_mpm.py:
+    danger: Refuses an MPM with which Apache would not start.
+    tests:
+      - tests/unit/openstack/horizon/test_tune.py
+  tasks/openstack/horizon/deploy.py:
+    danger: Removes the default site of Apache, and restarts Apache.
+    tests:
+      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/test_systems.py
+  tasks/openstack/deployment/first_start.py:
+    danger: Bootstraps Keystone, and creates keys and the authority of Octavia.
+    tests:
+      - tests/unit/openstack/deployment/test_deploy_steps.py
+  tasks/openstack/deployment/https.py:
+    danger: Removes the site for HTTPS, restarts Apache, and moves public endpoints.
+    tests:
+      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/test_deploy.py
+  tasks/openstack/deployment/node_packages.py:
+    danger: Installs Nova, also on a host that could belong to another cloud.
+    tests:
+      - tests/unit/openstack/test_node_packages.py
+  tasks/openstack/deployment/rabbitmq.py:
+    danger: Overwrites the password with which all services log in.
+    tests:
+      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/test_systems.py
+  tasks/openstack/deployment/register.py:
+    danger: Overwrites the passwords of services.
+    tests:
+      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/deployment/test_register.py
+  tasks/openstack/deployment/service.py:
+    danger: Overwrites the options of a service, migrates its databases, and restarts it.
+    tests:
+      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/test_systems.py
+  tasks/openstack/packstack/deploy.py:
+    danger: Plans a run of packstack, which overwrites the configuration of all hosts.
+    tests:
+      - tests/unit/openstack/packstack/test_deploy.py
+  tasks/openstack/packstack/preflight.py:
+    danger: Finds the hosts on which packstack would fail halfway.
+    tests:
+      - tests/unit/openstack/packstack/test_deploy.py
+      - tests/unit/openstack/packstack/test_run.py
+  tasks/openstack/packstack/run.py:
+    danger: Starts packstack.
+    tests:
+      - tests/unit/openstack/packstack/test_deploy.py
+  tasks/openstack/databases.py:
+    danger: Restarts MariaDB, overwrites passwords, and migrates databases.
+    tests:
+      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/test_systems.py
+  tasks/openstack/deploy.py:
+    danger: Plans the bootstrap of a cloud, and the restart of its services.
+    tests:
+      - tests/unit/openstack/test_deploy.py
+  tasks/openstack/gnocchi.py:
+    danger: Shortens the time for which Gnocchi stores points.
+    tests:
+      - tests/unit/openstack/test_archive_policy.py
+  tasks/openstack/hardware.py:
+    danger: Refuses machines that cannot carry the cloud.
+    tests:
+      - tests/unit/test_deploy_cloud_guards.py
+      - tests/unit/test_deploy_cloud.py
+  tasks/openstack/systems.py:
+    danger: Refuses hosts on which the packages do not fit.
+    tests:
+      - tests/unit/openstack/test_deploy.py
+      - tests/unit/openstack/test_systems.py
+  tasks/site/cloud.py:
+    danger: Plans the bootstrap of VMs, a database cluster and a cloud.
+    tests:
+      - tests/unit/test_deploy_cloud_guards.py
+      - tests/unit/test_deploy_cloud.py

@@ -1,0 +1,230 @@
+"""The steps of `openstack.deploy` on a scripted controller: a second run keeps keys, passwords, endpoints and cells."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any
+
+import pymysql
+import pytest
+
+from nornir_stack import ConnectError, bind, hosts
+from nornir_stack.tasks.galera.setup.password_hashes import native_hash
+from nornir_stack.tasks.openstack import databases as databases_module
+from nornir_stack.tasks.openstack.databases import databases, local_database
+from nornir_stack.tasks.openstack.deployment import register
+from nornir_stack.tasks.openstack.deployment.https import SITE, check_client, https_site
+from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
+from nornir_stack.tasks.openstack.deployment.register import register_services
+from nornir_stack.tasks.openstack.deployment.service import deploy_service
+from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
+from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
+from nornir_stack.tasks.openstack.services.registry import SERVICES
+from nornir_stack.tasks.openstack.topology import get_topology
+from tests.unit.maintenance.models import Systemd, plain_changes, set_host_name
+from tests.unit.openstack.scripted_cloud import Cloud
+from tests.unit.scripted import Reply, reasons
+
+if TYPE_CHECKING:
+    from nornir_stack.results import Report
+    from tests.unit.scripted import Script
+
+KEYS = ["/etc/keystone/fernet-keys/0", "/etc/keystone/credential-keys/0"]
+DEFAULT_SITE, SSL_MODULE = "/etc/apache2/sites-enabled/default-ssl.conf", "/etc/apache2/mods-enabled/ssl.load"
+RESTART_APACHE = "ctl: systemctl restart -- apache2.service"
+
+
+class Controller(Cloud):
+    """A controller with the packages of all services, and with complete databases.
+
+    Attributes:
+        rows: Words of a query, to its rows or its error. Other queries find one row.
+    """
+
+    def __init__(self, scripted: Script, monkeypatch: pytest.MonkeyPatch, **openstack: Any) -> None:
+        super().__init__(scripted, monkeypatch, {"compute": ["n1"], "network": ["n1"]}, openstack)
+        self.host = self.site["ctl"]
+        self.topology = get_topology(self.site.nr.inventory)
+        self.rows: dict[str, Any] = {"alembic_version": [("head",)], "cell_mappings": [("cell0",), ("cell1",)]}
+        for service in SERVICES.values():
+            if service.configuration and service in self.topology.services:
+                self.host.files |= dict.fromkeys(service.configuration(self.topology), "")
+        self.systemd = Systemd(self.host, "memcached.service", "apache2.service", "rabbitmq-server.service")
+        set_host_name(self.host, "ctl")
+        self.host.answer("read the migrations", self._list_revisions)
+        monkeypatch.setattr(databases_module, "_fetch", self._query)
+
+    def run(self, task: Any, **options: Any) -> Report:
+        self.site.changes.clear()
+        return self.site.run(task, on=hosts("ctl"), **options)
+
+    def commands(self, service: str) -> list[str]:
+        """Deploy a service. Return the changes, except those of files and units."""
+        assert self.run(bind(deploy_service, service=service)).ok
+        changes = [change.removeprefix("ctl: ") for change in self.site.changes]
+        return [change for change in changes if not change.startswith(("write", "systemctl", "create the directory"))]
+
+    def _list_revisions(self, command: Any) -> str:
+        return "".join(f"== {folder}\nrevision = 'head'\n" for folder in command.argv[4:])
+
+    def _query(self, *arguments: Any) -> Any:
+        rows = next((rows for words, rows in self.rows.items() if words in arguments[-1]), [(1,)])
+        if isinstance(rows, Exception):
+            raise rows
+        return rows
+
+
+@pytest.fixture
+def controller(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Controller:
+    return Controller(scripted, monkeypatch)
+
+
+def test_keystone_is_bootstrapped_once(controller: Controller) -> None:
+    """New keys would end all tokens, and a second bootstrap would overwrite the endpoints."""
+    controller.rows |= {"alembic_version": pymysql.MySQLError(1146, "no table"), "FROM endpoint": []}
+    assert [change.split()[1] for change in controller.commands("keystone")] == [
+        "db_sync",
+        "fernet_setup",
+        "credential_setup",
+        "bootstrap",
+    ]
+    assert controller.site.changes[-1] == "ctl: systemctl start -- keystone.service"
+    controller.rows = {"alembic_version": [("head",)]}
+    controller.host.files |= dict.fromkeys(KEYS, "key")
+    assert controller.run(bind(deploy_service, service="keystone")).ok
+    assert controller.site.changes == []
+
+
+@pytest.mark.parametrize(
+    ("error", "reason"),
+    [(pymysql.MySQLError(1045, "denied"), "cannot read the database"), (ConnectError("no"), "cannot connect")],
+)
+def test_a_silent_database_is_not_an_empty_one(controller: Controller, error: Exception, reason: str) -> None:
+    """Otherwise Keystone would be bootstrapped again."""
+    controller.rows["FROM endpoint"] = error
+    assert reason in reasons(controller.run(bind(deploy_service, service="keystone")))
+    assert "ctl: keystone-manage bootstrap" not in controller.site.changes
+
+
+def test_existing_cells_are_not_created_again(controller: Controller) -> None:
+    """A second cell with the same database would show each instance twice."""
+    assert controller.commands("nova") == []
+    controller.rows["alembic_version"] = [("older",)]
+    assert controller.commands("nova") == ["nova-manage api_db sync", "nova-manage db sync"]
+    controller.rows |= {"alembic_version": [("head",)], "cell_mappings": [("cell0",)]}
+    assert controller.commands("nova")[2:] == ["nova-manage cell_v2 create_cell"]
+
+
+def test_services_keep_their_name(controller: Controller) -> None:
+    """Instances belong to the service with the old name."""
+    controller.host.files["/etc/nova/nova.conf"] = "[DEFAULT]\nhost = old\n"
+    controller.commands("nova")
+    assert "host = old\n" in controller.host.files["/etc/nova/nova.conf"]
+    controller.host.files["/etc/nova/nova.conf"] = ""
+    set_host_name(controller.host, "other")
+    controller.commands("nova")
+    assert "\nhost = ctl\n" not in controller.host.files["/etc/nova/nova.conf"]
+
+
+def test_services_that_cannot_be_deployed(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Another network driver would cut the networks of all instances."""
+    controller = Controller(scripted, monkeypatch, network_driver="ovn")
+    controller.host.files["/etc/neutron/neutron.conf"] = "[database]\nconnection = mysql://neutron\n"
+    for service, reason in (("neutron", "openvswitch"), ("swift", "Unknown service"), ("nvoa", "Unknown service")):
+        assert reason in controller.site.refusal(bind(deploy_service, service=service), on=hosts("ctl"))
+
+
+def test_octavia_keeps_its_authority(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Amphorae trust only this one."""
+    controller = Controller(scripted, monkeypatch, balancer_driver="fake")
+    assert controller.commands("octavia") == [f"create Octavia's certificates in {CERTIFICATES}"]
+    controller.host.folders.add(CERTIFICATES)
+    assert controller.commands("octavia") == []
+
+
+def test_octavia_with_ovn_changes_once(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It needs no authority."""
+    controller = Controller(scripted, monkeypatch, balancer_driver="ovn", network_driver="ovn")
+    assert controller.commands("octavia") == []
+    controller.commands("octavia")
+    assert controller.site.changes == []
+
+
+def test_ceilometer_upgrades_only_missing_types(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It has no database of its own to migrate."""
+    controller = Controller(scripted, monkeypatch, telemetry=True)
+    controller.host.answer("python3 -", "instance flavor\n")
+    controller.rows["resource_type"] = [("instance", "{}")]
+    assert controller.commands("ceilometer") == ["ceilometer-upgrade: create or update 1 resource types in Gnocchi"]
+    controller.rows["resource_type"] = [("instance", '{"flavor": 1}')]
+    assert controller.commands("ceilometer") == []
+    assert controller.host.commands("read the migrations") == []
+
+
+def test_a_complete_database_server_stays_unchanged(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only a wrong password is replaced. The server does not restart again."""
+    site = Cloud(scripted, monkeypatch).site
+    password = get_topology(site.nr.inventory).password("database keystone")
+    Systemd(site["ctl"], "mariadb.service")
+    site["ctl"].answer_sql("SCHEMATA", [{"SCHEMA_NAME": "keystone"}])
+    site["ctl"].answer_sql("mysql.db", [{"n": 1}])
+    for stored in ("*OTHER", native_hash(password.reveal())):
+        site["ctl"].answer_sql("mysql.user", [{"hash": stored}])
+        assert site.run(local_database, on=hosts("ctl")).ok
+        assert site.run(databases, on=hosts("ctl")).ok
+    assert site.changes[1:] == ["ctl: systemctl restart -- mariadb.service", "ctl: set the password of keystone@%"]
+
+
+@pytest.mark.parametrize(("exit_code", "changes"), [(0, []), (1, ["ctl: the user openstack of RabbitMQ"])])
+def test_only_a_wrong_user_of_rabbitmq_changes(controller: Controller, exit_code: int, changes: list[str]) -> None:
+    """The server does not restart."""
+    controller.host.answer("check the user openstack", Reply(exit_code=exit_code))
+    assert controller.run(rabbitmq).ok
+    assert controller.site.changes == changes
+
+
+@pytest.mark.parametrize("has_module", [True, False])
+def test_a_working_default_site_stays(controller: Controller, has_module: bool) -> None:
+    """Without its module, the site would stop Apache. A second run does not restart Apache."""
+    controller.host.files |= dict.fromkeys([DEFAULT_SITE, SSL_MODULE] if has_module else [DEFAULT_SITE], "")
+    assert controller.run(deploy_horizon).ok
+    assert (DEFAULT_SITE in controller.host.files, controller.site.changes[-1]) == (has_module, RESTART_APACHE)
+    assert controller.run(deploy_horizon).changed == ()
+
+
+def test_apache_restarts_only_if_https_ends(controller: Controller) -> None:
+    """The inventory does not declare HTTPS."""
+    assert controller.run(https_site).changed == ()
+    controller.host.files[SITE] = ""
+    assert controller.run(https_site).ok
+    assert plain_changes(controller.site) == [f"ctl: remove {SITE}", RESTART_APACHE]
+
+
+def test_apache_does_not_restart_with_a_missing_certificate(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It would not start again."""
+    controller = Controller(scripted, monkeypatch, https={"certificate": "/etc/ssl/own.pem", "key": "/etc/ssl/own.key"})
+    assert "or its key does not exist" in controller.site.refusal(https_site, on=hosts("ctl"))
+
+
+def test_https_does_not_end_while_this_machine_uses_it(controller: Controller) -> None:
+    """The run would lose its own connection."""
+    controller.api.config.config = {"auth": {"auth_url": "https://10.0.0.5/identity/v3"}}
+    assert "which ends with this run" in controller.site.refusal(check_client, on=hosts("cloud1"))
+
+
+@pytest.mark.parametrize(("can_log_in", "changes"), [(True, []), (False, ["cloud1: set the password of the user swift"])])
+def test_registered_services_keep_their_endpoints(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, can_log_in: bool, changes: list[str]
+) -> None:
+    """An operator has moved them. Only a wrong password is replaced."""
+    cloud = Cloud(scripted, monkeypatch, {"storage": ["st1"]})
+    cloud.services["swift"] = "object-store"
+    for interface in ("public", "internal", "admin"):
+        cloud.add_endpoint(service_id="swift", interface=interface, url="https://moved")
+    identity = cloud.api.identity
+    identity.users.return_value = [SimpleNamespace(name="swift", id="u", domain_id="default")]
+    identity.find_role.return_value = SimpleNamespace(id="r")
+    identity.role_assignments.return_value = [SimpleNamespace(user={"id": "u"}, role={"id": "r"})]
+    monkeypatch.setattr(register, "_can_log_in", lambda *_: can_log_in)
+    assert cloud.site.run(register_services, on=hosts("cloud1")).ok
+    assert cloud.site.changes == changes

@@ -1,0 +1,83 @@
+"""`keystone.deploy_ldap` on a scripted cloud: when Keystone restarts."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import Secret, bind, hosts
+from nornir_stack.tasks.openstack.keystone.ldap import DOMAIN_FOLDER, KEYSTONE_CONF, create_domain, deploy_ldap, ldap_domain
+from tests.unit.maintenance.models import Systemd, plain_changes
+from tests.unit.openstack.scripted_cloud import Cloud
+from tests.unit.scripted import Reply, reasons
+
+if TYPE_CHECKING:
+    from tests.unit.scripted import Script
+
+CA = "/etc/ipa/ca.crt"
+PEOPLE = {"url": "ldap://ipa", "suffix": "dc=test", "user": "uid=keystone", "password": Secret(literal="reader-word"), "ca": CA}
+
+
+@pytest.fixture
+def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Cloud:
+    """Return a cloud with two controllers, whose Keystone runs in Apache."""
+    cloud = Cloud(scripted, monkeypatch, {"controller": ["ctl", "ctl2"]}, keystone={"ldap_domains": {"people": PEOPLE}})
+    domains: list[SimpleNamespace] = []
+    cloud.api.identity.domains.return_value = domains
+    cloud.api.identity.create_domain = lambda name: domains.append(SimpleNamespace(id=name, is_enabled=True))
+    cloud.api.identity.users.return_value = ["alice"]
+    for name in ("ctl", "ctl2"):
+        cloud.site[name].files |= {KEYSTONE_CONF: "[DEFAULT]\n", CA: "certificate"}
+        cloud.site[name].answer("runuser -u keystone -- test -r")
+        Systemd(cloud.site[name], "apache2.service")
+    return cloud
+
+
+def test_one_controller_restarts_after_the_other(cloud: Cloud) -> None:
+    """The domain exists before. A second run restarts nothing."""
+    assert cloud.site.run(deploy_ldap()).ok
+    steps = [f"write {DOMAIN_FOLDER}/keystone.people.conf", f"write {KEYSTONE_CONF}", "systemctl restart -- apache2.service"]
+    assert [change for change in plain_changes(cloud.site) if not change.endswith(DOMAIN_FOLDER)] == [
+        "cloud1: create the domain people",
+        *(f"ctl: {step}" for step in steps),
+        *(f"ctl2: {step}" for step in steps),
+    ]
+    cloud.site.changes.clear()
+    assert cloud.site.run(deploy_ldap()).ok
+    assert [change for change in cloud.site.changes if "systemctl" in change or "cloud1" in change] == []
+
+
+def test_every_controller_needs_the_certificate(cloud: Cloud) -> None:
+    """Otherwise no controller changes. The task checks this also when it runs alone."""
+    cloud.site["ctl2"].answer("runuser -u keystone -- test -r", Reply(exit_code=1))
+    assert "the user keystone cannot read" in cloud.site.refusal(deploy_ldap())
+    del cloud.site["ctl2"].files[CA]
+    assert f"{CA} does not exist" in cloud.site.refusal(bind(ldap_domain, domain="people"), on=hosts("ctl2"))
+
+
+def test_a_disabled_or_undeclared_domain_is_refused(cloud: Cloud) -> None:
+    """An operator has locked its users out."""
+    assert "unknown domain 'other'" in cloud.site.refusal(bind(create_domain, domain="other"), on=hosts("cloud1"))
+    cloud.api.identity.domains().append(SimpleNamespace(is_enabled=False))
+    assert "is disabled" in cloud.site.refusal(deploy_ldap())
+
+
+def test_an_inventory_without_valid_domains_is_refused(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The error names the real cause."""
+    cloud = Cloud(scripted, monkeypatch, {"cloud": ["cloud1", "cloud2"]})
+    assert "Declare exactly one" in cloud.site.refusal(deploy_ldap())
+
+
+def test_a_stopped_keystone_is_not_started(cloud: Cloud) -> None:
+    """The next controller stays unchanged."""
+    Systemd(cloud.site["ctl"])
+    assert "Keystone is not running" in reasons(cloud.site.run(deploy_ldap()))
+    assert [change for change in cloud.site.changes if "systemctl" in change or "ctl2" in change] == []
+
+
+def test_a_domain_without_users_fails_the_run(cloud: Cloud) -> None:
+    """The run asks Keystone after the restarts."""
+    cloud.api.identity.users.return_value = []
+    assert "finds no users in people" in reasons(cloud.site.run(deploy_ldap()))

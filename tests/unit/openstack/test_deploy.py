@@ -1,0 +1,215 @@
+"""`openstack.deploy` on a scripted cloud: no step runs before its conditions hold. The steps have their own tests."""
+
+from __future__ import annotations
+
+import base64
+import json
+import struct
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import Chain, Node, Stage, hosts
+from nornir_stack.tasks.openstack import deploy as steps
+from nornir_stack.tasks.openstack.deploy import deploy
+from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, SERVERS
+from tests.unit.maintenance.members import GALERA, MEMBERS, Members
+from tests.unit.maintenance.models import note_task, stand_in
+from tests.unit.openstack.scripted_cloud import KEYSTONE, Cloud
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from nornir_stack.commands import Command
+    from tests.unit.scripted import Script, ScriptedHost
+
+TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq
+prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
+READS = "node_packages agent_status cinder_status initiator_name"
+CHECKS = "agent_problems volume_service_problems duplicate_initiator_problems"
+DEVICES = ("10.0.0.6", "10.0.0.7")
+WHOLE = {"storage": ["st1"], "compute": ["n1"], "network": ["n1"]}
+STEPS = [
+    "ctl: local_database",
+    "ctl: databases",
+    "ctl: deploy_service keystone",
+    "ctl: https_site",
+    "cloud1: check_client",
+    "cloud1: register_services",
+    "ctl: ovn_databases",
+    "ctl: rabbitmq",
+    *(f"ctl: deploy_service {name}" for name in ("glance", "placement", "nova", "neutron", "cinder", "gnocchi")),
+    "st1: prepare_storage",
+    *(f"st1: the ring of {server}" for server in SERVERS),
+    "st1: storage_node",
+    "st1: volume_node",
+    "n1: network_node",
+    "n1: compute_node",
+    "ctl: discover_hosts",
+    "ctl: deploy_service ceilometer",
+    "cloud1: correct the public endpoint of keystone: https://10.0.0.5/identity/v3",
+    "ctl: deploy_horizon",
+    "cloud1: check_endpoints",
+]
+
+
+class Rings:
+    """The rings of a storage node, as server to checksum. A new ring has the checksum `new`."""
+
+    def __init__(self, host: ScriptedHost, checksum: str = "", addresses: tuple[str, ...] = DEVICES) -> None:
+        self.checksums = dict.fromkeys(SERVERS, checksum) if checksum else {}
+        self.new, self.hash_values, self._addresses = "aa", "cc", addresses
+        host.answer(_READ_RINGS, self._read)
+        host.answer(_CREATE_RING, lambda command: self.checksums.update({command.argv[4]: self.new}))
+
+    def _read(self, _: Command) -> str:
+        lines = [f"hash-values {self.hash_values}"]
+        for server, checksum in self.checksums.items():
+            devices = [{"ip": address, "port": SERVERS[server], "device": "d1"} for address in self._addresses]
+            text = json.dumps({"devs": devices}).encode()
+            header = struct.pack("!4sHI", b"R1NG", 1, len(text)) + text
+            lines.append(f"{server} {checksum} {base64.b64encode(header).decode()}")
+        return "\n".join(lines)
+
+
+def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str, list[str]], **options: Any) -> Cloud:
+    """Return a cloud in which each step succeeds, and each service answers."""
+    cloud = Cloud(scripted, monkeypatch, roles, **options)
+    for name in TASKS.split():
+        stand_in(monkeypatch, getattr(steps, name), note_task(name))
+    for name in READS.split():
+        stand_in(monkeypatch, getattr(steps, name), lambda task: Node(task).result())
+    for name in CHECKS.split():
+        stand_in(monkeypatch, getattr(steps, name), lambda *_, **__: [])
+    last = Chain("endpoints", Stage("check", [note_task("check_endpoints")], hosts("cloud1")))
+    stand_in(monkeypatch, vars(steps)["check_endpoints"], lambda: last)
+    ports = {9292: "image", 8778: "placement", 8774: "compute", 9696: "network", 8776: "volume", 8041: "metric"}
+    cloud.listening |= {("ctl", port): kind for port, kind in (ports | {80: "page", 443: "page"}).items()}
+    for name in roles.get("storage", ()):
+        cloud.listening[name, 8080] = "object-store"
+        Rings(cloud.site[name])
+    return cloud
+
+
+@pytest.fixture
+def whole(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Cloud:
+    openstack = {"https": True, "network_driver": "ovn", "telemetry": True}
+    return new_cloud(scripted, monkeypatch, WHOLE, openstack=openstack, cinder={"volume_group": "volumes"})
+
+
+def test_each_service_follows_those_that_it_needs(whole: Cloud) -> None:
+    """The public endpoint moves to HTTPS when the cloud is complete. An endpoint that the operator chose stays."""
+    whole.add_endpoint(service_id="keystone", interface="public", url="http://own:5000/v3", region_id="RegionTwo")
+    whole.add_endpoint(service_id="keystone", interface="internal", url=KEYSTONE)
+    report = whole.site.run(deploy())
+    assert (report.ok, whole.site.changes) == (True, STEPS)
+    assert [stage for stage in report.stages if stage.name.endswith(("node packages", "access"))][1:] == [report.stages[-1]]
+
+
+def test_a_small_cloud_gets_only_its_services(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The inventory has only a controller."""
+    cloud = new_cloud(scripted, monkeypatch, {})
+    assert cloud.site.run(deploy(horizon=False)).ok
+    assert cloud.site.changes == [*STEPS[:3], "cloud1: register_services", STEPS[-1]]
+
+
+def test_https_ends_after_the_endpoints_moved_away(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Users always have an endpoint that answers."""
+    cloud = new_cloud(scripted, monkeypatch, {})
+    cloud.site["ctl"].files[vars(steps)["SITE"]] = ""
+    cloud.endpoints[0].url = "https://10.0.0.5/identity/v3"
+    assert cloud.site.run(deploy(horizon=False)).ok
+    move = f"cloud1: correct the public endpoint of keystone: {KEYSTONE}"
+    assert cloud.site.changes[3:-1] == ["cloud1: check_client", "cloud1: register_services", move, "ctl: https_site"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "last_step"),
+    [
+        (("ctl", 5000), "ctl: deploy_service keystone"),
+        (("ctl", 8774), "ctl: deploy_service gnocchi"),
+        (("st1", 8080), "st1: storage_node"),
+        ("volume_service_problems", "st1: volume_node"),
+        ("duplicate_initiator_problems", "n1: compute_node"),
+        ("agent_problems", "n1: compute_node"),
+        (("ctl", 443), "ctl: deploy_horizon"),
+    ],
+)
+def test_a_service_that_does_not_work_ends_the_run(
+    whole: Cloud, monkeypatch: pytest.MonkeyPatch, fault: Any, last_step: str
+) -> None:
+    """A port does not answer, or a check finds a problem."""
+    if isinstance(fault, str):
+        stand_in(monkeypatch, getattr(steps, fault), lambda *_, **__: ["a problem"])
+    else:
+        del whole.listening[fault]
+    assert whole.site.run(deploy(timeout=0)).exit_code == 1
+    assert whole.site.changes[-1] == last_step
+
+
+def test_a_host_that_does_not_fit_prevents_all_changes(whole: Cloud) -> None:
+    """The cloud has another network driver, or a host has another system."""
+    whole.site["ctl"].files["/etc/neutron/neutron.conf"] = "[database]\nconnection = mysql://neutron\n"
+    assert "openvswitch" in whole.site.refusal(deploy())
+    whole.site["n1"].files["/etc/os-release"] = 'ID=ubuntu\nID_LIKE=debian\nVERSION_ID="24.04"\n'
+    whole.site.nr.close_connections(on_failed=True)
+    assert "n1 has ubuntu 24.04" in whole.site.refusal(deploy())
+
+
+def test_a_cloud_needs_a_controller(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The inventory has none."""
+    cloud = new_cloud(scripted, monkeypatch, {"controller": []})
+    assert "0 hosts of the role controller" in cloud.site.refusal(deploy())
+
+
+def test_databases_are_created_on_one_synced_member(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Another member would get data that the cluster does not have. The controller gets no server."""
+    balancer = {"virtual_address": "10.0.0.100", "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
+    cloud = new_cloud(scripted, monkeypatch, {"db": MEMBERS, "loadbalancer": ["st1"]}, loadbalancer=balancer)
+    for name in MEMBERS:
+        cloud.site.nr.inventory.hosts[name].data.update(GALERA[name])
+    members = Members(cloud.site, monkeypatch)
+    members.states = dict.fromkeys(MEMBERS, "outside A 9")
+    assert "No member of the Galera cluster is Synced" in cloud.site.refusal(deploy())
+    members.states |= {"db2": "synced A 9", "db3": "synced A 9"}
+    assert cloud.site.run(deploy()).ok
+    assert cloud.site.changes[:2] == ["db2: databases", "ctl: deploy_service keystone"]
+
+
+@pytest.fixture
+def two_nodes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Cloud:
+    return new_cloud(scripted, monkeypatch, {"storage": ["st1", "st2"]})
+
+
+def test_only_missing_rings_are_created(two_nodes: Cloud) -> None:
+    """The script gets the checksum that the ring has on the other node."""
+    site = two_nodes.site
+    Rings(site["st1"], "aa")
+    del Rings(site["st2"], "aa").checksums["object"]
+    assert site.run(deploy()).ok
+    assert site.run(deploy()).ok
+    assert [change for change in site.changes if "ring" in change] == ["st2: the ring of object"]
+    assert site["st2"].commands(_CREATE_RING)[0].argv[4:8] == ("object", "2", "10", "aa")
+
+
+@pytest.mark.parametrize(
+    ("fault", "reason", "new_rings"),
+    [
+        ({"checksums": {"object": "bb"}}, "The rings of object differ", 0),
+        ({"checksums": {"object": "aa"}, "hash_values": "dd"}, "swift_hash_path_prefix differs", 0),
+        ({"new": "bb"}, "The rings of account differ", 3),
+    ],
+)
+def test_no_server_starts_with_other_rings(two_nodes: Cloud, fault: dict[str, Any], reason: str, new_rings: int) -> None:
+    """It would move objects to wrong devices."""
+    Rings(two_nodes.site["st1"], "aa")
+    vars(Rings(two_nodes.site["st2"])).update(fault)
+    assert reason in reasons(two_nodes.site.run(deploy()))
+    assert len(two_nodes.site["st2"].commands(_CREATE_RING)) == new_rings
+    assert "st2: storage_node" not in two_nodes.site.changes
+
+
+def test_a_ring_that_an_operator_changed_is_not_created_again(two_nodes: Cloud) -> None:
+    """The new node would get the devices of the inventory."""
+    Rings(two_nodes.site["st1"], "aa", (*DEVICES, "10.0.0.99"))
+    assert "st2 has no such ring" in reasons(two_nodes.site.run(deploy()))
+    assert two_nodes.site["st2"].commands(_CREATE_RING) == []

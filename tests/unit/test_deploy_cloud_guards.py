@@ -1,0 +1,79 @@
+"""`site.deploy_cloud` on scripted hosts: its checks come before the first change. Its parts have their own tests."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import Chain, Node, Stage, hosts
+from nornir_stack.tasks.site import cloud as parts
+from nornir_stack.tasks.site.cloud import deploy_cloud
+from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
+from tests.unit.maintenance.models import note_task, set_host_name, stand_in
+from tests.unit.openstack.scripted_cloud import Cloud
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from tests.unit.scripted import Script, Site
+
+HARDWARE = "read processors, memory and KVM"
+SERVICES = ["ctl: hosts_file", "cloud1: deploy_openstack"]
+
+
+def part(name: str) -> Chain:
+    return Chain(name, Stage(name, [note_task(name)], hosts("cloud1")))
+
+
+def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str, list[str]], **settings: Any) -> Site:
+    """Return a site whose controller is also its compute node."""
+    site = Cloud(scripted, monkeypatch, {"compute": ["ctl"], **roles}, **settings).site
+    set_host_name(site["ctl"], "ctl")
+    site["ctl"].answer(HARDWARE, "4\n16777216\nkvm\n")
+    for name in ("deploy_vms", "deploy_galera", "deploy_loadbalancer", "deploy_openstack", "deploy_s3"):
+        stand_in(monkeypatch, getattr(parts, name), partial(part, name))
+    for name in ("hosts_file", "download_image"):
+        stand_in(monkeypatch, getattr(parts, name), note_task(name))
+    return site
+
+
+def test_a_host_that_does_not_fit_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The host has no KVM, another name, or another system."""
+    site = new_site(scripted, monkeypatch, {})
+    site["ctl"].answer(HARDWARE, "4\n16777216\n")
+    assert "/dev/kvm is missing" in site.refusal(deploy_cloud())
+    set_host_name(site["ctl"], "pve")
+    assert "ctl calls itself pve" in site.refusal(deploy_cloud())
+    site["ctl"].files["/etc/os-release"] = 'ID=ubuntu\nID_LIKE=debian\nVERSION_ID="24.04"\n'
+    site.nr.close_connections(on_failed=True)
+    assert "ctl has ubuntu 24.04" in site.refusal(deploy_cloud())
+
+
+@pytest.mark.parametrize(
+    ("nova", "reason"), [({"images": {"own": {"file": "/nowhere/own.qcow2"}}}, "does not have /nowhere"), ({"typo": 1}, "typo")]
+)
+def test_a_wrong_inventory_prevents_all_changes(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, nova: dict[str, Any], reason: str
+) -> None:
+    """The run would fail at its end."""
+    assert reason in new_site(scripted, monkeypatch, {}, nova=nova).refusal(deploy_cloud())
+
+
+def test_existing_hosts_get_only_the_declared_parts(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """No database cluster is bootstrapped, and no VM is created."""
+    site = new_site(scripted, monkeypatch, {})
+    report = site.run(deploy_cloud())
+    assert (report.ok, site.changes) == (True, SERVICES)
+    assert [stage.name for stage in report.stages if "images" in stage.name or "cloud" in stage.name] == []
+
+
+@pytest.mark.parametrize(("declared", "changes"), [((), SERVICES), (("vm1",), [])])
+def test_services_wait_for_all_vms(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, declared: tuple[str, ...], changes: list[str]
+) -> None:
+    """A declared VM does not exist after `vm.deploy`."""
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]})
+    stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, declared)))
+    assert ("vm1: not ready" in reasons(site.run(deploy_cloud()))) is bool(declared)
+    assert site.changes == ["cloud1: deploy_vms", *changes]
