@@ -5,7 +5,7 @@ export LC_ALL=C
 umask 077
 cd -- "$1" || exit
 sha256sum --quiet --status -c -- "$2.sha256" || { echo "$2 has another SHA-256 than on its host" >&2; exit 1; }
-count=$(tar -tzf "$2" | wc -l) && [ "$count" -gt 1 ] || { echo "tar cannot read $2" >&2; exit 1; }
+names=$(tar -tzf "$2") && [ "$(printf '%s\n' "$names" | wc -l)" -gt 1 ] || { echo "tar cannot read $2" >&2; exit 1; }
 mkdir -p -- "$3" && chmod 700 -- "${3%/*}" "$3" || exit
 rm -f -- "$3"/.*.part
 part=$3/.$2.part

@@ -175,6 +175,7 @@ def packed() -> bytes:
         (slice(None), slice(None), ""),
         (slice(None), slice(-1), "has another SHA-256"),
         (slice(9), slice(9), "tar cannot read"),
+        (slice(-9000), slice(-9000), "tar cannot read"),
     ],
 )
 def test_only_a_verified_archive_is_stored(tmp_path: Path, sent: slice, received: slice, error: str) -> None:
