@@ -161,6 +161,21 @@ def test_a_bad_dump_prevents_the_drop(mongo: Mongo, answer: str | Reply, reason:
     assert mongo.steps == [*STOPS, *DUMP, *STARTS]
 
 
+def test_a_failed_dump_prevents_the_drop(mongo: Mongo) -> None:
+    """All services start again."""
+    mongo.host.answer("mongodump", Reply(exit_code=1))
+    assert not mongo.compact().ok
+    assert mongo.steps == [*STOPS, *DUMP[:2], *STARTS]
+
+
+def test_each_step_is_recorded_before_it_begins(mongo: Mongo) -> None:
+    """So the next run knows which services ran, and why the database is empty."""
+    mongo.compact()
+    changes = plain_changes(mongo.site)
+    records = [changes[changes.index(step) - 1] for step in (*STOPS, DROP, RESTORE)]
+    assert records == [f"ctl2: write {STOPPED_UNITS}", *[f"ctl1: write {RECORD}"] * 3]
+
+
 def test_a_controller_that_still_writes_prevents_the_dump(mongo: Mongo) -> None:
     """Its samples would not be in the dump."""
     mongo.site["ctl2"].answer("systemctl stop -- ")
