@@ -41,6 +41,7 @@ dangerous:
     danger: Plans which endpoints are overwritten.
     tests:
       - tests/unit/openstack/keystone/test_check_endpoints.py
+      - tests/unit/openstack/swift/test_proxy_guards.py
   tasks/openstack/keystone/endpoint_check.py:
     danger: Chooses and verifies the new URL of an endpoint.
     tests:
@@ -60,6 +61,9 @@ dangerous:
     tests:
       - tests/unit/openstack/keystone/test_deploy_ldap.py
       - tests/unit/openstack/keystone/test_ldap.py
+    survivors:
+      "_plan_stages: no call: clouds.require_all()": Without the answer of the one cloud there are no domains, which the next check refuses.
+      "_plan_stages: no filter: not tested": It only changes the wording of a report.
   tasks/openstack/swift/endpoint.py:
     danger: Plans the restart of the proxies, and overwrites endpoints.
     tests:
@@ -81,11 +85,15 @@ dangerous:
     tests:
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/swift/test_rings.py
+    survivors:
+      "plan_rings: no call: seen.require_all()": The next check, ring_mismatches, also refuses a host that did not answer.
   tasks/openstack/swift/storage.py:
     danger: Sets the hash values by which Swift finds objects, and restarts its servers.
     tests:
       - tests/unit/openstack/swift/test_storage_node.py
       - tests/unit/openstack/test_systems.py
+    survivors:
+      "storage_node: no filter: kind not in have": It only changes the wording of the refusal.
   tasks/openstack/horizon/tune.py:
     danger: Replaces the MPM of Apache, and restarts Apache.
     tests:
@@ -149,10 +157,18 @@ dangerous:
     danger: Plans the bootstrap of a cloud, and the restart of its services.
     tests:
       - tests/unit/openstack/test_deploy.py
+    survivors:
+      "_plan_stages: no call: deployments.require_all()": Without the answer of the one controller, the next check refuses a number of 0 controllers.
+      "_object_storage: never: not wanted.devices": The stages then have no hosts, and send nothing.
+      "_volumes: never: not nodes": One stage then has no hosts, and the other one only reads.
   tasks/openstack/gnocchi.py:
     danger: Shortens the time for which Gnocchi stores points.
     tests:
       - tests/unit/openstack/test_archive_policy.py
+    survivors:
+      "archive_policy: no filter: step not in wanted": It only changes the diff in the report.
+      "archive_policy: no filter: step not in old": It only changes the diff in the report.
+      "archive_policy: no filter: policy.label == label (2)": It only changes the returned value, after the change.
   tasks/openstack/hardware.py:
     danger: Refuses machines that cannot carry the cloud.
     tests:

@@ -77,3 +77,20 @@ def test_services_wait_for_all_vms(
     stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, declared)))
     assert ("vm1: not ready" in reasons(site.run(deploy_cloud()))) is bool(declared)
     assert site.changes == ["cloud1: deploy_vms", *changes]
+
+
+def test_services_wait_for_all_hypervisors(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The VMs of a hypervisor that does not answer are unknown."""
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["st1"]})
+    site["st1"].reachable = False
+    assert "st1: not ready" in reasons(site.run(deploy_cloud()))
+    assert site.changes == ["cloud1: deploy_vms"]
+
+
+def test_images_are_downloaded_before_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A failed download then costs no time."""
+    image = {"file": "/srv/debian.qcow2", "source": "https://example.net/debian.qcow2"}
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]}, nova={"images": {"debian": image}})
+    stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ())))
+    site.run(deploy_cloud())
+    assert site.changes == ["cloud1: download_image debian", "cloud1: deploy_vms", *SERVICES]

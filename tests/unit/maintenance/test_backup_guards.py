@@ -133,6 +133,26 @@ def test_old_archives_stay_without_a_new_one(archives: Archives, step: str, exit
     assert archives.deleted() == []
 
 
+def test_the_receiver_stops_after_a_failed_transfer(archives: Archives) -> None:
+    """It would keep its port open."""
+    archives.site["keep"].answer("find unfinished archives", "left")
+    archives.site["keep"].answer("check that the transfer is complete", Reply(exit_code=1))
+    archives.site["ctl"].answer(" to keep", Reply(exit_code=1))
+    assert not archives.site.run(backup()).ok
+    assert (archives.site.changes[-1], archives.deleted()) == (CLEAN_UP, [])
+
+
+def test_each_storage_host_deletes_only_for_its_own_hosts(archives: Archives) -> None:
+    """`ctl` stores its archives itself now, so those on `keep` stay. Only a new archive is not confirmed."""
+    archives.site.nr.inventory.hosts["ctl"].data["maintenance"] = {"archive": {"keep": 1}}
+    archives.digests["keep"], archives.age = NEW_DIGEST, 86400
+    archives.site["ctl"].answer(STORE, lambda _: archives.site["ctl"].files.update({archive("ctl", TODAY, NEW_DIGEST): ""}))
+    assert archives.site.run(backup()).exit_code == 0
+    assert archives.deleted() == [("rm", "-f", "--", archive("keep", 1))]
+    assert archives.site["keep"].commands("find the new archives")[0].argv[4:] == (archive("keep", TODAY, NEW_DIGEST),)
+    assert archives.site["keep"].commands("touch --no-create") == []
+
+
 def test_an_archive_that_others_can_read_fails_the_run(archives: Archives) -> None:
     """It has secrets."""
     archives.mode = "644"

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import bind
-from nornir_stack.tasks.maintenance.limit_logs import JOURNAL, limit_logs
+from nornir_stack.tasks.maintenance.limit_logs import JOURNAL, journal_limits, limit_logs
 from nornir_stack.tasks.maintenance.rotate_logs import (
     _LIST_LOGS,
     _TRUNCATE_LOG,
@@ -161,3 +161,17 @@ def test_a_log_is_emptied_only_after_its_end_is_saved(
     (tmp_path / "link").symlink_to("log")
     run_script(_TRUNCATE_LOG, tmp_path / name, 3, folder=tmp_path, **programs)
     assert {path.name: path.read_text() for path in tmp_path.glob("log*")} == contents
+
+
+def test_harmless_settings_and_messages_are_accepted(logs: Logs) -> None:
+    """A later file has the same limit, and logrotate prints a warning. `keep_free` is optional."""
+    logs.host.answer("systemd-analyze cat-config", f"# {JOURNAL.replace('90', '99')}\nSystemMaxUse=1G\n")
+    logs.host.answer("logrotate --debug", Reply(err="warning: logrotate in debug mode does nothing"))
+    assert logs.site.run(bind(journal_limits, max_use="1G")).ok
+    assert logs.site.run(bind(logrotate_rule, label="nova", paths=[LOG])).ok
+    assert logs.host.files[JOURNAL] == "[Journal]\nSystemMaxUse=1G\n"
+
+
+def test_an_empty_size_truncates_nothing(logs: Logs) -> None:
+    """It does not mean 0 bytes."""
+    assert "size" in logs.site.refusal(bind(truncate_log, path=LOG, keep=""))

@@ -213,3 +213,12 @@ def test_a_ring_that_an_operator_changed_is_not_created_again(two_nodes: Cloud) 
     Rings(two_nodes.site["st1"], "aa", (*DEVICES, "10.0.0.99"))
     assert "st2 has no such ring" in reasons(two_nodes.site.run(deploy()))
     assert two_nodes.site["st2"].commands(_CREATE_RING) == []
+
+
+def test_changed_rings_that_all_nodes_have_are_accepted(two_nodes: Cloud) -> None:
+    """An operator has added a device, and copied the rings."""
+    for name in ("st1", "st2"):
+        rings = Rings(two_nodes.site[name], addresses=(*DEVICES, "10.0.0.99"))
+        rings.checksums["object"] = "aa"
+    two_nodes.site.run(deploy())
+    assert [command.argv[4] for command in two_nodes.site["st2"].commands(_CREATE_RING)] == ["account", "container"]

@@ -12,7 +12,7 @@ from nornir_stack.connections.mongodb import get_mongodb
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import CompactRecord, format_record
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import _COUNT_DUMP, _FIND_SPACE, compact
 from nornir_stack.tasks.openstack.ceilometer.mongodb_compact import STOPPED_UNITS, compact_mongodb
-from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import prune_mongodb
+from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import mongodb_size, prune_mongodb
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import Systemd, plain_changes, run_script, stand_in
 from tests.unit.scripted import Reply, reasons
@@ -254,7 +254,7 @@ def test_nothing_stops_without_the_host_of_the_dump(mongo: Mongo) -> None:
     assert "No answer from ctl1" in mongo.site.refusal(compact_mongodb(node="ctl1"))
 
 
-@pytest.mark.parametrize("task", [bind(compact, drop=True), bind(prune_mongodb, before="90d")])
+@pytest.mark.parametrize("task", [bind(compact, drop=True), bind(prune_mongodb, before="90d"), mongodb_size])
 def test_an_empty_database_is_refused(mongo: Mongo, task: Any) -> None:
     """An empty dump would replace a good one, or the name of the database is wrong."""
     mongo.data.clear()

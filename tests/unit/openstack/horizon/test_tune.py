@@ -121,3 +121,11 @@ def test_debian_s_old_mpm_returns_after_a_failed_test(tmp_path: Path, exit_code:
     programs = {"a2enmod": 'touch "$2"', "a2dismod": 'rm "$3"', "apache2ctl": f"exit {exit_code}"}
     assert run_script(_SWITCH_MPM, "event", "prefork", folder=tmp_path, **programs) == (exit_code, "")
     assert [path.name for path in tmp_path.glob("mpm_*")] == [enabled]
+
+
+def test_the_wanted_mpm_is_not_disabled(scripted: Script) -> None:
+    """Two MPMs are enabled."""
+    site, apache = controllers(scripted)
+    apache.modules = "mpm_event.load\n"
+    assert site.run(apache_mpm, on=hosts("ctl1")).ok
+    assert site["ctl1"].commands(_SWITCH_MPM)[0].argv[4:] == ("event", "prefork")

@@ -37,6 +37,12 @@ def test_only_the_wrong_endpoint_is_corrected(cloud: Cloud) -> None:
     assert cloud.site.run(check_endpoints()).ok
 
 
+def test_missing_interfaces_of_a_named_service_are_not_created(cloud: Cloud) -> None:
+    """Only Swift needs all interfaces."""
+    assert cloud.site.run(check_endpoints(fix=True, service="image")).ok
+    assert [entry.url for entry in cloud.endpoints] == [KEYSTONE, RIGHT]
+
+
 def test_a_new_url_must_answer_on_every_host(cloud: Cloud) -> None:
     """Otherwise the old one stays."""
     cloud.blocked.add("st2")
@@ -101,3 +107,9 @@ def test_a_change_that_keystone_ignores_fails(cloud: Cloud) -> None:
     """The endpoint is read again."""
     cloud.api.identity.update_endpoint = lambda *_, **__: None
     assert f"but Keystone returns {WRONG}" in reasons(cloud.site.run(check_endpoints(fix=True)))
+
+
+def test_a_service_of_an_unknown_type_is_not_moved(cloud: Cloud) -> None:
+    """No host can be identified as its server."""
+    cloud.services["glance"] = "unknown"
+    assert "the type of this service is unknown" in cloud.site.refusal(check_endpoints(fix=True))
