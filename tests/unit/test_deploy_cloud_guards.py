@@ -87,10 +87,13 @@ def test_services_wait_for_all_hypervisors(scripted: Script, monkeypatch: pytest
     assert site.changes == ["cloud1: deploy_vms"]
 
 
-def test_images_are_downloaded_before_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("hypervisors", "vms"), [(["ctl"], ["cloud1: deploy_vms"]), ([], [])])
+def test_images_are_downloaded_first(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, hypervisors: list[str], vms: list[str]
+) -> None:
     """A failed download then costs no time."""
     image = {"file": "/srv/debian.qcow2", "source": "https://example.net/debian.qcow2"}
-    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]}, nova={"images": {"debian": image}})
+    site = new_site(scripted, monkeypatch, {"hypervisor": hypervisors}, nova={"images": {"debian": image}})
     stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ())))
     site.run(deploy_cloud())
-    assert site.changes == ["cloud1: download_image debian", "cloud1: deploy_vms", *SERVICES]
+    assert site.changes == ["cloud1: download_image debian", *vms, *SERVICES]

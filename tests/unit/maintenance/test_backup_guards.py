@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import hashlib
 import io
+import os
 import random
+import signal
 import tarfile
 from typing import TYPE_CHECKING
 
 import pytest
 
 from nornir_stack import Node
+from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.maintenance.archives.run import _PACK, STATE, STORE
 from nornir_stack.tasks.maintenance.backup import backup
 from nornir_stack.tasks.system.firewall import firewall
@@ -139,6 +142,15 @@ def test_the_receiver_stops_after_a_failed_transfer(archives: Archives) -> None:
     archives.site["keep"].answer("check that the transfer is complete", Reply(exit_code=1))
     archives.site["ctl"].answer(" to keep", Reply(exit_code=1))
     assert not archives.site.run(backup()).ok
+    assert (archives.site.changes[-1], archives.deleted()) == (CLEAN_UP, [])
+
+
+def test_the_receiver_stops_after_ctrl_c(archives: Archives) -> None:
+    """No archive is deleted."""
+    archives.site["keep"].answer("find unfinished archives", "left")
+    archives.site["ctl"].answer(" to keep", lambda _: os.kill(os.getpid(), signal.SIGINT))
+    with pytest.raises(Interrupted):
+        archives.site.run(backup())
     assert (archives.site.changes[-1], archives.deleted()) == (CLEAN_UP, [])
 
 
