@@ -82,5 +82,3 @@ dangerous:
   tasks/vm/migration/preflight.py:
     danger: Has the refusals that come before a VM is shut down.
     tests: [tests/unit/vm/test_migrate_guards.py]
-harmless:
-  tasks/vm/default_network.py: Only defines a network that is missing, and starts one that is stopped.

@@ -417,7 +417,7 @@ def test_a_node_that_does_not_answer_stays_disabled(site: Site, cloud: ComputeCl
     """Nova still shows it as up for one minute."""
     cloud.state.at("n1").update(DRAINED)
     site["n1"].reachable = False
-    assert "n1: no answer" in site.refusal(add_node(node="n1"))
+    assert "No answer from n1" in site.refusal(add_node(node="n1"))
 
 
 @pytest.mark.usefixtures("cell")
