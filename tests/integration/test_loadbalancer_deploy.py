@@ -377,7 +377,7 @@ def test_haproxy_takes_the_golden_files(deployed: Nornir) -> None:
     """HAProxy accepts the expected configuration files of the unit tests without a warning."""
     for case in sorted(FOLDER.glob("*.cfg")):
         said = on(deployed, "lb1", 'printf %s "$1" | haproxy -c -f /dev/stdin 2>&1', case.read_text())
-        assert said == "Configuration file is valid"
+        assert said in {"Configuration file is valid", ""}  # HAProxy 2.6, and 3.0
 
 
 def test_a_configuration_that_haproxy_refuses_is_not_written(deployed: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
