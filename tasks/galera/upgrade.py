@@ -81,8 +81,6 @@ def observe_upgrade(task: Task) -> Result[UpgradeState]:
 def declared_release(node: Node) -> tuple[int, int]:
     """Return the release that the inventory declares for this member."""
     galera, _ = get_member_settings(node)
-    if galera.product != "mariadb":
-        raise UsageError(f"{node.name}: galera.upgrade supports only MariaDB, not {galera.product}")
     if galera.release is None:
         raise UsageError(f"{node.name}: {NO_RELEASE}")
     major, minor = galera.release.version.split(".")

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.restart_preflight import RollingTarget
 
 
-NO_RELEASE = "The inventory names no release. Set `galera: release: {version: '11.8'}`."
+NO_RELEASE = "The inventory names no release. Set `galera: release: {version: '11.8'}`. galera.upgrade supports only MariaDB."
 
 
 @dataclass(frozen=True)

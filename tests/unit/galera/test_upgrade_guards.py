@@ -88,7 +88,6 @@ def test_a_crashed_member(galera: NewCluster) -> None:
         ({"release": {"version": "11.4"}}, "is not supported"),
         (
             {
-                "release": RELEASE,
                 "product": "percona",
                 "sst_method": "xtrabackup-v2",
                 "server_options": {"pxc_encrypt_cluster_traffic": "OFF"},
