@@ -31,7 +31,7 @@ To remove the demo:          ./scripts/demo --down"""
 
 def run_lab_command(verb: str) -> int:
     """Run `nornir-stack lab VERB` as root, and return its exit code."""
-    command = [AS_ROOT, sys.executable, "-m", "nornir_stack.cli.main", "lab", verb, "-i", INVENTORY]
+    command = [str(AS_ROOT), sys.executable, "-m", "nornir_stack.cli.main", "lab", verb, "-i", INVENTORY]
     return subprocess.run(command, check=False).returncode
 
 

@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
 COMMITS = 60  # acknowledged commits before the end, at least
 CUTS = int(os.environ.get("NORNIR_STACK_CUTS", "3"))  # power cuts for each setting
-pytestmark = []
 
 
 @pytest.fixture(scope="module")

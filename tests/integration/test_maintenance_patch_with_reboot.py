@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from nornir_stack.results import Result
     from tests.integration.usermode import Machine
 
-pytestmark = []
 CONTAINERS = ["db1", "db2"]
 MEMBERS = [*CONTAINERS, "db3"]
 PACKAGES = ("galera-4", "iputils-ping", "iproute2", "mariadb-backup", "mariadb-server", "rsync", "socat")

@@ -425,10 +425,9 @@ END
 systemctl enable networking
 """,
 }
-MORE = []
 
 
-@pytest.fixture(scope="module", params=[pytest.param(name, marks=MORE) for name in INSTALLED])
+@pytest.fixture(scope="module", params=INSTALLED)
 def manager(nr: Nornir, request: pytest.FixtureRequest) -> str:
     """Boot the second VM with another manager than networkd. Only the management NIC is configured."""
     inside(nr, "node2", NO_MANAGER + INSTALLED[request.param])

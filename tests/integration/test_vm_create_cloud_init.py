@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
 # cloud-init reads this folder before disks with the label CIDATA, which a container does not have (its manual, "NoCloud").
 SEED = "var/lib/cloud/seed/nocloud"
-pytestmark = []
 LOOK = "hostname; ip -o -4 address show scope global; ip -4 route show default"
 
 

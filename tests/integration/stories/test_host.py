@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -18,6 +18,7 @@ from tests.integration.link_trials import bring, is_undone, reboot
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from nornir_stack import Result
     from nornir_stack.lab import Lab
 
 # The rules that the host had before: only SSH is open.
@@ -60,7 +61,8 @@ def test_firewall(lab: Lab) -> None:
     """The port opens only for the declared source."""
     enter(lab, "web1", 'printf %s "$1" >/etc/nftables.conf && systemctl enable --now nftables', CLOSED)
     assert not gets_page(lab, "friend")
-    opening = bind(firewall, purpose="web", ports=["80/tcp"], sources=[address(lab, "friend")])
+    task: Callable[..., Result[Any]] = firewall  # its result has one of two types
+    opening = bind(task, purpose="web", ports=["80/tcp"], sources=[address(lab, "friend")])
     assert_idempotent(nornir(lab, {"web": ["web1"]}), opening)
     assert gets_page(lab, "friend")
     assert not gets_page(lab, "stranger")
