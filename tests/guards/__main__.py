@@ -17,9 +17,9 @@ import multiprocessing
 import os
 import signal
 import sys
-from collections import Counter
+from concurrent.futures import ProcessPoolExecutor
 from types import CodeType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import coverage
 import pytest
@@ -37,7 +37,13 @@ if TYPE_CHECKING:
     from tests.guards.mutants import Mutant
 
 _HANG_SECONDS = 60  # for one test. A mutant that makes it hang is killed
-_KILLED, _SURVIVED, _NOT_REACHED = "killed", "survived", "not reached"
+_COLLECTED: list[pytest.Item] = []  # forked processes inherit the tests, which cannot be pickled
+
+
+class _Outcome(NamedTuple):
+    killed: int
+    mutants: int
+    problems: list[str]
 
 
 def _in_child(function: Callable[..., Any], *arguments: Any) -> Any:
@@ -91,47 +97,56 @@ def _survives(path: str, mutant: Mutant, tests: Sequence[pytest.Item]) -> bool:
     return all(_passes(test, following) for test, following in zip(tests, [*tests[1:], None], strict=True))
 
 
+def _mutate(module: DangerousModule) -> _Outcome:
+    """Run the tests of a module on each of its mutants."""
+    tests = [test for file in module.tests for test in _COLLECTED if test.path == ROOT / file]
+    reached = _in_child(_measure, module.path, tests)
+    if not isinstance(reached, dict):
+        return _Outcome(0, 0, [f"{module.path}: {reached or 'a test'} fails without a mutant."])
+    survivors, problems = [], []
+    mutants = list(list_mutants((ROOT / module.path).read_text()))
+    for mutant in mutants:
+        numbers = {int(number) for line in mutant.lines for number in reached.get(line, ()) if number}
+        chosen = [tests[number] for number in sorted(numbers)]
+        if chosen and not _in_child(_survives, module.path, mutant, chosen):
+            continue
+        survivors.append(mutant.label)
+        if mutant.label not in module.survivors:
+            result = "survived" if chosen else "not reached"
+            problems.append(f"{module.path}:{mutant.lines.start}: {result}: {mutant.label}")
+    problems += [f"{module.path}: remove from the survivors: {label}" for label in module.survivors.keys() - survivors]
+    return _Outcome(len(mutants) - len(survivors), len(mutants), problems)
+
+
 class _Mutation:
-    """A plugin of pytest that runs the collected tests on mutants."""
+    """A plugin of pytest that runs the collected tests on mutants, with one module on each core."""
 
     def __init__(self, modules: Sequence[DangerousModule]) -> None:
         self.modules = modules
-        self.counts: Counter[str] = Counter()
-        self.problems: list[str] = []
+        self.outcomes: list[_Outcome] = []
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         if session.testsfailed:
-            self.problems.append("pytest cannot collect the tests.")
             return True
         session.config._tmp_path_factory.getbasetemp()  # type: ignore[attr-defined]  # one folder for all children
+        _COLLECTED.extend(session.items)
         gc.freeze()
-        for module in self.modules:
-            # In the order of the list, which has the files first that are most likely to fail.
-            tests = [test for file in module.tests for test in session.items if test.path == ROOT / file]
-            self._mutate(module, tests)
+        with ProcessPoolExecutor(mp_context=multiprocessing.get_context("fork")) as pool:
+            for module, outcome in zip(self.modules, pool.map(_mutate, self.modules), strict=True):
+                self.outcomes.append(outcome)
+                counts = f"{module.path}: {outcome.killed} of {outcome.mutants} killed"
+                print(counts, *outcome.problems, sep="\n  ", flush=True)  # noqa: T201
         return True
 
-    def _mutate(self, module: DangerousModule, tests: Sequence[pytest.Item]) -> None:
-        reached = _in_child(_measure, module.path, tests)
-        if not isinstance(reached, dict):
-            self.problems.append(f"{module.path}: {reached or 'a test'} fails without a mutant.")
-            return
-        survivors = []
-        mutants = list(list_mutants((ROOT / module.path).read_text()))
-        for mutant in mutants:
-            numbers = {int(number) for line in mutant.lines for number in reached.get(line, ()) if number}
-            chosen = [tests[number] for number in sorted(numbers)]
-            if chosen and not _in_child(_survives, module.path, mutant, chosen):
-                continue
-            survivors.append(mutant.label)
-            if mutant.label not in module.survivors:
-                result = _SURVIVED if chosen else _NOT_REACHED
-                self.problems.append(f"{module.path}:{mutant.lines.start}: {result}: {mutant.label}")
-        for label in module.survivors.keys() - survivors:
-            self.problems.append(f"{module.path}: remove from the survivors: {label}")
-        self.counts.update({_KILLED: len(mutants) - len(survivors), _SURVIVED: len(survivors)})
-        print(f"{module.path}: {len(mutants) - len(survivors)} of {len(mutants)} killed", flush=True)  # noqa: T201
+
+def _protect_this_machine() -> None:
+    """Start this program again with read-only system folders. Some tests use a real shell, and a mutant does not refuse."""
+    if os.geteuid() == 0 and os.access("/etc", os.W_OK):
+        script = 'for folder in /etc /usr /var/lib /run; do mount -o bind,ro "$folder" "$folder" || exit; done; exec "$@"'
+        command = ["unshare", "--mount", "--net", "sh", "-c", f"ip link set lo up; {script}", "sh", sys.executable]
+        command += ["-m", "tests.guards", *sys.argv[1:]]
+        os.execvp(command[0], command)  # noqa: S606
 
 
 def main(paths: Sequence[str]) -> int:
@@ -143,11 +158,13 @@ def main(paths: Sequence[str]) -> int:
     # Only the tests of `scripts/test` count. Forked processes cannot share the files that capture descriptors.
     options = ["-qq", "-p", "no:randomly", "-p", "no:cacheprovider", "--capture=sys", "-m", "not heavy and not campaign"]
     pytest.main([*options, *files], plugins=[mutation])
-    killed, total = mutation.counts[_KILLED], mutation.counts.total()
-    summary = f"{killed} of {total} mutants killed ({killed / max(total, 1):.1%}), {len(mutation.problems)} problems"
-    print(*mutation.problems, summary, sep="\n")  # noqa: T201
-    return bool(mutation.problems or not total)
+    killed = sum(outcome.killed for outcome in mutation.outcomes)
+    total = sum(outcome.mutants for outcome in mutation.outcomes)
+    problems = sum(len(outcome.problems) for outcome in mutation.outcomes)
+    print(f"{killed} of {total} mutants killed ({killed / max(total, 1):.1%}), {problems} problems")  # noqa: T201
+    return bool(problems or len(mutation.outcomes) < len(modules))
 
 
 if __name__ == "__main__":
+    _protect_this_machine()
     sys.exit(main(sys.argv[1:]))
