@@ -41,8 +41,10 @@ class Server:
         self._log = folder / "log"
         self._process: subprocess.Popen[bytes] | None = None
         (self._data / "mysql").mkdir(parents=True)
+        # A server that starts deletes the temporary tables in its tmpdir, even those of other servers.
+        self._tmpdir = f"--tmpdir={folder}"
         subprocess.run(
-            ["mariadbd", "--no-defaults", "--bootstrap", "--user=root", f"--datadir={self._data}"],
+            ["mariadbd", "--no-defaults", "--bootstrap", "--user=root", f"--datadir={self._data}", self._tmpdir],
             input=_TABLES + b"".join((_SQL / f"{name}.sql").read_bytes() for name in _SQL_FILES),
             check=True,
             capture_output=True,
@@ -51,7 +53,7 @@ class Server:
     def start(self) -> None:
         own = ["--no-defaults", "--user=root", f"--datadir={self._data}", f"--socket={self.socket}", "--skip-networking"]
         with self._log.open("wb") as log:
-            self._process = subprocess.Popen(["mariadbd", *own], stdout=log, stderr=log)
+            self._process = subprocess.Popen(["mariadbd", *own, self._tmpdir], stdout=log, stderr=log)
         until(lambda: b"ready for connections" in self._log.read_bytes())
 
     def stop(self) -> None:

@@ -34,7 +34,9 @@ def ask(folder: Path, sql: str) -> str:
     Server(folder)
     steps = 'start_server && mariadb --user=root --socket="$socket" -Ne "$2" && stop_server || { kill "$pid"; exit 1; }'
     words = ["sh", "-c", SCRIPT + steps, "sh", str(folder), sql]
-    return subprocess.run(words, env={**os.environ, "HOME": str(folder)}, check=True, capture_output=True, text=True).stdout
+    return subprocess.run(
+        words, env={**os.environ, "HOME": str(folder), "TMPDIR": str(folder)}, check=True, capture_output=True, text=True
+    ).stdout
 
 
 def test_options_of_other_clients(tmp_path: Path) -> None:

@@ -46,6 +46,7 @@ def test_a_client_without_an_address_is_refused(tmp_path: Path, monkeypatch: pyt
 
 _READ_EXPORTS = """
 mount --bind "$1" /etc/exports
+[ ! -d /etc/exports.d ] || mount -t tmpfs none /etc/exports.d
 mount -t tmpfs none /var/lib/nfs
 touch /var/lib/nfs/etab /var/lib/nfs/rmtab
 exportfs -ra
