@@ -165,6 +165,7 @@ dangerous:
     danger: Overwrites the configuration of the server.
     tests:
       - tests/unit/galera/test_deploy_guards.py
+      - tests/unit/galera/test_percona.py
   tasks/galera/setup/lost_clients.py:
     danger: Refuses a configuration that locks out clients.
     tests:

@@ -8,6 +8,9 @@ dangerous:
   tasks/loadbalancer/haproxy_runtime.py:
     danger: Drains backends, and ends the sessions of clients.
     tests: [tests/unit/loadbalancer/test_haproxy_guards.py]
+    survivors:
+      "backend_status: no call: node.gate.wait(_CHECK_PAUSE, 'the result of a health check')":
+        It is only the pause between two reads. The heavy test_backend_status.py fails without it.
   tasks/loadbalancer/keepalived.py:
     danger: Overwrites keepalived.conf, and stops or removes keepalived.
     tests: [tests/unit/loadbalancer/test_deploy.py]

@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Chain, Stage
+from nornir_stack import Chain, Result, Stage
 from nornir_stack.tasks.galera.deploy import deploy
+from nornir_stack.tasks.galera.setup import install
 from nornir_stack.tasks.galera.vendors import DB
 from tests.unit.fleets import fleet
 
@@ -52,3 +53,12 @@ def test_release_8_4_and_an_unknown_release_are_accepted(scripted: Script, candi
     site = member(scripted, candidate=candidate)
     assert site.run(checks_before_the_first_change()).ok
     assert site["db1"].commands("apt-cache policy")
+
+
+def test_another_release_from_fresh_package_lists_is_refused(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The lists were outdated at the first check. The task fails, so the server is not configured or started."""
+    monkeypatch.setattr(install, "exclude_from_updates", lambda _: None)
+    monkeypatch.setattr(
+        install, "install_without_server_upgrade", lambda task, *names: Result(task.host, dict.fromkeys(names, "1:8.0.41-32-1"))
+    )
+    assert "8.0.41 is not supported" in member(scripted).refusal(install.install_packages)
