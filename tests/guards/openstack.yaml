@@ -184,3 +184,4 @@ dangerous:
     tests:
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
+      - tests/unit/openstack/test_systems.py
