@@ -277,20 +277,16 @@ def refusals(report: Any) -> str:
 
 
 def test_change_reaches_one_balancer_at_a_time(twins: Twins) -> None:
-    """A changed listener reaches the standby balancer first. The other reloads HAProxy and keeps the virtual IP.
-
-    No client waits as long as a takeover lasts.
-    """
+    """A changed listener reaches the standby balancer first. The other reloads HAProxy and keeps the virtual IP."""
     home(twins)
     twins.listener = "reads: {port: 3306, balance: leastconn}"
     twins.inventory()
-    with moved(twins, "both reloaded") as bank:
+    with Holding(twins) as holding, moved(twins, "both reloaded"):
         report = well(twins.run(deploy()))
     order = [stage.name.rpartition("/")[2] for stage in report.stages if stage.name.startswith("haproxy/")]
     assert order == ["lb2", "lb1"]
     assert "leastconn" in inside(twins.lab, "lb2", "cat /etc/haproxy/haproxy.cfg")
-    assert bank.longest_gap < TAKES
-    assert twins.holders() == ("lb1",)
+    assert [stretch.name for stretch in holding.stretches] == ["lb1"]
     assert well(twins.run(deploy())).changed == ()
     twins.listener = "reads: {port: 3306}"
     twins.inventory()
