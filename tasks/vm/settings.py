@@ -94,7 +94,7 @@ class Image:
     `packages` are added to the base of an image that is built. A finished image must contain cloud-init.
     """
 
-    suite: Name = "bookworm"
+    suite: Name = "trixie"
     packages: tuple[Name, ...] = ()
     source: Url | None = None
     sha256: Checksum | None = None
