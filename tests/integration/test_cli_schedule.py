@@ -40,7 +40,7 @@ def copy(source: str | Path, target: Path, *words: str) -> None:
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
     """Boot a host that checks itself, with this library and an inventory."""
-    lab = boot(HOST)
+    lab = boot(HOST, offered=("libffi8",))
     root = lab.container(HOST).root
     base = Path(sys.base_prefix)
     copy(base, root / base.relative_to("/"), "./lib/python*/test", "./lib/python*/site-packages", "./share", "*.a")
@@ -55,6 +55,7 @@ def lab(boot: Callable[..., Lab]) -> Lab:
         "jupyter*",
         "boto*",
     )
+    assert lab.enter(HOST, "sh", "-c", "apt-get update && apt-get install --yes libffi8").returncode == 0  # for that Python
     copy(ROOT / "nornir_stack", root / "opt/nornir-stack/nornir_stack")
     copy(ROOT / "tasks", root / "opt/nornir-stack/tasks")
     program = root / "usr/local/bin/nornir-stack"
@@ -100,8 +101,9 @@ def test_timers_run_the_jobs(lab: Lab) -> None:
     run(lab, f"until journalctl -u {UNIT} | grep 'problem since'; do sleep 0.1; done")
     run(lab, f"systemctl start {UNIT}")
     assert sum("problem since" in line for line in journal(lab)) == 1
+    assert "broken.service" in "\n".join(journal(lab))
     run(lab, f"systemctl reset-failed; systemctl start {UNIT}")
-    assert any("solved after" in line for line in journal(lab))
+    assert "solved after" in "\n".join(journal(lab))
 
     run(lab, "nornir-stack schedule remove")
     assert run(lab, FILES) == before
