@@ -23,6 +23,7 @@ RECIPE = "7"  # change this whenever the code below builds something else
 BASE_PACKAGES = (
     "ca-certificates",
     "dbus",
+    "e2fsprogs",  # an installed Debian has it, but the minimal Debian 13 does not
     "iproute2",
     "iputils-ping",
     "kmod",
