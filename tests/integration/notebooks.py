@@ -40,7 +40,6 @@ def execute(name: str, folder: Path) -> None:
             if _texts(before) == _texts(after):
                 after.update(before)
         nbformat.write(notebook, Path(output) / name)
-        return
     assert [(cell.id, _kinds(cell)) for _, cell in cells] == [(cell.id, _kinds(cell)) for cell, _ in cells]
 
 
