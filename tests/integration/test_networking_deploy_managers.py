@@ -58,11 +58,11 @@ systemctl disable systemd-networkd.service systemd-networkd.socket
 rm -f /etc/systemd/network/*
 systemctl enable NetworkManager.service
 """
-# udev does not run in a container: /sys is read-only there, so `udevadm trigger` fails, and netplan with it. netplan's udev rules
+# udev does not run in a container: `udevadm trigger` and `udevadm control` fail there, and netplan with them. netplan's udev rules
 # tell NetworkManager to leave the links alone. Without them it asks for DHCP, and removes their addresses after 45 s.
 NETPLAN = r"""
 set -e
-printf '#!/bin/sh\n[ "$1" = trigger ] || exec /usr/bin/udevadm "$@"\n' >/usr/local/sbin/udevadm
+printf '#!/bin/sh\ncase $1 in trigger | control) ;; *) exec /usr/bin/udevadm "$@" ;; esac\n' >/usr/local/sbin/udevadm
 chmod 755 /usr/local/sbin/udevadm
 printf '[keyfile]\nunmanaged-devices=*\n' >/etc/NetworkManager/conf.d/unmanaged.conf
 cat >/etc/netplan/50-cloud-init.yaml <<END
