@@ -302,9 +302,11 @@ def test_networkmanager_reads_all_that_we_write(lab: Lab, declared: NetworkSetti
     """`nmcli --offline` reads each keyfile and writes it again without losing or changing a line."""
     names = {"br0": DnsConfig(("192.0.2.53", "2001:db8::53"), ("example.net", "example.org"))}
     for path, (text, mode) in keyfile.render(declared, dns=names).items():
-        again = said(lab, "nm1", 'printf %s "$1" | nmcli --offline connection modify connection.zone ""', text).splitlines()
+        again = said(lab, "nm1", 'printf %s "$1" | nmcli --offline connection modify connection.zone ""', text)
+        # Newer releases write new names for two keys, and read both.
+        again = again.replace("controller=", "master=").replace("port-type=", "slave-type=")
         ours = [line for line in text.splitlines() if line and not line.startswith("#")]
-        assert [line for line in ours if line not in again] == [], path
+        assert [line for line in ours if line not in again.splitlines()] == [], path
         assert mode == "0600"
 
 

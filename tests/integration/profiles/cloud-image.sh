@@ -5,7 +5,7 @@ address=$1 gateway=$2
 # udev does not run in a container, so `udevadm trigger` fails, and netplan with it
 cat >/usr/local/sbin/udevadm <<'END'
 #!/bin/sh
-[ "$1" = trigger ] || exec /usr/bin/udevadm "$@"
+case $1 in trigger | control) ;; *) exec /usr/bin/udevadm "$@" ;; esac
 END
 chmod 755 /usr/local/sbin/udevadm
 cat >/etc/cloud/cloud.cfg.d/01_debian_cloud.cfg <<'END'
