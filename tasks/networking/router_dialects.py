@@ -94,8 +94,12 @@ DIALECTS: Mapping[str, RouterDialect] = {
 
 
 def parse_active_routes(text: str) -> set[tuple[IPv4Address, IPv4Address]]:
-    """Return the first address and the gateway of each active static route. Cisco's lines may have no prefix length."""
-    return {(IPv4Address(first), IPv4Address(via)) for first, via in _ACTIVE.findall(text)}
+    """Return the first address and the gateway of each active static route. Cisco's lines may have no prefix length.
+
+    A recursive route does not count. FRR 10 resolves any gateway by the default route, and sends the packets there.
+    """
+    direct = "\n".join(line for line in text.splitlines() if "(recursive)" not in line)
+    return {(IPv4Address(first), IPv4Address(via)) for first, via in _ACTIVE.findall(direct)}
 
 
 def cli_errors(text: str) -> list[str]:

@@ -178,6 +178,14 @@ def test_each_dialect_reads_and_writes_routes(name: str) -> None:
     assert parse_active_routes(used) == {(IPv4Address("111.0.0.0"), IPv4Address("203.0.113.10"))}
 
 
+def test_a_gateway_behind_the_default_route_is_not_in_use() -> None:
+    shown = (
+        "S>  111.0.0.0/28 [1/0] via 192.0.2.9 (recursive), weight 1, 00:00:01\n"
+        "  *                      via 10.77.200.1, host0, weight 1, 00:00:01\n"
+    )
+    assert parse_active_routes(shown) == set()
+
+
 def test_routes_to_other_networks_stay() -> None:
     """A route to a managed network is replaced if its gateway differs."""
     ours, others = IPv4Network(OWN), IPv4Network("198.51.100.0/24")
