@@ -291,9 +291,29 @@ def test_silent_members_share_one_message() -> None:
     )
 
 
+def test_errors_of_an_unknown_kind_are_all_quoted() -> None:
+    seen = replace(cluster({**ALL, "db2": "gone", "db3": "gone"}), missing={"db2": "sudo failed", "db3": "the disk is full"})
+    assert "db2: sudo failed. db3: the disk is full." in " ".join(unknown_state_problems(seen))
+
+
+def test_a_skipped_member_is_no_problem_of_the_connection() -> None:
+    (problem,) = unknown_state_problems(cluster({**ALL, "db3": "skipped"}))
+    assert "Repair" not in problem
+
+
+def test_each_of_several_joiners_must_be_ready() -> None:
+    assert "db3" in " ".join(join_problems(cluster({**ALL, "db3": "down A 9"}), "db2", "db3"))
+
+
 def test_without_any_answer_lost_is_not_advised() -> None:
     """No member would be left to continue with."""
     assert "lost=" not in " ".join(unknown_state_problems(cluster({"db1": "gone", "db2": "gone", "db3": "skipped"})))
+    assert "lost=" not in " ".join(unknown_state_problems(cluster({"db1": "gone", "db2": "gone"})))
+
+
+def test_a_survey_of_one_member_may_advise_lost() -> None:
+    """It does not tell whether other members answer."""
+    assert "lost=db1" in " ".join(unknown_state_problems(cluster({"db1": "gone"})))
 
 
 @pytest.mark.parametrize("first", ["gone", "down A 9"])

@@ -12,6 +12,7 @@ from nornir_stack.tasks.galera.planning.restart_order import (
     RestartStep,
     current_writers,
     plan_restart_order,
+    start_command,
     stop_blockers,
     without_servers,
     writer_last,
@@ -52,6 +53,22 @@ def test_unreachable_and_unknown_members() -> None:
         plan_restart_order(seen({**WELL, "db3": "gone"}), members=["db3"])
     with pytest.raises(RefusedError, match="Not in the cluster: db9"):
         plan_restart_order(seen({**WELL, "db3": "gone"}), members=["db9"])
+
+
+def test_no_members_differ_from_silent_members() -> None:
+    with pytest.raises(RefusedError, match="no host with the role 'db'"):
+        plan_restart_order(Survey({}, {}))
+    with pytest.raises(RefusedError, match="No answer from db1"):
+        plan_restart_order(seen(dict.fromkeys(WELL, "gone")))
+
+
+def test_a_stopped_member_makes_recover_the_next_command() -> None:
+    """Unless it is the member that the command is about."""
+    stopped = seen({**WELL, "db3": "down A 9"})
+    with pytest.raises(RefusedError) as refusal:
+        plan_restart_order(stopped)
+    assert refusal.value.run == "galera.recover"
+    assert start_command(stopped, "db3") == ""
 
 
 def test_a_single_member() -> None:
