@@ -275,6 +275,12 @@ def test_all_cut_from_each_other(cluster: Life) -> None:
     recovered(cluster)
 
 
+# The first statement is for MariaDB 10.11, the second for 11.8.
+PROMOTE = """
+mariadb -e "SET GLOBAL wsrep_provider_options = 'pc.bootstrap=YES'" || mariadb -e 'SET GLOBAL wsrep_provider_pc_bootstrap = ON'
+"""
+
+
 def test_a_split_brain_made_by_hand(cluster: Life) -> None:
     """The recovery refuses while two Primary components exist.
 
@@ -282,7 +288,7 @@ def test_a_split_brain_made_by_hand(cluster: Life) -> None:
     """
     cluster.lab.partition(["db1"], ["db2", "db3"])
     cluster.until_primary("db1", "non-Primary")
-    inside(cluster.lab, "db1", "mariadb -e \"SET GLOBAL wsrep_provider_options='pc.bootstrap=YES'\"")
+    inside(cluster.lab, "db1", PROMOTE)
     cluster.until_primary("db1", "Primary")
     inside(cluster.lab, "db1", "mariadb -e 'INSERT INTO my_test_db.transfer VALUES (1)'")
     inside(cluster.lab, "db2", "mariadb -e 'INSERT INTO my_test_db.transfer VALUES (2)'")
