@@ -142,7 +142,7 @@ def write_certificates(task: Task, *, authority: Secret) -> Result[None]:
         node.make_directory(FOLDER, mode="0755", owner="root:root")
     node.write_file(AUTHORITY, authority, mode="0600", owner="root:root")
     address = str(settings_of(node.host, Galera).address)
-    if write_member_certificate(node, authority, address, owner="root:mysql") and read_member(node).in_service:
+    if write_member_certificate(node, authority, address, owner="root:mysql"):
         reload_certificate(node)
     return node.result()
 
@@ -162,7 +162,16 @@ def authority_for_renewal(node: Node) -> Secret | None:
 
 
 def reload_certificate(node: Node) -> None:
-    """Let the running provider read its certificate again. It has this option since Galera 26.4.8."""
+    """Let a running provider read its certificate again. It has this option since Galera 26.4.8.
+
+    With the plugin wsrep-provider of MariaDB 11.8, each option is a variable, and the string of options cannot be set.
+    """
+    member = read_member(node)
+    if not member.in_service:
+        return
+    option = (
+        "wsrep_provider_socket_ssl_reload = ON" if member.provider_plugin else "wsrep_provider_options = 'socket.ssl_reload=1'"
+    )
     sql = MySqlClient(node)
     if sql.read("SELECT @@wsrep_provider_options LIKE '%socket.ssl_cert = /%' AS encrypts", ignore_pending=True)[0]["encrypts"]:
-        sql.change("SET GLOBAL wsrep_provider_options = 'socket.ssl_reload=1'", idempotent=True)
+        sql.change(f"SET GLOBAL {option}", idempotent=True)

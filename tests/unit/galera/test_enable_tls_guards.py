@@ -82,6 +82,16 @@ def test_a_certificate_that_is_not_valid_is_renewed(galera: NewCluster) -> None:
     assert not [change for change in cluster.site.changes if change.startswith("db1")]
 
 
+def test_a_certificate_is_renewed_with_the_provider_plugin(galera: NewCluster) -> None:
+    """MariaDB 11.8 refuses the statement of older releases."""
+    cluster = galera(*TWO)
+    cluster.encrypt()
+    cluster["db2"].variables["wsrep_provider_pc_bootstrap"] = "OFF"
+    cluster.site["db2"].files[LIBRARY_TLS.cert] = "damaged"
+    cluster.succeed(rolling_restart())
+    assert cluster.site.changes[-1] == "db2: SET GLOBAL wsrep_provider_socket_ssl_reload = ON"
+
+
 def test_a_member_that_is_added_during_a_conversion(galera: NewCluster) -> None:
     """It gets a certificate of the cluster's CA, and also accepts the members that do not encrypt yet."""
     cluster = galera("synced A 9", "empty")
