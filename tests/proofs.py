@@ -126,7 +126,13 @@ PROOFS = (
     Proof(
         "galera-faults",
         CLUSTER,
-        on_hosts("galera_recover", "galera_recover_members", "galera_deploy_arbitrator", "galera_two_sites"),
+        on_hosts(
+            "galera_recover",
+            "galera_recover_randomly",
+            "galera_recover_members",
+            "galera_deploy_arbitrator",
+            "galera_two_sites",
+        ),
     ),
     Proof(
         "galera-maintenance",
@@ -137,7 +143,7 @@ PROOFS = (
     Proof(
         "galera-debian-12",
         (*CLUSTER, "networking"),
-        on_hosts("galera_recover", "galera_backup", "galera_deploy", "galera_rolling_restart"),
+        on_hosts("galera_recover", "galera_backup", "galera_recover_randomly", "galera_deploy", "galera_rolling_restart"),
         options=DEBIAN_12,
     ),
     Proof("galera-durability", ("galera",), on_hosts("galera_recover_durability"), labs=1),

@@ -13,7 +13,7 @@ from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.recover import recover
 from tests.integration.bank import ACCOUNTS, START, TABLES, Bank, audit
-from tests.integration.cluster_lab import PASSWORD, WAIT_SECONDS, Cluster, inside
+from tests.integration.cluster_lab import DATADIR, PASSWORD, WAIT_SECONDS, Cluster, inside
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -21,6 +21,9 @@ if TYPE_CHECKING:
     from nornir_stack.chain import Chain
     from nornir_stack.results import Report
 
+WIPE = f"find {DATADIR} -mindepth 1 -delete"
+FLAG = f"sed -i 's/^safe_to_bootstrap:.*/safe_to_bootstrap: 1/' {DATADIR}/grastate.dat"
+EMPTY_VIEW = f": >{DATADIR}/gvwstate.dat"
 KILL = """
 systemctl mask --runtime --quiet mariadb
 pkill -KILL mariadbd

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import random
 import threading
 from typing import TYPE_CHECKING
 
@@ -13,8 +12,8 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.member.datadir import SAVED_STATES
 from nornir_stack.tasks.galera.planning.member import ZERO_UUID
 from nornir_stack.tasks.galera.recover import recover
-from tests.integration.cluster_lab import DATADIR, DB, changed_between, inside, measured, primaries, tell
-from tests.integration.life import Life, recovered, refusal, well
+from tests.integration.cluster_lab import DATADIR, DB, changed_between, inside, measured, primaries
+from tests.integration.life import EMPTY_VIEW, FLAG, WIPE, Life, recovered, refusal, well
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -23,11 +22,8 @@ if TYPE_CHECKING:
     from nornir_stack.results import Report
 
 
-WIPE = f"find {DATADIR} -mindepth 1 -delete"
-FLAG = f"sed -i 's/^safe_to_bootstrap:.*/safe_to_bootstrap: 1/' {DATADIR}/grastate.dat"
 MARKED = f"sed -i 's/^uuid:.*/uuid:    {ZERO_UUID}/; s/^seqno:.*/seqno:   -1/' {DATADIR}/grastate.dat"
 STALE = f"sed -i 's/^seqno:.*/seqno:   1/' {DATADIR}/grastate.dat"
-EMPTY_VIEW = f": >{DATADIR}/gvwstate.dat"
 CRASHING = """mkdir -p /run/systemd/system/mariadb.service.d
 printf '[Service]\\nExecStart=\\nExecStart=/bin/sh -c "kill -ABRT $$$$"\\n' >/run/systemd/system/mariadb.service.d/zz.conf
 systemctl daemon-reload; systemctl start --no-block mariadb"""
@@ -382,32 +378,3 @@ def test_a_killed_controller(cluster: Life) -> None:
         process.communicate()
     assert watch.splits == []
     assert led(recovered(cluster)) == ""
-
-
-FAULTS = {"stop": "systemctl stop mariadb", "crash": "", "empty view": EMPTY_VIEW, "flag": FLAG, "wipe": WIPE}
-CASES = 15
-
-
-def test_what_comes_together(life: Life, seed: int) -> None:
-    """Members get random faults: stopped, crashed, flagged, an empty view, or no data. The recovery always makes one cluster.
-
-    At most two members lose their data.
-    """
-    draw = random.Random(seed)  # noqa: S311  a sample
-    for _ in range(CASES):
-        life.whole()
-        drawn = {name: draw.choice(list(FAULTS)) for name in DB}
-        if list(drawn.values()).count("wipe") == len(DB):
-            continue
-        tell(f"{drawn}")
-        with life.bank() as bank:
-            wait_for(lambda: len(bank.acked) > 10, 60, "10 transfers")
-            for name in draw.sample(DB, len(DB)):
-                if drawn[name] == "stop":
-                    inside(life.lab, name, FAULTS["stop"])
-            life.killed(*DB)
-        for name, fault in drawn.items():
-            inside(life.lab, name, FAULTS[fault] or "true")
-        recovered(life)
-        if "wipe" not in drawn.values():
-            life.audited(bank)
