@@ -33,7 +33,7 @@ def test_cloud_init_does_what_the_seed_says(boot: Callable[..., Lab], tmp_path: 
         GuestIdentity("vm1", "0001", nics, [create_key_pair(tmp_path / "id").strip()], private, public)
     ).items():
         (node.root / SEED / name).write_text(text)
-    assert "Valid cloud-config" in lab.enter("n1", "cloud-init", "schema", "--config-file", f"/{SEED}/user-data").stdout
+    assert lab.enter("n1", "cloud-init", "schema", "--config-file", f"/{SEED}/user-data").stdout.startswith("Valid ")
 
     (node.root / "etc/systemd/network/10-host0.network").unlink()  # the lab's file with the address
     lab.stop("n1")
