@@ -343,13 +343,13 @@ def test_an_instance_with_a_floating_address_and_a_volume(
     (tmp_path / "little.raw").write_bytes(b"\0" * 1024)
     (tmp_path / "vault").mkdir()
     nr = site(lab, tmp_path / "vault", EXTERNAL, nova={**wanted, "instances": {"vault": VAULT}})
-    first = deploy_instances().run(nr)
-    why = "The volume vault-disk has the status error. Run cinder.diagnose to find the cause."
-    assert why in first.stage("inventory/instances").host("cloud1").error
-    assert [line.partition(": ")[2] for line in first.changed] == ["create volume vault-disk"]
-    assert asked(nr, lambda c: c.compute.find_server("vault", all_projects=True)) is None
-    again = deploy_instances().run(nr)
-    assert (again.changed, why in again.stage("inventory/instances").host("cloud1").error) == ((), True)
+    first = well(deploy_instances().run(nr))
+    assert [line.partition(": ")[2] for line in first.changed] == ["create volume vault-disk", "create instance vault"]
+    assert well(deploy_instances().run(nr)).changed == ()
+    vault = asked(nr, lambda c: c.compute.get_server(first.value(instance, "cloud1").id))
+    assert (vault.status, len(vault.attached_volumes)) == ("ACTIVE", 1)
+    asked(nr, lambda c: (c.compute.delete_server(vault), c.compute.wait_for_delete(vault, wait=600)))
+    assert asked(nr, lambda c: c.block_storage.get_volume(vault.attached_volumes[0].id).name) == "vault-disk"
 
 
 def test_a_virtual_ip_of_an_instance(up: Report, lab: Lab, tmp_path: Path) -> None:
