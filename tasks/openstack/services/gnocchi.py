@@ -41,5 +41,6 @@ GNOCCHI = Service(
     catalog_entry=CatalogEntry("metric", "http://{}:8041"),
     # gnocchi-upgrade creates the index, then the storage, and at its end the first archive policies.
     databases=(Database("gnocchi", "gnocchi/indexer/alembic/versions", filled_last="archive_policy"),),
-    migrations=(MigrationCommand(("gnocchi-upgrade", "--config-file=/etc/gnocchi/gnocchi.conf")),),
+    # 128 is the default of Gnocchi's authors. With Debian's 32768 sacks, gnocchi-metricd and MariaDB never rest.
+    migrations=(MigrationCommand(("gnocchi-upgrade", "--config-file=/etc/gnocchi/gnocchi.conf", "--sacks-number=128")),),
 )
