@@ -131,7 +131,8 @@ def compute_configuration(topology: Topology, address: str, *, reserved_memory: 
         reserved_memory: Bytes that instances cannot use. 0: Nova's default, 512 MiB.
         resume: Instances start again after a power cut. False leaves this to nova.conf.
     """
-    driver = {"fake": "fake.FakeDriver"}.get(topology.compute_driver, "libvirt.LibvirtDriver")
+    # The plain FakeDriver does not write the node's identity, so nova-compute would refuse its second start.
+    driver = {"fake": "fake.FakeDriverWithoutFakeNodes"}.get(topology.compute_driver, "libvirt.LibvirtDriver")
     # With a config drive an instance gets its SSH keys without a metadata service.
     compute: dict[str, Section] = {"DEFAULT": {"compute_driver": driver, "force_config_drive": True}}
     if topology.compute_driver != "fake":
