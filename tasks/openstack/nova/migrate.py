@@ -229,12 +229,24 @@ def _post_action(cloud: Any, instance: str, body: dict[str, Any], microversion: 
 
 def _wait_until_moved(cloud_host: Node, cloud: OpenStackClient, instance: NodeInstance, node: str) -> None:
     """Wait until Nova has finished with an instance. Raise RefusedError if it is still on the node, or in ERROR."""
-    _wait_until(cloud_host, instance.name, lambda: not _read_instance_state(cloud, instance)[2])
+    _wait_until(cloud_host, instance.name, lambda: not _is_moving(cloud, instance, node))
     host, status, _ = _read_instance_state(cloud, instance)
     if host == node or (status == "ERROR" and instance.status != "ERROR"):
         raise RefusedError(
             f"{instance.name} did not leave {node} properly: it is {status} on {host}. Read the log of nova-compute on {host}."
         )
+
+
+def _is_moving(cloud: OpenStackClient, instance: NodeInstance, node: str) -> bool:
+    """Return whether Nova works on an instance.
+
+    An evacuation clears the task state before it records the new host (nova/compute/manager.py, `rebuild_instance`).
+    """
+    host, _, task_state = _read_instance_state(cloud, instance)
+    if task_state or host != node:
+        return bool(task_state)
+    query = f"/os-migrations?migration_type=evacuation&status=pre-migrating&instance_uuid={instance.id}"
+    return bool(cloud.read("evacuations", lambda c: get_json(c.compute, query, "2.23")["migrations"]))
 
 
 def _read_instance_state(cloud: OpenStackClient, instance: NodeInstance) -> tuple[str, str, str]:

@@ -70,6 +70,9 @@ class State:
         one["looks"] += 1
         if one["next"] and one["looks"] > 1:
             one.update(one["next"], task=None, next=None)
+        for each in self.migrations:  # an evacuation records the new host some time after its task has ended
+            if (each.get("instance_uuid"), each["status"]) == (one["id"], "pre-migrating") and one["looks"] > 3:
+                one["host"], each["status"] = self.away(one["host"]), "done"
         return {
             "id": one["id"],
             "name": one["name"],
@@ -95,9 +98,9 @@ class State:
             one.update(next={"status": one.get("before", "SHUTOFF")}, looks=0)
             self.migrations = [each for each in self.migrations if each["instance_uuid"] != one["id"]]
         elif body == {"evacuate": {}} and version == "2.14" and not self.at(host)["up"]:
-            one.update(task="rebuilding", status="REBUILD", next={"host": away, "status": one["status"]}, looks=0)
+            one.update(task="rebuilding", status="REBUILD", next={"status": one["status"]}, looks=0)
             self.migrations.append(
-                {"instance_uuid": one["id"], "source_compute": host, "status": "done", "migration_type": "evacuation"}
+                {"instance_uuid": one["id"], "source_compute": host, "status": "pre-migrating", "migration_type": "evacuation"}
             )
             self.given[one["id"]][number(away)] = dict(NEEDS)  # the dead host keeps its allocation
         else:

@@ -154,9 +154,15 @@ def test_no_instance_moves_after_one_that_failed(
     site: Site, cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch, *, outcome: dict[str, Any], reason: str, is_dead: bool
 ) -> None:
     """The cause may damage the next instance too."""
+
+    def fail() -> None:
+        cloud.server("web").update(outcome)
+        for migration in cloud.state.migrations:
+            migration["status"] = "failed"
+
     cloud.state.boot("web", "n1")
     cloud.state.boot("db", "n1")
-    after_actions(cloud, monkeypatch, lambda: cloud.server("web").update(outcome))
+    after_actions(cloud, monkeypatch, fail)
     if is_dead:
         cut_power(site, cloud)
     report = site.run(EVACUATE if is_dead else drain_node(node="n1"))
