@@ -11,7 +11,9 @@ read -r uptime _ </proc/uptime
 begun=$(systemctl show -p InactiveExitTimestampMonotonic --value -- "$2" 2>/dev/null)
 echo "unit_age $((${uptime%.*} - ${begun:-0} / 1000000))"
 galera_processes | while read -r pid name; do
-    case $name in wsrep_sst_*) ps -o etimes= -p "$pid" 2>/dev/null ;; esac
+    case $name in wsrep_sst_*) age=$(ps -o etimes= -p "$pid" 2>/dev/null) || continue ;; *) continue ;; esac
+    # For a process that has just started, ps of Debian 12 sometimes prints 4123168608.
+    [ $((age)) -gt "${uptime%.*}" ] || echo $((age))
 done | sort -n | sed 's/^/sst_age /'
 begun=$(systemctl show -p InactiveExitTimestampMonotonic --value -- "$4" 2>/dev/null) # 0 unless a backup runs
 [ "${begun:-0}" = 0 ] || echo "backup_age $((${uptime%.*} - begun / 1000000))"

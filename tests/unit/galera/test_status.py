@@ -242,13 +242,31 @@ def test_seconds_in_transition(line: str, seconds: int) -> None:
     assert seconds_in_transition(cluster({"db1": line})["db1"], 9, 7) == seconds
 
 
+IMPOSSIBLE_AGE = 4123168608  # what ps of procps 4.0.2 sometimes prints for a process that has just started
+
+
+def test_an_impossible_age_is_ignored(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """An SST script starts new processes all the time. Their age must not make the SST seem stuck."""
+    for name, line in (("wsrep_sst_rsync", "echo; read -r line"), ("ps", f"echo {IMPOSSIBLE_AGE}")):
+        (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    with subprocess.Popen(["wsrep_sst_rsync"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as running:
+        assert running.stdout
+        running.stdout.readline()
+        words = (str(tmp_path), "mariadb", str(tmp_path / "flag"), "no-backup.service")
+        done = subprocess.run(["sh", "-c", _SCRIPT, "sh", *words], capture_output=True, text=True, check=True)
+        running.communicate(b"\n")
+    assert "sst_age" not in parse_pairs(done.stdout)
+
+
 @pytest.mark.parametrize("shell", ["dash", "bash"])
 def test_age_of_an_sst(shell: str, tmp_path: Path) -> None:
     """The host has the age of the SST script, in whole seconds."""
     (program := tmp_path / "wsrep_sst_rsync").write_text("#!/bin/sh\nread -r line\n")
     program.chmod(0o755)
     with subprocess.Popen([program], stdin=subprocess.PIPE) as running:
-        until(lambda: int(read("ps", "-o", "etimes=", "-p", str(running.pid))) >= 1)
+        until(lambda: 1 <= int(read("ps", "-o", "etimes=", "-p", str(running.pid))) < IMPOSSIBLE_AGE)
         words = (str(tmp_path), "mariadb", str(program), "no-backup.service")
         done = subprocess.run([shell, "-c", _SCRIPT, "sh", *words], capture_output=True, text=True, check=True)
         running.communicate(b"\n")
