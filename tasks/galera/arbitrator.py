@@ -112,15 +112,18 @@ def deploy_garbd(task: Task, *, authority: Secret | None = None) -> Result[str]:
     node.check_replaceable(path, render_garb(galera, addresses), header=_HEADER)
     packages(task, present=[package], no_start=True)
     firewall(task, purpose="arbitrator", ports=[_PORT], sources=addresses)
-    is_new = False
     if authority:
         user = node.read("systemctl", "show", "-p", "User", "--value", _UNIT, ignore_pending=True).text or "root"
-        is_new = write_member_certificate(node, authority, str(node.host.hostname), owner=user)
-    if node.write_file(path, render_garb(with_library_tls(node, galera), addresses)) or is_new:
-        node.change("systemctl", "try-restart", _UNIT, idempotent=True)
+        write_member_certificate(node, authority, str(node.host.hostname), owner=user, reload=_restart_garbd)
+    if node.write_file(path, render_garb(with_library_tls(node, galera), addresses)):
+        _restart_garbd(node)
     if node.gate.pending is None:  # in a dry run the unit may not be installed yet
         service(task, unit=_UNIT, state="started", enabled=True)
     return node.result(",".join(addresses))
+
+
+def _restart_garbd(node: Node) -> None:
+    node.change("systemctl", "try-restart", _UNIT, idempotent=True)
 
 
 def update_members(task: Task, *, also: tuple[str, ...] = (), without: str = "") -> Result[None]:

@@ -23,7 +23,7 @@ from nornir_stack.tasks.system.authority import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from nornir.core.task import Task
 
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 FOLDER = str(PurePosixPath(LIBRARY_TLS.ca).parent)
 AUTHORITY = f"{FOLDER}/ca.key"  # the key and the certificate of the CA, for root only
 ACCEPT_PLAIN = f"{FOLDER}/accept-unencrypted"  # exists while `galera.enable_tls` converts a cluster
+NOT_LOADED = f"{FOLDER}/not-loaded"  # exists from the renewal of a certificate until the running program has read it
 
 
 @dataclass(frozen=True)
@@ -142,23 +143,38 @@ def write_certificates(task: Task, *, authority: Secret) -> Result[None]:
         node.make_directory(FOLDER, mode="0755", owner="root:root")
     node.write_file(AUTHORITY, authority, mode="0600", owner="root:root")
     address = str(settings_of(node.host, Galera).address)
-    if write_member_certificate(node, authority, address, owner="root:mysql"):
-        reload_certificate(node)
+    write_member_certificate(node, authority, address, owner="root:mysql", reload=reload_certificate)
     return node.result()
 
 
-def write_member_certificate(node: Node, authority: Secret, address: str, *, owner: str) -> bool:
-    """Write the certificate of the CA, and a new one for this host if that is necessary. Return whether the latter changed."""
-    return write_host_certificate(node, authority, address, ca=LIBRARY_TLS.ca, path=LIBRARY_TLS.cert, owner=owner)
+def write_member_certificate(node: Node, authority: Secret, address: str, *, owner: str, reload: Callable[[Node], None]) -> None:
+    """Write the certificate of the CA, and a new one for this host if that is necessary.
+
+    Args:
+        reload: Lets the running program read the new certificate. If it fails, the next run calls it again.
+    """
+    present = read_secret_file(node, LIBRARY_TLS.cert)
+    is_replaced = present is not None and not is_valid(present, authority, address)
+    needs_reload = is_replaced or has_file(node, NOT_LOADED)
+    if is_replaced:
+        node.write_file(NOT_LOADED, "The running program may still show its old certificate.\n")
+    is_new = write_host_certificate(node, authority, address, ca=LIBRARY_TLS.ca, path=LIBRARY_TLS.cert, owner=owner)
+    if is_new or needs_reload:
+        reload(node)
+    if needs_reload:
+        node.remove_file(NOT_LOADED)
 
 
 def authority_for_renewal(node: Node) -> Secret | None:
-    """Return the CA if this member's certificate expires soon, else None.
+    """Return the CA if this member's certificate expires soon, or if its renewal is not complete. Else return None.
 
     The inventory may have a new address, but until `galera.change_address` the member needs the certificate for its old one.
     """
     authority, present = read_secret_file(node, AUTHORITY), read_secret_file(node, LIBRARY_TLS.cert)
-    return authority if authority and present and not is_valid(present, authority) else None
+    if not (authority and present):
+        return None
+    is_complete = is_valid(present, authority) and not has_file(node, NOT_LOADED)
+    return None if is_complete else authority
 
 
 def reload_certificate(node: Node) -> None:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack import DatabaseError
 from nornir_stack.tasks.galera.add_member import add_member
 from nornir_stack.tasks.galera.enable_tls import enable_tls
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 
 
 TWO = ("synced A 9", "synced A 9")
+RELOAD = "db2: SET GLOBAL wsrep_provider_options = 'socket.ssl_reload=1'"
 FILES = {"ca": "/etc/ca.pem", "cert": "/etc/db.pem", "private_key": "/etc/db.key"}
 
 
@@ -77,8 +79,9 @@ def test_a_certificate_that_is_not_valid_is_renewed(galera: NewCluster) -> None:
     cluster.succeed(check_tls())
     assert cluster.site.changes == []
     cluster.succeed(rolling_restart())
-    assert cluster.log == ["db2: write ca.pem", "db2: write member.pem"]
-    assert cluster.site.changes[-1] == "db2: SET GLOBAL wsrep_provider_options = 'socket.ssl_reload=1'"
+    cluster.assert_order("db2: write ca.pem", "db2: write member.pem")
+    assert cluster.actions == []
+    assert RELOAD in cluster.site.changes
     assert not [change for change in cluster.site.changes if change.startswith("db1")]
 
 
@@ -89,7 +92,27 @@ def test_a_certificate_is_renewed_with_the_provider_plugin(galera: NewCluster) -
     cluster["db2"].variables["wsrep_provider_pc_bootstrap"] = "OFF"
     cluster.site["db2"].files[LIBRARY_TLS.cert] = "damaged"
     cluster.succeed(rolling_restart())
-    assert cluster.site.changes[-1] == "db2: SET GLOBAL wsrep_provider_socket_ssl_reload = ON"
+    assert "db2: SET GLOBAL wsrep_provider_socket_ssl_reload = ON" in cluster.site.changes
+
+
+def test_a_reload_that_fails_is_repeated(galera: NewCluster) -> None:
+    """The new file looks valid, but the server would show its old certificate until that expires."""
+
+    def refuse(_: str) -> None:
+        raise DatabaseError("db2", 1210, "Incorrect arguments to SET")
+
+    cluster = galera(*TWO)
+    cluster.encrypt()
+    cluster.site["db2"].files[LIBRARY_TLS.cert] = "damaged"
+    cluster.site["db2"].answer_sql("ssl_reload", refuse)
+    assert "Incorrect arguments" in cluster.fail(rolling_restart())
+    cluster.site["db2"].answer_sql("ssl_reload", [])
+    cluster.site.changes.clear()
+    cluster.succeed(rolling_restart())
+    assert RELOAD in cluster.site.changes
+    cluster.site.changes.clear()
+    cluster.succeed(rolling_restart())
+    assert cluster.site.changes == []
 
 
 def test_a_member_that_is_added_during_a_conversion(galera: NewCluster) -> None:
