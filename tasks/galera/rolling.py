@@ -6,11 +6,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Chain, Check, Node, Stage, bind, hosts
-from nornir_stack.tasks.galera.checks import has_joined, is_ready
+from nornir_stack.tasks.galera.checks import has_joined
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.actions import prepare_to_join
-from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
+from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.service import start_service
+from nornir_stack.tasks.galera.planning.health import return_problems
 from nornir_stack.tasks.galera.planning.restart_order import rotation_problems, stop_blockers
 from nornir_stack.tasks.galera.restart_preflight import observe_target
 from nornir_stack.tasks.galera.setup.package_upgrade import download_packages, upgrade_tables
@@ -47,9 +48,10 @@ def drain_stage(name: str, safe: Check[RollingTarget]) -> Stage:
 
 def return_to_service(name: str) -> Stage:
     """Undrain a member, also after a failure. A member that is not healthy stays drained."""
+    healthy = Check(member_status, partial(return_problems, name=name), DB)
     trusted = Check(backend_status, partial(rotation_problems, name=name), LOADBALANCER, timeout=RETURN_SECONDS)
     undrain = bind(set_drained, member=name, drained=False)
-    return Stage("undrain", [undrain], LOADBALANCER | hosts(name), before=is_ready(name), after=trusted, always=True)
+    return Stage("undrain", [undrain], LOADBALANCER | hosts(name), before=healthy, after=trusted, always=True)
 
 
 def set_drained(task: Task, *, member: str, drained: bool) -> Result[None]:

@@ -90,6 +90,16 @@ def join_problems(seen: Survey[Member], name: str, *more: str) -> list[str]:
     return [text for one in (name, *more) for text in readiness_problems(seen, one)] + agreement_problems(seen)
 
 
+def return_problems(seen: Survey[Member], name: str) -> list[str]:
+    """Say why `name` must not get clients again: it is not Synced, or its writes may not reach the other Primary members."""
+    return readiness_problems(seen, name) + _split_brain_problems(seen)
+
+
+def _split_brain_problems(seen: Survey[Member]) -> list[str]:
+    groups = [join_words(group) for group in primary_components(seen)]
+    return [f"Split brain. Separate Primary components: {'; '.join(groups)}."] if len(groups) > 1 else []
+
+
 def removal_problems(seen: Survey[Member], name: str) -> list[str]:
     """Say why `name` has not left: it is running, or the running members do not list each other."""
     running = [f"{name} is still running."] if name in seen and seen[name].running else []
@@ -128,9 +138,7 @@ def agreement_problems(seen: Survey[Member]) -> list[str]:
     running = [host for host, member in seen.items() if member.running]
     problems = [sentence for host in running for sentence in _sync_problems(host, seen[host])]
     primary = [host for host, member in seen.items() if member.primary]
-    groups = primary_components(seen)
-    if len(groups) > 1:
-        problems.append(f"Split brain. Separate Primary components: {'; '.join(join_words(group) for group in groups)}.")
+    problems += _split_brain_problems(seen)
     uuids = sorted({seen[host].position.uuid for host in primary})
     if len(uuids) > 1:
         problems.append(f"The members have different cluster UUIDs: {join_words(uuids)}.")

@@ -45,6 +45,22 @@ def test_a_member_gets_clients_only_when_it_has_joined(galera: NewCluster, state
     assert cluster.actions == ["db2: drain", "db2: restart while drained", "db2: is synced", "db2: undrain"]
 
 
+def test_a_member_that_starts_a_second_cluster(galera: NewCluster) -> None:
+    """It stays drained. The others would never get what its clients write."""
+    cluster = galera()
+    cluster["db2"].after_start = ["split"]
+    assert "Split brain" in cluster.fail(rolling_restart(members=["db2"]))
+    assert "db2: undrain" not in cluster.actions
+
+
+def test_a_member_returns_although_another_one_died(galera: NewCluster) -> None:
+    """The run stops, but clients need the restarted member more than before."""
+    cluster = galera()
+    cluster.when("db2: restart while drained", cluster["db3"].crash)
+    cluster.fail(rolling_restart(members=["db1", "db2"]))
+    assert cluster.actions[-1] == "db2: undrain"
+
+
 def test_a_member_that_does_not_start(galera: NewCluster) -> None:
     """It stays drained, and no other member restarts. The next run begins with it."""
     cluster = galera()
