@@ -49,7 +49,7 @@ def plan_volume_group(group: str, disks: Sequence[Disk], current: LvmState, conf
 
     Raises RefusedError for a disk that is in use or in another group, and for one with data unless `confirm` is their token.
     """
-    steps, new = [], []
+    unclaimed, new = [], []
     for disk in disks:
         check_usable(disk)
         if disk.path in current.physical_volumes:
@@ -62,11 +62,12 @@ def plan_volume_group(group: str, disks: Sequence[Disk], current: LvmState, conf
                 )
         else:
             check_unused(disk)
-            steps += [LvmStep("wipe", (disk.path,)) for _ in wipe_steps(disk, confirm)]
+            unclaimed.append(disk)
         new.append(disk.path)
     if not new:
-        return steps
-    return [*steps, LvmStep("extend" if group in current.free_bytes else "create", tuple(new))]
+        return []
+    wipes = [LvmStep("wipe", (step.target,)) for step in wipe_steps(unclaimed, confirm)]
+    return [*wipes, LvmStep("extend" if group in current.free_bytes else "create", tuple(new))]
 
 
 def plan_logical_volume(name: str, size: Size, current: LvmState, host: str = "") -> str:

@@ -12,6 +12,8 @@ from nornir_stack.tasks.system.disks.state import Partition, partition_path
 from nornir_stack.text import require_confirmation
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from nornir_stack.tasks.system.disks.state import Disk, MountState
 
 Filesystem = Literal["ext4", "xfs"]
@@ -73,7 +75,7 @@ def plan_disk(disk: Disk, state: MountState, desired: DesiredDisk, *, uuid: str,
         if is_damaged
         else ""
     )
-    return [*wipe_steps(disk, confirm, hint), *_creation_steps(disk, None, desired, uuid)]
+    return [*wipe_steps([disk], confirm, hint), *_creation_steps(disk, None, desired, uuid)]
 
 
 def check_usable(disk: Disk) -> None:
@@ -97,16 +99,24 @@ def check_unused(disk: Disk) -> None:
         raise RefusedError(f"{disk} is in use: {'; '.join(uses)}. Unmount or release the disk, or choose another one.")
 
 
-def wipe_steps(disk: Disk, confirm: str, hint: str = "") -> list[DiskStep]:
-    """Plan the wipe of a disk that is not empty. Raises RefusedError unless `confirm` is the token of all its contents."""
+def _list_contents(disk: Disk) -> list[str]:
+    """List what a wipe of the disk would delete. The list is empty if the disk is."""
     contents = [str(disk.signature)] if disk.signature else [f"signature of {kind}" for kind in disk.other_signatures]
     contents += [f"{part.path}: {part.signature or 'unknown data'}" for part in disk.partitions]
     if not contents and disk.data_checksum:
-        contents = [f"data of an unknown type, checksum {disk.data_checksum}"]
-    if not contents:
-        return []
-    require_confirmation(confirm, f"{disk} is not empty. {hint}This deletes:", contents)
-    return [DiskStep("wipe", disk.path)]
+        return [f"data of an unknown type, checksum {disk.data_checksum}"]
+    return contents
+
+
+def wipe_steps(disks: Sequence[Disk], confirm: str, hint: str = "") -> list[DiskStep]:
+    """Plan the wipe of the disks that are not empty. Raises RefusedError unless `confirm` is the token of all their contents."""
+    used = [disk for disk in disks if _list_contents(disk)]
+    if len(used) == 1:
+        require_confirmation(confirm, f"{used[0]} is not empty. {hint}This deletes:", _list_contents(used[0]))
+    elif used:
+        contents = [f"{disk}: {content}" for disk in used for content in _list_contents(disk)]
+        require_confirmation(confirm, f"{len(used)} disks are not empty. {hint}This deletes:", contents)
+    return [DiskStep("wipe", disk.path) for disk in used]
 
 
 def fstab_entry(desired: DesiredDisk, uuid: str, *options: str) -> fstab.Entry:

@@ -58,6 +58,19 @@ def test_only_the_confirmed_disk_is_wiped(site: Site, content: str) -> None:
     assert lvm_commands(site) == ["vgextend cinder /dev/vdb /dev/vdc"]
 
 
+def test_one_token_confirms_all_disks(site: Site) -> None:
+    """The token for one of them confirms neither."""
+    for device in ("/dev/vdb", "/dev/vdc"):
+        site["s1"].answer(f"read the state of {device}", disk(device, blkid=EXT4))
+    for_one = token_in(site.refusal(bind(volume_group, group="new", devices=["/dev/vdb"])))
+    devices = ["/dev/vdb", "/dev/vdc"]
+    refusal = site.refusal(bind(volume_group, group="new", devices=devices, confirm=for_one))
+    assert "/dev/vdb: ext4" in refusal
+    assert "/dev/vdc: ext4" in refusal
+    assert site.run(bind(volume_group, group="new", devices=devices, confirm=token_in(refusal))).ok
+    assert [command.argv[4] for command in site["s1"].commands("wipefs -q")] == devices
+
+
 def test_the_inventory_cannot_confirm_a_deletion(site: Site) -> None:
     """`storage.volume_groups` takes the disk only when it is empty."""
     site.nr.inventory.hosts["s1"].data["storage"] = {"volume_groups": {"new": {"devices": ["/dev/vdb"]}}}
