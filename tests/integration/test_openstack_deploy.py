@@ -402,6 +402,11 @@ def test_what_is_measured_reaches_gnocchi(up: Report, nr: Nornir) -> None:
     wait_for(lambda: 4321 in asked(nr, lambda c: measured(c, image.id)), 600, "the size of the image in Gnocchi")
 
 
+def test_gnocchi_has_few_sacks(up: Report, lab: Lab) -> None:
+    """gnocchi-metricd locks each sack in each turn. With Debian's 32768 sacks, it never rests."""
+    assert enter(lab, "c1", "ls -d /var/lib/gnocchi/incoming*-* | wc -l").strip() == "128"
+
+
 def test_why_there_are_no_volumes(up: Report, lab: Lab, nr: Nornir) -> None:
     """cinder.diagnose finds a wrong password of Cinder's user, and a `target_helper` that Cinder does not support.
 
