@@ -94,3 +94,5 @@ dangerous:
         This is the check of the stage 'listeners'. Only the test page follows, and web.deploy checks that all members answer.
       "deploy_database: no step: Stage('summary', [show_summary], DB | LOADBALANCER | WEB, serial=1)":
         The last stage only reads, for the report.
+      "deploy_database: no argument: serial=1":
+        This is the stage 'summary', which only reads.

@@ -20,7 +20,12 @@ _ACTS = re.compile(r"change|remove_file|apply_with_rollback|wait_for_turn|run_wh
 # Calls that only exist to protect something
 _PROTECTS = re.compile(r"(require|check|refuse|verify|validate|ensure|wait|archive|save|restore|drain|confirm)(_\w+)?")
 _STEPS = frozenset({"Chain", "Stage"})
-_STEP_GUARDS = frozenset({"before", "after", "batch", "always", "uninterruptible"})
+# For each callee, the arguments that protect something
+_GUARD_ARGUMENTS = {
+    "Chain": ("uninterruptible",),
+    "Stage": ("before", "after", "serial", "always"),
+    "packages": ("no_start", "protected"),
+}
 _REFUSALS = frozenset({"RefusedError", "UsageError"})
 _LABEL_LENGTH = 100
 
@@ -78,7 +83,7 @@ def _list_edits(function: ast.FunctionDef) -> Iterator[tuple[ast.AST, str, Any, 
     is_planning = any(_name_of(node) in _STEPS for node in ast.walk(function))
     for node in ast.walk(function):
         yield from _without_statements(node)
-        if _name_of(node) in _STEPS:
+        if _name_of(node) in _GUARD_ARGUMENTS:
             yield from _without_checks(node)
         if is_acting or is_planning:
             yield from _without_conditions(node)
@@ -96,7 +101,7 @@ def _without_statements(node: ast.AST) -> Iterator[tuple[ast.AST, str, Any, Edit
 
 def _without_checks(call: Any) -> Iterator[tuple[ast.AST, str, Any, Edit]]:
     for number, keyword in enumerate(call.keywords):
-        if keyword.arg in _STEP_GUARDS:
+        if keyword.arg in _GUARD_ARGUMENTS[_name_of(call)]:
             yield call, "no argument", keyword, partial(_drop, "keywords", number)
     if _name_of(call) == "Chain":
         for number, step in enumerate(call.args[1:], 1):

@@ -59,6 +59,11 @@ dangerous:
   tasks/vm/uplinks.py:
     danger: Loads packet filters and enables proxy ARP, which can cut off the host and its neighbours.
     tests: [tests/unit/vm/test_uplinks_guards.py]
+    survivors:
+      "deploy_uplinks: no argument: serial=1":
+        The task 'links' interrupts its host, so the engine also takes one network node at a time.
+      "deploy_uplinks: no argument: serial=1 (2)":
+        The same holds for the hypervisors.
   tasks/vm/migrate.py:
     danger: Shuts down a VM, and deletes it on its old hypervisor.
     tests: [tests/unit/vm/test_migrate_guards.py]

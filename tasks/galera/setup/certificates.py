@@ -147,7 +147,9 @@ def write_certificates(task: Task, *, authority: Secret) -> Result[None]:
     return node.result()
 
 
-def write_member_certificate(node: Node, authority: Secret, address: str, *, owner: str, reload: Callable[[Node], None]) -> None:
+def write_member_certificate(
+    node: Node, authority: Secret, address: str, *, owner: str, reload: Callable[[Node], None]
+) -> None:
     """Write the certificate of the CA, and a new one for this host if that is necessary.
 
     Args:

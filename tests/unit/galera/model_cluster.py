@@ -49,11 +49,14 @@ _COLUMNS = "# pxname,svname,addr,status,weight,bck,scur,stot,type"
 class NewCluster(Protocol):
     """The fixture `galera`."""
 
-    def __call__(self, *lines: str, arbitrators: int = 0, data: Mapping[str, Any] | None = None, **settings: Any) -> Cluster:
+    def __call__(
+        self, *lines: str, balancers: int = 1, arbitrators: int = 0, data: Mapping[str, Any] | None = None, **settings: Any
+    ) -> Cluster:
         """Build the members db1, db2, ... at 10.0.0.1, 10.0.0.2, ..., and the load balancer lb1. db1 takes the writes.
 
         Args:
             lines: The state of each member, see model_server.py. By default three members are Synced.
+            balancers: The number of the hosts lb1, lb2, ... They share the state of their backends.
             arbitrators: The number of the hosts arb1, arb2, ...
             data: More inventory data of hosts.
             settings: `galera` of all members.
@@ -64,19 +67,22 @@ def build_cluster(
     scripted: Script,
     patch: pytest.MonkeyPatch,
     *lines: str,
+    balancers: int = 1,
     arbitrators: int = 0,
     data: Mapping[str, Any] | None = None,
     **settings: Any,
 ) -> Cluster:
     members = {f"db{number}": line for number, line in enumerate(lines or HEALTHY, 1)}
     voters = [f"arb{number}" for number in range(1, arbitrators + 1)]
-    nr = fleet({"db": list(members), "loadbalancer": ["lb1"], "arbitrator": voters})
+    proxies = [f"lb{number}" for number in range(1, balancers + 1)]
+    nr = fleet({"db": list(members), "loadbalancer": proxies, "arbitrator": voters})
     for number, host in enumerate(nr.inventory.hosts.values(), 1):
         host.hostname = f"10.0.0.{number}"
         host.data.update((data or {}).get(host.name, {}))
         if host.name in members:
             host.data["galera"] = {"cluster_name": "test", **settings, **host.data.get("galera", {})}
-    nr.inventory.hosts["lb1"].data["loadbalancer"] = _BALANCER
+        if host.name in proxies:
+            host.data["loadbalancer"] = _BALANCER
     cluster = Cluster(scripted(nr))
     for name, host in nr.inventory.hosts.items():
         cluster.systems[name] = System(cluster, cluster.site[name], [str(host.hostname)])
@@ -87,7 +93,8 @@ def build_cluster(
         cluster.servers[name].begin(line)
         cluster.systems[name].answer_upgrades(cluster.servers[name])
         cluster.backends[name] = Backend(cluster.servers[name], address)
-    cluster.site["lb1"].sockets["/run/haproxy/admin.sock"] = lambda: cast("Any", _StatisticsSocket(cluster))
+    for name in proxies:
+        cluster.site[name].sockets["/run/haproxy/admin.sock"] = lambda: cast("Any", _StatisticsSocket(cluster))
     _replace_other_domains(cluster, patch)
     _replace_backup(cluster, patch)
     patch.setattr(executor, "require_installed", lambda *_: None)  # it takes a quarter of the time of these tests

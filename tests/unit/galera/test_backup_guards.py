@@ -11,7 +11,7 @@ from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.backups.bucket import delete_copies, upload_backups
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from nornir_stack.tasks.galera.backups.plan import choose_source
-from nornir_stack.tasks.galera.backups.run import take_backup
+from nornir_stack.tasks.galera.backups.run import install_tools, take_backup
 from nornir_stack.tasks.galera.backups.verify import delete_backups
 from tests.unit.fleets import fleet
 from tests.unit.galera.backed_up_cluster import (
@@ -28,6 +28,7 @@ from tests.unit.galera.backed_up_cluster import (
 )
 from tests.unit.galera.test_backup import TOLD, seen
 from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import Apt
 
 if TYPE_CHECKING:
     from nornir_stack.commands import Command
@@ -292,3 +293,10 @@ def test_a_password_of_several_lines_is_refused(scripted: Script) -> None:
     """The scripts would encrypt with its first line only."""
     cluster = Cluster(scripted, backup_password=Secret(literal="first line\nsecond line"))
     assert "has several lines" in cluster.site.refusal(backup())
+
+
+def test_the_tools_start_no_server_on_a_storage_host(cluster: Cluster) -> None:
+    """Their packages can depend on a database server."""
+    apt = Apt(cluster.site["store"])
+    assert cluster.site.run(install_tools, on=hosts("store")).ok
+    assert "mariadb-backup" in apt.not_started

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack import RefusedError
 from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator
 from nornir_stack.tasks.galera.change_address import change_address
 
@@ -105,3 +106,16 @@ def test_another_member_that_is_drained(galera: NewCluster) -> None:
     cluster = galera(*TWO)
     cluster.drain("db1")
     assert "Other members are drained: db1" in cluster.refuse(change_address(member="db2"))
+
+
+def test_a_load_balancer_that_fails_keeps_the_other_unchanged(galera: NewCluster) -> None:
+    """The same configuration could stop both."""
+
+    def fail() -> None:
+        raise RefusedError("HAProxy does not answer")
+
+    cluster = galera(*TWO, balancers=2, data={"db2": NEW_ADDRESS})
+    cluster.systems["db2"].addresses.append("10.0.0.12")
+    cluster.when("lb1: reload", fail)
+    assert "HAProxy does not answer" in cluster.fail(change_address(member="db2"))
+    assert "lb2: reload" not in cluster.log

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import bind
-from nornir_stack.tasks.loadbalancer.haproxy import haproxy
+from nornir_stack.tasks.loadbalancer.haproxy import haproxy, install_on_new_host
 from nornir_stack.tasks.loadbalancer.haproxy_config import CONFIG, STATE_FILE
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import set_server
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from tests.unit.loadbalancer.model import LISTENERS, create_site, declare
 from tests.unit.scripted import Reply, reasons
-from tests.unit.system.models import RUNNING, list_changes, run_with_stubs
+from tests.unit.system.models import RUNNING, Apt, list_changes, run_with_stubs
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -183,3 +183,12 @@ def test_a_drain_that_haproxy_does_not_accept_fails(
     monkeypatch.setattr(balancer, "answer", answer)
     report = site.run(bind(set_server, server="db1", state="drain"), on=LOADBALANCER)
     assert f"HAProxy rejects 'set server reads/db1 state drain': {reason}" in reasons(report)
+
+
+@pytest.mark.parametrize("task", [haproxy, install_on_new_host])
+def test_the_package_does_not_start_haproxy(scripted: Script, task: Any) -> None:
+    """It would run with a configuration that nobody has checked."""
+    site, _ = create_site(scripted, "lb1")
+    apt = Apt(site["lb1"])
+    assert site.run(task, on=LOADBALANCER).ok
+    assert apt.not_started == {"haproxy"}

@@ -15,6 +15,7 @@ from tests.unit.fleets import fleet
 from tests.unit.galera.backed_up_cluster import BALANCER, Cluster
 from tests.unit.installed_host import InstalledHost
 from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import Apt
 
 if TYPE_CHECKING:
     from tests.unit.scripted import Script, Site
@@ -118,3 +119,11 @@ def test_an_existing_account_is_not_changed(site: Site, plugin: str, exit_code: 
     site["db1"].answer_sql("SELECT plugin FROM mysql.user", [{"plugin": plugin}])
     assert site.run(exporter_account, on=hosts("db1")).exit_code == exit_code
     assert site.changes == []
+
+
+@pytest.mark.parametrize(("task", "package"), [(node_exporter, "prometheus-node-exporter"), (prometheus, "prometheus")])
+def test_a_package_does_not_start_its_program(site: Site, task: Any, package: str) -> None:
+    """With the options of its package, the program would answer everyone."""
+    apt = Apt(site["mon1"])
+    site.run(task, on=MON1)
+    assert package in apt.not_started

@@ -12,7 +12,7 @@ from nornir_stack.tasks.openstack.deployment import node_packages
 
 @pytest.mark.parametrize("refusal", [None, RefusedError("n2: this host belongs to another OVN installation")])
 def test_nova_is_not_installed_on_a_refused_host(monkeypatch: pytest.MonkeyPatch, refusal: RefusedError | None) -> None:
-    """The stage `network` reports the refusal later."""
+    """The stage `network` reports the refusal later. Other hosts get Nova, but it starts only when it has its options."""
     topology, install = Mock(network_driver="ovn", volume_nodes=()), Mock()
     replaced = {
         "Node": lambda _: Mock(dry_run=False),
@@ -25,4 +25,4 @@ def test_nova_is_not_installed_on_a_refused_host(monkeypatch: pytest.MonkeyPatch
     for name, value in replaced.items():
         monkeypatch.setattr(node_packages, name, value)
     node_packages.node_packages(Mock())
-    assert install.called is (refusal is None)
+    assert [call.kwargs.get("no_start") for call in install.call_args_list] == ([] if refusal else [True])

@@ -63,12 +63,14 @@ class Apt:
 
     Attributes:
         installed: The names of the installed packages.
+        not_started: Those of them that a task installed without starting their services.
         held: The names of the held packages.
         simulation: What `apt-get -s install` prints.
     """
 
     def __init__(self, host: ScriptedHost, *installed: str) -> None:
         self.installed = set(installed)
+        self.not_started: set[str] = set()
         self.held: set[str] = set()
         self.simulation = ""
         host.answer("DEBIAN_FRONTEND", self._change)
@@ -89,6 +91,8 @@ class Apt:
         elif action == "install":
             self.installed.update(name for name in words[3:] if not name.endswith("-"))
             self.installed.difference_update(name[:-1] for name in words[3:] if name.endswith("-"))
+            if words[0] == "yes":
+                self.not_started.update(words[2].split())
 
 
 def list_changes(site: Site) -> list[str]:

@@ -61,11 +61,12 @@ class Kernel:
 
 @pytest.fixture
 def site(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
-    """Return two hypervisors that answer ARP requests for a public network, a network node and a router."""
+    """Return two hypervisors that answer ARP requests for a public network, a network node and two routers."""
     monkeypatch.setattr("nornir_stack.rollback.apply.time", _CLOCK)
     uplinks = {"uplinks": {"networks": {"external": {"mode": "proxy_arp", "interface": "eth0", "bridge": "virbr2"}}}}
-    data: dict[str, dict[str, Any]] = {"hv1": uplinks, "hv2": uplinks, "gate": {"router": {"dialect": "linux"}}}
-    nr = fleet({"hypervisor": ["hv1", "hv2"], "network": ["net1"], "router": ["gate"]}, data)
+    router = {"router": {"dialect": "linux"}}
+    data: dict[str, dict[str, Any]] = {"hv1": uplinks, "hv2": uplinks, "gate": router, "gate2": router}
+    nr = fleet({"hypervisor": ["hv1", "hv2"], "network": ["net1"], "router": ["gate", "gate2"]}, data)
     nr.inventory.defaults.data["networks"] = {"external": {"cidr": _RANGE, "kind": "public", "gateway": "111.0.0.1"}}
     for host in nr.inventory.hosts.values():
         host.defaults = nr.inventory.defaults
@@ -174,6 +175,15 @@ def test_deployment_ends_at_the_first_host_that_fails(site: Site, broken: str, c
     site[broken].answer("read the network", Reply(exit_code=1, err="broken"))
     assert "broken" in reasons(site.run(deploy_uplinks()))
     assert [change.partition(":")[0] for change in site.changes] == changed
+
+
+def test_a_router_that_fails_keeps_the_next_unchanged(site: Site) -> None:
+    """The same route could cut off both."""
+    for name in site.nr.inventory.hosts:
+        Kernel(site[name])
+    site["gate"].answer("read the network", Reply(exit_code=1, err="broken"))
+    assert "broken" in reasons(site.run(deploy_uplinks()))
+    assert site["gate2"].sent == []
 
 
 def test_hypervisor_gets_its_links_before_its_rules(site: Site) -> None:

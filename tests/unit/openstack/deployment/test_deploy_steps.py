@@ -24,6 +24,7 @@ from nornir_stack.tasks.openstack.topology import get_topology
 from tests.unit.maintenance.models import Systemd, plain_changes, set_host_name
 from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import Apt
 
 if TYPE_CHECKING:
     from nornir_stack.results import Report
@@ -228,3 +229,10 @@ def test_registered_services_keep_their_endpoints(
     monkeypatch.setattr(register, "_can_log_in", lambda *_: can_log_in)
     assert cloud.site.run(register_services, on=hosts("cloud1")).ok
     assert cloud.site.changes == changes
+
+
+def test_the_packages_do_not_start_a_service(controller: Controller) -> None:
+    """It would answer with the options of its package, before its database is ready."""
+    apt = Apt(controller.host)
+    assert controller.run(bind(deploy_service, service="glance")).ok
+    assert "glance-api" in apt.not_started

@@ -14,6 +14,7 @@ from tests.unit.openstack.cloud_hosts import COMPUTE_STATE, cloud_fleet, run_scr
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node
 from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import Apt
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -143,3 +144,11 @@ def test_a_node_that_never_reports_is_an_error(scripted: Script, monkeypatch: py
     site = build(scripted)
     Cell(site["c1"], monkeypatch).reported.clear()
     assert "n1: not added to Nova's cell" in site.refusal(discover_hosts, on=hosts("c1"))
+
+
+def test_the_packages_do_not_start_nova(scripted: Script) -> None:
+    """With the options of its package, nova-compute would wait for a RabbitMQ on this host."""
+    site = build(scripted)
+    apt = Apt(site["n1"])
+    assert site.run(compute_node, on=N1).ok
+    assert "nova-compute" in apt.not_started

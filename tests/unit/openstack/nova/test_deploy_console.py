@@ -17,6 +17,7 @@ from nornir_stack.tasks.openstack.nova.websocket import FirstReply
 from tests.unit.openstack.cloud_hosts import ADDRESSES, Units, cloud_fleet, unit_changes
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import Apt
 
 if TYPE_CHECKING:
     from tests.unit.scripted import Script, Site
@@ -105,3 +106,10 @@ def test_no_url_is_returned_for_a_console_that_does_not_work(
     cloud.effects["session"] = Mock(get=Mock(side_effect=[state["page"]]))
     monkeypatch.setattr(console, "probe_spice", lambda _: FirstReply(data=state["reply"]))
     assert reason in reasons(site.run(bind(console.console_url, instance="web"), on=CLOUD))
+
+
+def test_the_package_does_not_start_a_proxy(site: Site) -> None:
+    """It would take the port, with the type that the package chooses."""
+    apt = Apt(site["c1"])
+    assert site.run(console.console_proxy, on=hosts("c1")).ok
+    assert "nova-consoleproxy" in apt.not_started
