@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.restart_preflight import RollingTarget
 
 RETURN_SECONDS = 60.0  # until the health checks of all load balancers succeed again
+_DONOR_SECONDS = 10.0  # the same for the donor of the last start, which is Synced again before HAProxy knows it
 
 
 def safe_to_stop(name: str, waiting: Sequence[str] = ()) -> Check[RollingTarget]:
@@ -38,7 +39,8 @@ def safe_to_stop(name: str, waiting: Sequence[str] = ()) -> Check[RollingTarget]
     Args:
         waiting: Members that are down until their own turn.
     """
-    return Check(observe_target, partial(stop_blockers, name=name, waiting=tuple(waiting)), DB | LOADBALANCER)
+    blockers = partial(stop_blockers, name=name, waiting=tuple(waiting))
+    return Check(observe_target, blockers, DB | LOADBALANCER, timeout=_DONOR_SECONDS)
 
 
 def drain_stage(name: str, safe: Check[RollingTarget]) -> Stage:

@@ -109,6 +109,7 @@ class Backend:
     address: str
     state: str = "ready"
     is_reachable: bool = True
+    late_answers: int = 0  # how often HAProxy still shows it as DOWN, because its checks lag behind the server
 
     @property
     def is_up(self) -> bool:
@@ -264,7 +265,8 @@ class _StatisticsSocket:
     def _show(self) -> str:
         table, states = [_COLUMNS], ["# be_id be_name srv_name srv_admin_state"]
         for number, (name, backend) in enumerate(self.cluster.backends.items()):
-            status = "UP" if backend.is_up else "DOWN"
+            status = "UP" if backend.is_up and not backend.late_answers else "DOWN"
+            backend.late_answers = max(backend.late_answers - 1, 0)
             table.append(f"write,{name},{backend.address}:3306,{status},1,{min(number, 1)},0,0,2")
             states.append(f"1 write {name} {8 if backend.state == 'drain' else 0}")
         return "\n".join([*table, "", *states])

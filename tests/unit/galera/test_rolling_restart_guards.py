@@ -126,6 +126,15 @@ def test_newer_packages(galera: NewCluster) -> None:
     assert "--no-remove" in install.argv
 
 
+def test_a_donor_that_haproxy_does_not_trust_yet(galera: NewCluster) -> None:
+    """It is Synced again a moment before its health checks show that. The run waits for them."""
+    cluster = galera()
+    cluster.systems["db2"].offered = "10.11.9"
+    cluster.when("db2: install 10.11.9", lambda: setattr(cluster.backends["db3"], "late_answers", 1))
+    cluster.succeed(rolling_restart(upgrade=True))
+    assert cluster.actions == upgraded("db2")
+
+
 def test_packages_of_another_release(galera: NewCluster) -> None:
     """Only `galera.upgrade` has the checks for them."""
     cluster = galera()
