@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 DB = ["db1", "db2", "db3"]
 # Functions that stop or restart a service themselves, and why they need no turn.
 NO_TURN = {
-    "galera.arbitrator.deploy_garbd": "garbd has no clients, and the members keep the quorum.",
+    "galera.arbitrator._restart_garbd": "garbd has no clients, and the members keep the quorum.",
     "galera.backups.binlog_stream.stop_receiver": "The sender repeats what the receiver missed.",
     "galera.health_endpoint.health_endpoint": "The socket is closed for a moment. HAProxy drops a member only after several failures.",
     "galera.member.actions.restart_without_bootstrap": "The Galera chains choose the order, also if the cluster is not healthy.",
