@@ -163,8 +163,7 @@ def write_member_certificate(
     is_new = write_host_certificate(node, authority, address, ca=LIBRARY_TLS.ca, path=LIBRARY_TLS.cert, owner=owner)
     if is_new or needs_reload:
         reload(node)
-    if needs_reload:
-        node.remove_file(NOT_LOADED)
+    node.remove_file(NOT_LOADED)
 
 
 def authority_for_renewal(node: Node) -> Secret | None:
