@@ -7,7 +7,10 @@ dangerous:
     tests: [tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_data_disk.py]
   tasks/system/disks/plan.py:
     danger: Decides whether a disk is wiped or formatted.
-    tests: [tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_data_disk.py]
+    tests:
+      - tests/unit/system/test_data_disk_guards.py
+      - tests/unit/system/test_data_disk.py
+      - tests/unit/storage/test_lvm_guards.py
   tasks/system/disks/fstab.py:
     danger: Replaces lines of /etc/fstab.
     tests: [tests/unit/system/test_fstab.py]
