@@ -50,7 +50,8 @@ def lab(boot: Callable[..., Lab]) -> Lab:
 
 @pytest.fixture(scope="module")
 def made(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Machine:
-    return usermode.made(lab, tmp_path_factory.mktemp("db3"), "db3", PACKAGES, files=SMALLER)
+    """Create a VM with the Debian of the other members. MariaDB 10.11 cannot rejoin a cluster of 11.8."""
+    return usermode.made(lab, tmp_path_factory.mktemp("db3"), "db3", PACKAGES, suite=lab.spec.suite, files=SMALLER)
 
 
 @pytest.fixture
