@@ -195,7 +195,11 @@ def said_by(process: subprocess.Popen[bytes], console: Path, pattern: str, secon
 def configuration() -> str:
     """Return the members' configuration file as the library writes it."""
     member = Galera(
-        cluster_name="t", address=ip_address("127.0.0.1"), buffer_pool_size=Size(128 << 20), log_file_size=Size(16 << 20)
+        cluster_name="t",
+        address=ip_address("127.0.0.1"),
+        buffer_pool_size=Size(128 << 20),
+        log_file_size=Size(16 << 20),
+        sst_method="rsync",  # the VM does not have mariabackup
     )
     ends = [f"127.0.0.1:45{number}7" for number in (1, 2, 3)]
     return mycnf.render_config(member, PRODUCTS["mariadb", "debian"], name="m", members=ends, memory=MEMORY_MIB << 20, cpus=2)
