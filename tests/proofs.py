@@ -107,7 +107,7 @@ PROOFS = (
     Proof(
         "own-kernel",
         ("system", "networking", "maintenance", "galera", "storage", "vm", "openstack/cinder"),
-        on_hosts("system_with_own_kernel", "system_selinux_mode", "vm_create_on_lvm", "maintenance_patch_with_reboot"),
+        on_hosts("maintenance_patch_with_reboot", "system_with_own_kernel", "system_selinux_mode", "vm_create_on_lvm"),
         labs=1,
     ),
     # Galera and its load balancers
