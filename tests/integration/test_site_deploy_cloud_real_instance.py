@@ -155,7 +155,7 @@ def read_name(task: Task) -> Result[str]:
 
 def used(cloud: Connection) -> list[float]:
     """Return Gnocchi's measures of the instances' CPU time, in nanoseconds."""
-    ask = {"service_type": "metric"}
+    ask = {"service_type": "metric", "interface": "internal"}  # clouds.yaml was written before the cloud had a CA
     servers = cloud.session.get("/v1/resource/instance", endpoint_filter=ask).json()
     metrics = [each["metrics"]["cpu"] for each in servers if "cpu" in each["metrics"]]
     points = [cloud.session.get(f"/v1/metric/{one}/measures", endpoint_filter=ask).json() for one in metrics]
