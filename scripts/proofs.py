@@ -47,6 +47,8 @@ def main(words: Sequence[str]) -> int:
     if unknown := [word for word in words if word not in known]:
         print(f"Unknown proof '{unknown[0]}'. Run scripts/proofs to list all.", file=sys.stderr)
         return 2
+    if exit_code := subprocess.run(["scripts/test-environment", "proofs"], cwd=ROOT, check=False).returncode:
+        return exit_code
     failed = [name for name in words if not prove(known[name])]
     return bool(failed)
 

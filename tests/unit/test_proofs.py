@@ -104,11 +104,27 @@ def test_a_pass_is_recorded(checkout: Path) -> None:
 
 
 def test_a_failure_is_not_recorded(checkout: Path) -> None:
-    """An unknown name runs nothing."""
+    """Nor is a proof whose packages could not be installed."""
+    write(checkout / "scripts/test-environment", "#!/bin/sh\nexit 100\n")
+    assert run(checkout, "proofs", "web")[0] == 100
+    write(checkout / "scripts/test-environment", "#!/bin/sh\n")
     write(checkout / "tests/helper.py", "raise SystemExit(1)\n")
     assert run(checkout, "proofs", "web")[0] == 1
-    assert run(checkout, "proofs", "web", "wbe") == (2, "Unknown proof 'wbe'. Run scripts/proofs to list all.")
     assert (checkout / "tests/proofs.json").read_text() == "{}"
+
+
+def test_an_unknown_name_installs_and_runs_nothing(checkout: Path) -> None:
+    """The installation adds servers to the machine."""
+    write(checkout / "scripts/test-environment", "#!/bin/sh\necho installing\n")
+    assert run(checkout, "proofs", "web", "wbe") == (2, "Unknown proof 'wbe'. Run scripts/proofs to list all.")
+
+
+@pytest.mark.parametrize("script", ["demo", "install", "proofs", "release", "test"])
+def test_a_script_explains_itself(checkout: Path, script: str) -> None:
+    """`--help` does nothing else."""
+    shutil.copy(ROOT / "scripts" / script, checkout / "scripts")
+    exit_code, printed = run(checkout, script, "--help")
+    assert (exit_code, bool(printed)) == (0, True)
 
 
 def test_what_makes_a_proof_stale(checkout: Path) -> None:
