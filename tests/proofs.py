@@ -47,6 +47,8 @@ ALL_CASES = ("--campaign",)
 # The two halves of a campaign are in one file, and each gets its own lab.
 HALVES = ("--dist=load",)
 KILLED_DEPLOY = "tests/integration/test_galera_deploy_killed.py"
+# A deployment has about 200 events, and each takes a lab for a minute.
+THIRDS = ("early", "middle", "late")
 
 PROOFS = (
     # Without hosts
@@ -148,7 +150,10 @@ PROOFS = (
     ),
     Proof("galera-durability", ("galera",), on_hosts("galera_recover_durability"), labs=1),
     Proof("galera-dask", ("galera",), on_hosts("galera_through_dask"), labs=1),
-    Proof("killed-deploy", ("galera",), (f"{KILLED_DEPLOY}::test_killed_at_an_event",), options=HALVES),
+    *(
+        Proof(f"killed-deploy-{third}", ("galera",), (f"{KILLED_DEPLOY}::test_killed_at_an_event",), (*HALVES, "-k", third))
+        for third in THIRDS
+    ),
     Proof("killed-deploy-randomly", ("galera",), (f"{KILLED_DEPLOY}::test_killed_at_a_moment",), options=HALVES),
     Proof("killed-recover", ("galera",), on_hosts("galera_recover_killed"), options=HALVES),
     Proof("killed-restart", CLUSTER, on_hosts("galera_rolling_restart_killed"), options=HALVES),

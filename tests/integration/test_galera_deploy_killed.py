@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from tests.integration.killed import Share
 
 MOMENTS = 60
+THIRDS = ("early", "middle", "late")  # of the events. Each is a proof in tests/proofs.py
 _HISTORY = f"sed -n 's/^uuid: *//p' {DATADIR}/grastate.dat 2>/dev/null; true"
 _LOOK = "mariadb -e 'SHOW FULL PROCESSLIST; SHOW STATUS LIKE \"wsrep_l%\"'; journalctl -u mariadb -n 40 --no-pager"
 
@@ -67,15 +68,17 @@ def survived(cluster: Cluster, folder: Path, kill: Callable[[Controllers], str])
 
 
 @in_shares
+@pytest.mark.parametrize("third", THIRDS)
 def test_killed_at_an_event(
     cluster: Cluster,
     whole: tuple[list[dict[str, Any]], float],
     tmp_path: Path,
+    third: str,
     share: Share,
 ) -> None:
     """The controller is killed with SIGKILL at any event of its log. One more run ends with one cluster of three members."""
     events, seconds = whole
-    numbers = chosen(events, share)
+    numbers = [number for number in chosen(events, share) if THIRDS[3 * (number - 1) // len(events)] == third]
     measured(f"{share}: {len(events)} events in {seconds:.1f} s")
     failures = []
     for number in numbers:
