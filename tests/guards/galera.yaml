@@ -6,6 +6,7 @@ dangerous:
       - tests/unit/galera/test_member_guards.py
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_deploy_guards.py
+      - tests/unit/galera/test_member_scripts.py
   tasks/galera/member/datadir.py:
     danger: Archives data directories, and renames or edits the state files that decide about an SST or a bootstrap.
     tests:

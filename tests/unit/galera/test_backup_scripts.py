@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import os
-import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
@@ -12,6 +10,7 @@ import pytest
 from nornir_stack.tasks.galera import restore_database
 from nornir_stack.tasks.galera.backups import binlog_stream, bucket, encryption, restore_observe, restore_run, run, verify
 from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
+from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -23,47 +22,9 @@ PROGRAMS = ("rclone", "mariadb", "mariadbd", "mariadb-admin", "mariadb-backup", 
 PRIVILEGED = ("runuser", "chown", "systemctl", "sync", "restorecon")
 
 
-class Shell:
-    """Runs scripts in a folder. The replaced programs log their arguments and succeed, unless a test gives them a script."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        for name in ("bin", "run"):
-            (folder / name).mkdir()
-        self.write({"log": ""})
-        for name in (*PROGRAMS, *PRIVILEGED):
-            self.replace(name, "")
-
-    def replace(self, program: str, script: str) -> None:
-        path = self.folder / "bin" / program
-        path.write_text(f'#!/bin/sh\necho "{program} $*" >>"$LOG"\n{script}\n')
-        path.chmod(0o755)
-
-    def write(self, files: dict[str, str]) -> None:
-        for name, text in files.items():
-            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.folder / name).write_text(text)
-
-    def read(self, folder: str) -> dict[str, str]:
-        top = self.folder / folder
-        return {str(path.relative_to(top)): path.read_text() for path in top.rglob("*") if path.is_file()}
-
-    def run(self, script: str, *values: str) -> subprocess.CompletedProcess[str]:
-        """Run a script. A value that begins with / is a path below the folder."""
-        words = [f"{self.folder}{value}" if value.startswith("/") else value for value in values]
-        environment = {"PATH": f"{self.folder}/bin:{os.environ['PATH']}", "LOG": f"{self.folder}/log"}
-        command = ["sh", "-c", script, "sh", *words]
-        return subprocess.run(command, cwd=self.folder, env=environment, input="", capture_output=True, text=True, check=False)
-
-    def calls(self, text: str) -> list[str]:
-        """Return the calls of replaced programs that contain a text."""
-        lines = (self.folder / "log").read_text().replace(str(self.folder), "").splitlines()
-        return [line for line in lines if text in line]
-
-
 @pytest.fixture
 def shell(tmp_path: Path) -> Shell:
-    return Shell(tmp_path)
+    return Shell(tmp_path, *PROGRAMS, *PRIVILEGED)
 
 
 @pytest.mark.parametrize("script", [verify._DELETE, verify._REMOVE_UNFINISHED], ids=["expired", "unfinished"])
@@ -258,3 +219,11 @@ def test_another_log_with_the_same_name_overwrites_no_part(shell: Shell) -> None
     shell.write({"data/bin.000014": "another and longer log of this name"})
     assert shell.run(*arguments).returncode == 3
     assert shell.calls("parts") == ["rclone rcat --quiet s3/parts/bin.000014.000000000000"]
+
+
+def test_a_stopped_stream_loses_only_its_own_files(shell: Shell) -> None:
+    """The copied logs stay."""
+    shell.write({"home/stream.cnf": "", "home/log.000001": "commits"})
+    assert shell.run(binlog_stream._STOP, "stream", "/home/stream.cnf").returncode == 0
+    assert shell.calls("--now") == ["systemctl disable --quiet --now stream"]
+    assert shell.read("home") == {"log.000001": "commits"}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -21,6 +20,7 @@ from nornir_stack.tasks.networking.link_order import with_implicit_links
 from nornir_stack.tasks.networking.links import apply_commands, rollback_commands
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState
 from tests.unit.networking.declared import NETWORK_NODE, links
+from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -126,13 +126,17 @@ def bond(mode: str, miimon: int = 100) -> NetworkState:
 
 
 def test_the_mode_of_a_bond_is_set_without_ports(tmp_path: Path) -> None:
-    """The bond goes down, gets its mode, and then its ports, each of which must be down to join."""
-    (tmp_path / "ip").write_text('#!/bin/sh\necho "$*"\n')
-    (tmp_path / "ip").chmod(0o755)
+    """The bond goes down and loses its ports, and with them its MAC address. It gets the mode, the ports and that address."""
+    shell = Shell(tmp_path)
+    shell.write({"sys/class/net/bond0/address": "02:00:00:00:00:01", "sys/class/net/bond0/bonding/slaves": "eth3 eth2"})
+    shell.replace("ip", '[ "$5" != nomaster ] || echo 02:00:00:00:00:02 >sys/class/net/bond0/address')
     (step,) = bonds.apply_commands(BONDED, bond("balance-rr"))
-    done = subprocess.run(step.argv, env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, capture_output=True, text=True, check=True)
-    assert done.stdout.replace("link set dev ", "").splitlines() == [
+    _, _, script, _, *words = step.argv
+    assert shell.run(shell.move(script, "/sys/class"), *words).returncode == 0
+    assert [call.removeprefix("ip link set dev ") for call in shell.calls("ip")] == [
         "bond0 down",
+        "eth3 nomaster",
+        "eth2 nomaster",
         "bond0 type bond mode 802.3ad miimon 100",
         "eth2 down",
         "eth2 master bond0",
@@ -140,6 +144,7 @@ def test_the_mode_of_a_bond_is_set_without_ports(tmp_path: Path) -> None:
         "eth3 down",
         "eth3 master bond0",
         "eth3 up",
+        "bond0 address 02:00:00:00:00:01",
         "bond0 up",
     ]
 

@@ -304,6 +304,25 @@ def test_what_an_undo_leaves_is_in_its_record(tmp_path: Path) -> None:
     assert on_node(tmp_path, scripts.READ_STATE).stdout == "rolled-back 0 timer one;two;\nsaid\n"
 
 
+def test_only_the_record_is_deleted(tmp_path: Path) -> None:
+    """Its folder also has the records of the files that the library wrote."""
+    (tmp_path / "rolled-back").mkdir()
+    (tmp_path / "other").write_text("")
+    assert on_node(tmp_path, scripts.DELETE_RECORD).returncode == 0
+    assert [path.name for path in tmp_path.iterdir()] == ["other"]
+
+
+@pytest.mark.parametrize(("step", "printed"), [("true", ["pending 0"]), ("exit 3", ["start rollback", "pending 3"])])
+def test_a_failed_step_starts_the_rollback(tmp_path: Path, step: str, printed: list[str]) -> None:
+    """The host does not wait for the timer, and leaves out the later steps."""
+    state = waiting(tmp_path)
+    (state / "steps.sh").write_text(f"({step})\n: >{tmp_path}/later\n")
+    systemctl = f'systemctl() {{ [ "$3" != {scripts.UNIT}.service ] || echo "$1 rollback"; }}\n'
+    said = on_node(tmp_path, systemctl + scripts._read("apply")).stdout + on_node(tmp_path, scripts.READ_STATE).stdout
+    assert said.strip().splitlines() == printed
+    assert (tmp_path / "later").exists() == (step == "true")
+
+
 def test_a_restoring_command_that_fails_is_written_down(tmp_path: Path) -> None:
     """The problems have the command and its exit code, with or without stdin. The next command still runs."""
     (tmp_path / "rollback").mkdir()

@@ -49,9 +49,11 @@ def test_logical_pool_with_volumes_stays() -> None:
     link = Mock()
     pool = link.storagePoolLookupByName.return_value
     pool.XMLDesc.return_value = "<pool type='logical'>\n</pool>"
-    pool.listAllVolumes.return_value = ["swap"]
+    volumes: list[str] = []
+    pool.listAllVolumes.return_value = volumes
+    pool.refresh.side_effect = lambda: volumes.append("swap")  # libvirt does not know yet what lvcreate has made
     _remove_pool("vg")(link)
     assert not pool.destroy.called
-    pool.listAllVolumes.return_value = []
+    pool.refresh.side_effect = volumes.clear
     _remove_pool("vg")(link)
     assert (pool.destroy.called, pool.undefine.called, pool.delete.called) == (True, True, False)

@@ -1,0 +1,46 @@
+"""The scripts that delete or set up links, in a real shell."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack.tasks.networking.backends import ifupdown
+from nornir_stack.tasks.networking.devices import ovs_bridge, vlans
+from tests.unit.script_shell import Shell
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+@pytest.fixture
+def shell(tmp_path: Path) -> Shell:
+    shell = Shell(tmp_path, "ip", "ifup", "ifdown", "ovs-vsctl")
+    shell.write({"sys/class/net/eth1/address": "", "sys/class/net/eth2/address": ""})
+    return shell
+
+
+def test_ifupdown_touches_only_the_named_links(shell: Shell) -> None:
+    """Their DHCP clients stop, and link-local addresses stay. After a failure the next link keeps its addresses."""
+    shell.write({"run/dhclient.eth0.pid": "10", "run/dhclient.eth1.pid": "11"})
+    shell.replace("ifup", "exit 1")
+    script = 'kill() { echo "kill $*" >>"$LOG"; }\n' + shell.move(ifupdown._APPLY, "/run/dhclient", "/sys/class")
+    assert shell.run(script, "eth1", "eth2").returncode == 1
+    assert shell.calls("") == ["kill 11", "ip address flush dev eth1 scope global", "ifup --force eth1"]
+    assert shell.read("run") == {"dhclient.eth0.pid": "10"}
+
+
+def test_a_vlan_is_made_again_on_its_parent(shell: Shell) -> None:
+    """The parent is not deleted."""
+    assert shell.run(shell.move(vlans._RECREATE, "/sys/class"), "lan", "eth1", "5").returncode == 0
+    assert shell.calls("") == ["ip link delete dev lan", "ip link add link eth1 name lan type vlan id 5"]
+
+
+@pytest.mark.parametrize("failing", ["add-br", "add-port"])
+def test_a_bridge_that_is_not_complete_fails(shell: Shell, failing: str) -> None:
+    """The failure starts the rollback."""
+    shell.replace("ovs-vsctl", f'[ "$3" != {failing} ]')
+    assert shell.run(ovs_bridge._CREATE, "br-ex", "system", "eth1", "eth2").returncode == 1
+    assert failing in shell.calls("")[-1]
+    assert shell.calls("eth2") == []
