@@ -33,8 +33,9 @@ dangerous:
       - tests/unit/galera/test_member_guards.py
       - tests/unit/galera/test_recover_guards.py
   tasks/galera/member/service.py:
-    danger: Stops and starts servers.
+    danger: Stops and starts servers, and ends an upgrade of the system tables that hangs.
     tests:
+      - tests/unit/galera/test_member_guards.py
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_rolling_restart_guards.py
   tasks/galera/stages.py:

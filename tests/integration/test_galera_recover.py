@@ -105,6 +105,23 @@ def test_system_tables_are_being_upgraded(cluster: Life) -> None:
     assert inside(cluster.lab, "db2", "pgrep -x mariadb-upgrade; true") == ""
 
 
+def test_an_upgrade_that_hangs_at_its_login(cluster: Life) -> None:
+    """The recovery ends the upgrade and repeats it. The hang is rare, so a socket that never answers causes it here."""
+    script = f"""
+        set -e
+        rm {DATADIR}/*_upgrade_info
+        systemd-run --quiet --unit=silent socat -u UNIX-LISTEN:/run/silent.sock /dev/null
+        until [ -S /run/silent.sock ]; do sleep 0.1; done
+        systemd-run --quiet --collect mariadb-upgrade --socket=/run/silent.sock
+        until pgrep -x mariadb; do sleep 0.1; done
+    """
+    inside(cluster.lab, "db2", script)
+    assert well(cluster.run(recover())).changed == ("db2",)
+    assert inside(cluster.lab, "db2", "pgrep -x 'mariadb|mariadb-upgrade'; true") == ""
+    assert inside(cluster.lab, "db2", "mariadb-upgrade --check-if-upgrade-is-needed --silent >/dev/null; echo $?") == "1\n"
+    assert well(cluster.run(recover())).changed == ()
+
+
 @pytest.mark.parametrize("order", list(itertools.permutations(DB)), ids="-".join)
 def test_stopped_cleanly_in_every_order(cluster: Life, order: tuple[str, ...]) -> None:
     """Members stop one after the other. The recovery bootstraps the last one, and all members have the last writes."""

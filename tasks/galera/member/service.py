@@ -26,8 +26,12 @@ SEEK_SECONDS = 60.0  # without a Primary component. Members that are all up form
 _CHECK_SECONDS = 30.0
 _LONGEST_SECONDS = 7 * 86400.0
 _UPGRADE_SECONDS = 3600.0
+_LOGIN_SECONDS = 15
 _RUN_WHILE_PROGRESSING = Path(__file__).with_name("run_while_progressing.sh").read_text()
 _WAIT_FOR_UPGRADE = PROCESSES + Path(__file__).with_name("wait_for_mariadb_upgrade.sh").read_text()
+_TABLES_OUTDATED = "mariadb-upgrade --check-if-upgrade-is-needed --silent >/dev/null 2>&1"
+# --skip-write-binlog: each member upgrades its own tables.
+_UPGRADE_TABLES = "mariadb-upgrade --skip-write-binlog --silent || exit; ! " + _TABLES_OUTDATED
 _FINGERPRINT = r"""
 find -H "$1" -xdev -type f ! -name galera.cache ! -name '*.err' ! -name '*.log' -printf '%s %T@ %p\n' 2>/dev/null | cksum
 """
@@ -45,9 +49,24 @@ def wait_for_mariadb_upgrade(node: Node) -> None:
 
     Debian's start script runs it after an SST and after a new release. A GRANT that another member replicates meanwhile can wait for
     it, while it waits for the GRANT.
+
+    Seen with 11.8.9: a client of the upgrade connected just before the member was Synced, and waited for the end of its login
+    forever. Such an upgrade has no statement running, so it is ended and repeated.
     """
-    if not node.dry_run:
-        node.read(sh(_WAIT_FOR_UPGRADE, label="wait for mariadb-upgrade"), timeout=_UPGRADE_SECONDS)
+    if node.dry_run:
+        return
+    wait = sh(_WAIT_FOR_UPGRADE, str(_LOGIN_SECONDS), label="wait for mariadb-upgrade")
+    if hanging := node.read(wait, timeout=_UPGRADE_SECONDS).text.split():
+        # The upgrade ends first. It ignores some failures of its client, and would mark the tables as upgraded.
+        node.change("kill", *hanging, diff="-mariadb-upgrade, which hangs at its login")
+        node.read(wait, timeout=_UPGRADE_SECONDS)
+        upgrade_system_tables(node)
+
+
+def upgrade_system_tables(node: Node) -> None:
+    """Run mariadb-upgrade on this member alone, if its server needs it. No other upgrade may be running."""
+    if node.read(sh(_TABLES_OUTDATED, label="check the system tables"), exit_codes=None).ok:
+        node.change(sh(_UPGRADE_TABLES, label="mariadb-upgrade --skip-write-binlog"), idempotent=True)
 
 
 def run_while_progressing(
@@ -93,6 +112,8 @@ def wait_for_transition(node: Node, *, has_primary: bool = True) -> Member:
         limit = STILL_SECONDS if now.wsrep else STUCK_SECONDS
         if time.monotonic() - since > (SEEK_SECONDS if now.seeks_component and not has_primary else limit):
             break
+        if now.upgrading_tables:
+            wait_for_mariadb_upgrade(node)
         node.read("sleep", f"{pause:.2f}")
         pause = min(1.25 * pause, 1.0)
     return now

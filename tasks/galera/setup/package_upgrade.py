@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import Node, RefusedError, sh
 from nornir_stack.tasks.galera.member.actions import prepare_to_join
 from nornir_stack.tasks.galera.member.observe import get_member_settings
-from nornir_stack.tasks.galera.member.service import start_service, stop_service
+from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS
@@ -45,10 +45,6 @@ exec dnf -y -q --downloadonly install "$@"
 """
 _INSTALL_STOPPED = Path(__file__).with_name("install_stopped.sh").read_text()
 _TEST_CONFIG = Path(__file__).with_name("test_config.sh").read_text()
-_TABLES_OUTDATED = "mariadb-upgrade --check-if-upgrade-is-needed --silent >/dev/null 2>&1"
-# --skip-write-binlog: each member upgrades its own tables. Debian's start script may have begun an upgrade too. That has ended by
-# now, because `start_service` waits for it.
-_UPGRADE_TABLES = "mariadb-upgrade --skip-write-binlog --silent || exit; ! " + _TABLES_OUTDATED
 
 
 @dataclass(frozen=True)
@@ -169,6 +165,5 @@ def replace_server(node: Node, now: Member, upgrade: PackageUpgrade) -> None:
 def upgrade_tables(task: Task) -> Result[None]:
     """Upgrade the system tables of this member, if its server needs it (mariadb-upgrade --skip-write-binlog)."""
     node = Node(task)
-    if node.read(sh(_TABLES_OUTDATED, label="check the system tables"), exit_codes=None).ok:
-        node.change(sh(_UPGRADE_TABLES, label="mariadb-upgrade --skip-write-binlog"), idempotent=True)
+    upgrade_system_tables(node)  # `start_service` has waited for the upgrade that Debian's start script may have begun
     return node.result()

@@ -70,6 +70,28 @@ def test_a_task_does_only_what_is_left(galera: NewCluster, task: Any, line: str,
     assert len(cluster.site.changes) == min(len(expected), 1)
 
 
+@pytest.mark.parametrize(
+    ("task", "lines"),
+    [
+        (BOOTSTRAP, ["down A 9"]),
+        (bind(actions.join, seen=A9), ["down A 9", "synced A 9"]),
+        (actions.wait_until_settled, ["synced A 9"]),
+    ],
+)
+def test_a_hanging_upgrade_of_the_system_tables_is_repeated(galera: NewCluster, task: Any, lines: list[str]) -> None:
+    """The task waits for the end of Debian's start script before it begins another upgrade."""
+    cluster = galera(*lines)
+    host, printed = cluster.site["db1"], cluster["db1"].printed
+    printed.append("process 4858 mariadb-upgrade")
+    host.answer("wait for mariadb-upgrade", lambda _: "4858 4880" if printed else "")
+    host.answer("kill 4858", lambda _: printed.clear())
+    host.answer("check the system tables")
+    assert cluster.site.run(task, on=DB1).exit_code == 0
+    sent = [command.line for command in host.sent if "upgrade" in command.line or command.argv[0] == "kill"]
+    wait = "wait for mariadb-upgrade"
+    assert sent == [wait, "kill 4858 4880", wait, "mariadb-upgrade --skip-write-binlog"]
+
+
 def test_a_member_that_receives_data_is_not_stopped(galera: NewCluster) -> None:
     """It has found the cluster."""
     cluster = galera("receiving A 9")
