@@ -47,6 +47,7 @@ for _logger in ("keystoneauth", "openstack"):
     logging.getLogger(_logger).addHandler(logging.NullHandler())
 # Requests repeats the address twice before the reason.
 _REASON = re.compile(r"HTTPS?ConnectionPool\(.*\[Errno -?\d+\] ([^'\")]+).*")
+_UNTRUSTED = re.compile(r"host='([^']+)', port=(\d+).*certificate verify failed: (.+?)\.? \(_ssl")
 _EXTRA = (
     "Clouds need more packages. Run scripts/install openstack in the checkout, or in a virtual environment"
     " pip install 'nornir-stack[openstack]'."
@@ -151,7 +152,7 @@ class OpenStackConnection:
             if isinstance(error, auth.ConnectTimeout) and time.monotonic() >= getattr(self._thread, "deadline", math.inf):
                 raise TimedOutError(f"{self.name}: no answer within the time limit: {_first_line(error)}") from None
             status = error.status_code if isinstance(error, HttpException) else getattr(error, "http_status", 0)
-            raise ApiError(self.name, int(status or 0), _first_line(error)) from None
+            raise ApiError(self.name, int(status or 0), _describe(error)) from None
 
 
 def _connect(
@@ -227,6 +228,16 @@ def use_jump_hosts(manager: PoolManager, open_shell: Callable[[str], ShellConnec
         return type(base.__name__, (base,), {"ConnectionCls": JumpConnection})
 
     manager.pool_classes_by_scheme = {scheme: pool_class(base) for scheme, base in manager.pool_classes_by_scheme.items()}
+
+
+def _describe(error: BaseException) -> str:
+    """Return the first line of an error. For a certificate that is not trusted, return the reason and the next step."""
+    untrusted = _UNTRUSTED.search(str(error))
+    if untrusted is None:
+        return _first_line(error)
+    host, port, reason = untrusted.groups()
+    remedy = "In clouds.yaml, `cacert: FILE` must name the certificate of its CA, and `auth_url` a name in the certificate."
+    return f"This machine does not trust the certificate of {host}:{port}: {reason}. {remedy}"
 
 
 def _first_line(error: BaseException) -> str:

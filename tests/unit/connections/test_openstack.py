@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import ssl
 import time
 from collections import Counter
 from contextlib import closing, contextmanager
@@ -20,6 +21,7 @@ from nornir_stack.node import Node
 from nornir_stack.results import Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts
+from nornir_stack.tasks.system.authority import derive_authority, sign_certificate
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -85,14 +87,16 @@ for each in (Server, Closing, Late):
 
 
 @contextmanager
-def serving(handler: type[Server]) -> Iterator[str]:
+def serving(handler: type[Server], tls: ssl.SSLContext | None = None) -> Iterator[str]:
     """Run a server and return its URL."""
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
+    if tls:
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
     Server.asked = []
     thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
     thread.start()
     try:
-        yield f"http://127.0.0.1:{server.server_port}"
+        yield f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
     finally:
         server.shutdown()
         thread.join()
@@ -217,6 +221,20 @@ def test_errors_of_a_cloud(clouds: tuple[Path, str], tmp_path: Path) -> None:
     with pytest.raises(ConnectError, match=r"^one: Unable to establish connection to \S+: Connection refused\.$"):
         away.read(lambda c: c.session.get("http://127.0.0.1:1/x"))
     away.close()
+
+
+def test_a_certificate_that_is_not_trusted(tmp_path: Path) -> None:
+    """The error has the reason and the next step, and nothing of the libraries in between."""
+    pem = sign_certificate(derive_authority(Secret(literal="the-clouds-secret")), "cloud", "127.0.0.1")
+    (tmp_path / "server.pem").write_text(pem.reveal())
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "server.pem")
+    with (
+        serving(Server, tls) as url,
+        closing(OpenStackConnection("one", str(written(tmp_path, url)), "a-password")) as api,
+        pytest.raises(ApiError, match=r"does not trust the certificate of 127.0.0.1:\d+: [a-z -]+\. In clouds.yaml, `cacert"),
+    ):
+        api.read(lambda c: c.session.get(url))
 
 
 def test_a_cloud_in_a_chain(clouds: tuple[Path, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
