@@ -116,7 +116,9 @@ def test_an_upgrade_that_hangs_at_its_login(cluster: Life) -> None:
         until pgrep -x mariadb; do sleep 0.1; done
     """
     inside(cluster.lab, "db2", script)
-    assert well(cluster.run(recover())).changed == ("db2",)
+    ended, repeated = well(cluster.run(recover())).changed
+    assert "db2: kill " in ended
+    assert "db2: mariadb-upgrade" in repeated
     assert inside(cluster.lab, "db2", "pgrep -x 'mariadb|mariadb-upgrade'; true") == ""
     assert inside(cluster.lab, "db2", "mariadb-upgrade --check-if-upgrade-is-needed --silent >/dev/null; echo $?") == "1\n"
     assert well(cluster.run(recover())).changed == ()

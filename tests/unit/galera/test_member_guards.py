@@ -92,6 +92,13 @@ def test_a_hanging_upgrade_of_the_system_tables_is_repeated(galera: NewCluster, 
     assert sent == [wait, "kill 4858 4880", wait, "mariadb-upgrade --skip-write-binlog"]
 
 
+def test_a_dry_run_does_not_wait_for_an_upgrade(galera: NewCluster) -> None:
+    """It has not started the server."""
+    site = galera("down A 9").site
+    assert "run db1: galera_new_cluster" in site.run(BOOTSTRAP, on=DB1, dry_run=True).changed
+    assert site["db1"].commands("wait for mariadb-upgrade") == []
+
+
 def test_a_member_that_receives_data_is_not_stopped(galera: NewCluster) -> None:
     """It has found the cluster."""
     cluster = galera("receiving A 9")
