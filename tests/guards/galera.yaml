@@ -185,3 +185,5 @@ dangerous:
     survivors:
       "configure_repository: always: node.gate.changes or (forecast and manager.parse_simulation(node.read(":
         It only saves an update of the package lists, which endangers nothing.
+harmless:
+  tasks/galera/status.py: Only writes its own file of metrics.

@@ -185,3 +185,5 @@ dangerous:
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
       - tests/unit/openstack/test_systems.py
+harmless:
+  tasks/openstack/horizon/sessions.py: Only installs and starts memcached, and writes its own file of settings.

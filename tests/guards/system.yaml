@@ -50,5 +50,13 @@ dangerous:
   tasks/system/transient_unit.py:
     danger: Kills the earlier run of a unit, and deletes its directory.
     tests: [tests/unit/system/test_transfer.py]
+  tasks/system/authority.py:
+    danger: Replaces the certificates with which members and clients connect.
+    tests:
+      - tests/unit/system/test_authority.py
+      - tests/unit/galera/test_certificates.py
+      - tests/unit/openstack/deployment/test_https.py
 harmless:
+  tasks/system/automatic_updates.py: Only writes its own files, and adds names to the excludes of dnf.
+  tasks/system/templates.py: Only passes a text to `node.write_file`, which has the guards.
   tasks/system/mounts.py: Only writes its own drop-in, and reloads systemd. A running service continues.

@@ -87,3 +87,5 @@ dangerous:
   tasks/vm/migration/preflight.py:
     danger: Has the refusals that come before a VM is shut down.
     tests: [tests/unit/vm/test_migrate_guards.py]
+harmless:
+  tasks/vm/install.py: Only installs packages.
