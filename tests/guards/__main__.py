@@ -1,6 +1,6 @@
 """Remove each safety check of the dangerous modules, and see that a test fails.
 
-    python -m tests.guards [PATH...]     all modules of the list, or those whose path begins with a PATH
+    python -m tests.guards [PATH...]     all modules of the list, or those in a PATH
 
 The program prints the mutants that survive, and the share of those that were killed. The exit code is 1 if the list does not
 explain a survivor, or if it explains a mutant that a test kills.
@@ -10,6 +10,7 @@ pytest collects the tests once. Each mutant exists only in the memory of a forke
 
 from __future__ import annotations
 
+import argparse
 import gc
 import importlib
 import inspect
@@ -18,6 +19,7 @@ import os
 import signal
 import sys
 from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path
 from types import CodeType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -149,20 +151,34 @@ def _protect_this_machine() -> None:
         os.execvp(command[0], command)  # noqa: S606
 
 
-def main(paths: Sequence[str]) -> int:
-    modules = [module for module in list_dangerous() if module.path.startswith(tuple(paths) or "")]
-    if not modules:
-        sys.exit(f"tests/guards does not list a module in {', '.join(paths)}.")
+def _choose_modules(words: Sequence[str]) -> list[DangerousModule]:
+    """Return the modules that the command line names. Exit if one of its paths has none."""
+    parser = argparse.ArgumentParser("python -m tests.guards", description=__doc__.partition("\n")[0])
+    parser.add_argument("paths", nargs="*", type=Path, help="modules or folders. The default is all modules of tests/guards")
+    paths = parser.parse_args(words).paths or [ROOT]
+    chosen = {}
+    for path in paths:
+        below = [module for module in list_dangerous() if (ROOT / module.path).is_relative_to(path.resolve())]
+        if not below:
+            parser.error(f"tests/guards lists no dangerous module in {path}.")
+        chosen |= {module.path: module for module in below}
+    return list(chosen.values())
+
+
+def main(words: Sequence[str]) -> int:
+    modules = _choose_modules(words)
     files = sorted({str(ROOT / file) for module in modules for file in module.tests})
     mutation = _Mutation(modules)
     # Only the tests of `scripts/test` count. Forked processes cannot share the files that capture descriptors.
     options = ["-qq", "-p", "no:randomly", "-p", "no:cacheprovider", "--capture=sys", "-m", "not heavy and not campaign"]
     pytest.main([*options, *files], plugins=[mutation])
+    if len(mutation.outcomes) < len(modules):
+        sys.exit("There is no score, because the tests could not run. See the error above.")
     killed = sum(outcome.killed for outcome in mutation.outcomes)
     total = sum(outcome.mutants for outcome in mutation.outcomes)
     problems = sum(len(outcome.problems) for outcome in mutation.outcomes)
     print(f"{killed} of {total} mutants killed ({killed / max(total, 1):.1%}), {problems} problems")  # noqa: T201
-    return bool(problems or len(mutation.outcomes) < len(modules))
+    return bool(problems)
 
 
 if __name__ == "__main__":

@@ -9,9 +9,10 @@ import pytest
 
 from tests import ROOT
 from tests.guards import list_dangerous, list_harmless
+from tests.guards.__main__ import main
 from tests.guards.mutants import list_mutants
 
-CHANGES_A_HOST = re.compile(r"\.change\(|remove_file\(|apply_with_rollback\(")
+CHANGES_A_HOST = re.compile(r"\b(change|write_file|remove_file|edit_lines|edit_ini|run_task|apply_with_rollback)\(")
 TASK = """
 def wipe(node, disks):
     if node.is_busy or node.is_full:
@@ -50,3 +51,10 @@ def test_a_mutant_lacks_one_guard(label: str, gone: str) -> None:
     (mutant,) = [mutant for mutant in list_mutants(TASK) if mutant.label == label]
     source = ast.unparse(mutant.build())
     assert [word for word in ("require_backup", "raise", "is_full", "is_busy", "is_empty") if word not in source] == [gone]
+
+
+def test_a_mistyped_path_gives_no_score(capsys: pytest.CaptureFixture[str]) -> None:
+    """It is an error even next to a correct path."""
+    with pytest.raises(SystemExit):
+        main([f"{ROOT}/./tasks/galera/rolling.py", f"{ROOT}/tasks/galera/roll"])
+    assert capsys.readouterr().err.endswith(f"no dangerous module in {ROOT}/tasks/galera/roll.\n")
