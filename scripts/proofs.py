@@ -11,6 +11,7 @@ import sys
 import time
 from datetime import datetime, timezone
 from functools import cache
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, TypedDict
 
 from tests import ROOT
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
 RECORD = ROOT / "tests/proofs.json"
 _IMPORT = re.compile(r"^\s*from (tests[\w.]*) import (\([^)]*\)|.*)", re.MULTILINE)
+_PROGRAM = re.compile(r'"-m",\s*"((?:tests|scripts)\.[\w.]+)"')
 _LISTED_TEST = re.compile(r"tests/[\w/]+\.py")
 
 
@@ -71,7 +73,10 @@ def list_stale() -> list[Proof]:
 
 
 def read_record() -> dict[str, Pass]:
-    return dict(json.loads(RECORD.read_text()))
+    try:
+        return dict(json.loads(RECORD.read_text()))
+    except json.JSONDecodeError as error:
+        sys.exit(f"tests/proofs.json is damaged: {error}. After a merge, keep the newer pass of each proof.")
 
 
 def prove(proof: Proof) -> bool:
@@ -112,7 +117,7 @@ def hash_of(proof: Proof) -> str:
 
 
 def list_covered(proof: Proof) -> set[str]:
-    """List the files of the proof's folders of tasks/, its tests, its data, and the helpers that these tests import."""
+    """List the files of the proof's folders of tasks/, its tests, its data, and the helpers that these tests use."""
     named = [f"tasks/{folder}" for folder in proof.tasks]
     named += [test.partition("::")[0] for test in proof.tests]
     named += proof.data
@@ -140,13 +145,15 @@ def _read(path: str) -> bytes:
 
 @cache
 def _list_helpers(path: str) -> frozenset[str]:
-    """List the files of tests/ that a module of tests/ imports, or that a list of guards names."""
+    """List the files that a list of guards names, or that a module imports, starts or gets its fixtures from."""
     if path.startswith("tests/guards/") and path.endswith(".yaml"):
         return _list_files().intersection(_LISTED_TEST.findall(_read(path).decode()))
-    if not (path.startswith("tests/") and path.endswith(".py")):
+    if not (path.startswith(("tests/", "scripts/")) and path.endswith(".py")):
         return frozenset()
-    candidates = []
-    for module, names in _IMPORT.findall(_read(path).decode()):
+    source = _read(path).decode()
+    candidates = [f"{folder}/conftest.py" for folder in PurePosixPath(path).parents]
+    candidates += [f"{module.replace('.', '/')}.py" for module in _PROGRAM.findall(source)]
+    for module, names in _IMPORT.findall(source):
         stem = module.replace(".", "/")
         candidates.append(f"{stem}.py")
         candidates += [f"{stem}/{name}.py" for name in re.findall(r"\w+", names)]

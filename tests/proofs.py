@@ -141,7 +141,7 @@ PROOFS = (
         (*CLUSTER, "networking"),
         on_hosts("galera_rolling_restart", "galera_other_releases", "galera_upgrade", "galera_change_address"),
     ),
-    Proof("galera-backups", CLUSTER, on_hosts("galera_backup", "galera_under_load")),
+    Proof("galera-backups", CLUSTER, on_hosts("galera_backup", "galera_under_load"), data=("tasks/system/transfer.py",)),
     Proof(
         "galera-debian-12",
         (*CLUSTER, "networking"),

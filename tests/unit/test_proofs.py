@@ -31,7 +31,9 @@ def test_each_test_belongs_to_a_command() -> None:
     for path in (ROOT / "tests").rglob("test_*.py"):
         file = str(path.relative_to(ROOT))
         if file not in named and not file.startswith(("tests/unit/", "tests/integration/stories/")):
-            homeless += [f"{file}::{name}" for name in re.findall(r"^def (test_\w+)", path.read_text(), re.MULTILINE)]
+            homeless += [
+                f"{file}::{name}" for name in re.findall(r"^(?:def|class) ([Tt]est\w+)", path.read_text(), re.MULTILINE)
+            ]
     assert set(homeless) - named == set(), "Add these tests to a proof in tests/proofs.py."
 
 
@@ -43,9 +45,10 @@ def test_a_proof_runs_the_unit_tests_that_scripts_test_leaves_out() -> None:
 
 def test_each_domain_has_a_proof_on_hosts() -> None:
     """A new folder of tasks/ needs one too."""
-    domains = {path.parent.name for path in (ROOT / "tasks").glob("*/__init__.py")}
-    assert domains == set(DOMAINS)
-    assert domains <= {folder for proof in PROOFS if proof.tasks != DOMAINS for folder in proof.tasks}
+    domains = {path.parent.name for path in (ROOT / "tasks").glob("*/*.py")}
+    assert domains == set(DOMAINS), "Update DOMAINS in tests/proofs.py."
+    proved = {folder for proof in PROOFS if proof.tasks != DOMAINS for folder in proof.tasks}
+    assert domains - proved == set(), "Add these folders to a proof in tests/proofs.py."
 
 
 @pytest.mark.parametrize("proof", PROOFS, ids=lambda proof: proof.name)
@@ -70,7 +73,8 @@ def checkout(tmp_path: Path) -> Path:
         "tests/proofs.py": (ROOT / "tests/proofs.py").read_text() + ONE_PROOF,
         "tests/proofs.json": "{}",
         "tests/trial.py": "from tests import helper\n",
-        "tests/helper.py": "",
+        "tests/helper.py": 'PROGRAMS = ("-m", "scripts.driver"), ("-m", "nornir_stack.node")\n',
+        "scripts/driver.py": "",
         "tasks/web/page.py": "",
         "scripts/test-environment": "#!/bin/sh\n",
     }
@@ -88,19 +92,43 @@ def write(path: Path, text: str) -> None:
     path.write_text(text)
 
 
+def commit(checkout: Path) -> None:
+    git = ["git", "-c", "user.name=a", "-c", "user.email=a@example.net", "-c", "commit.gpgsign=false"]
+    subprocess.run([*git, "add", "."], cwd=checkout, check=True)
+    subprocess.run([*git, "commit", "--quiet", "--message=all"], cwd=checkout, check=True)
+
+
 def run(checkout: Path, script: str, *words: str) -> tuple[int, str]:
     done = subprocess.run([checkout / "scripts" / script, *words], check=False, capture_output=True, text=True)
     return done.returncode, " ".join((done.stdout + done.stderr).split())
 
 
 def test_a_pass_is_recorded(checkout: Path) -> None:
-    """Before it, the proof is stale and `scripts/release` refuses."""
+    """Before it, the proof is stale."""
     assert run(checkout, "proofs", "stale") == (1, "web stale has never passed")
-    exit_code, printed = run(checkout, "release")
-    assert (exit_code, "No release was built" in printed) == (1, True)
     assert run(checkout, "proofs", "web")[0] == 0
     assert json.loads((checkout / "tests/proofs.json").read_text())["web"].keys() == {"hash", "date", "seconds"}
     assert run(checkout, "proofs", "stale") == (0, "")
+
+
+def test_a_release_needs_a_pass_in_its_commit(checkout: Path) -> None:
+    """A pass of uncommitted files does not count, because the release does not have them."""
+    for tool in ("pip", "python"):
+        write(checkout / "build/release/bin" / tool, f"#!/bin/sh\necho {tool}\n")
+        (checkout / "build/release/bin" / tool).chmod(0o755)
+    commit(checkout)
+    run(checkout, "proofs", "web")
+    exit_code, printed = run(checkout, "release")
+    assert (exit_code, "No release was built" in printed) == (1, True)
+    commit(checkout)
+    assert run(checkout, "release") == (0, "pip python")
+
+
+def test_a_damaged_record(checkout: Path) -> None:
+    """Two branches that ran the same proof conflict in it."""
+    write(checkout / "tests/proofs.json", "<<<<<<< HEAD\n")
+    exit_code, printed = run(checkout, "proofs", "stale")
+    assert (exit_code, printed.partition(":")[0]) == (1, "tests/proofs.json is damaged")
 
 
 def test_a_failure_is_not_recorded(checkout: Path) -> None:
@@ -119,7 +147,7 @@ def test_an_unknown_name_installs_and_runs_nothing(checkout: Path) -> None:
     assert run(checkout, "proofs", "web", "wbe") == (2, "Unknown proof 'wbe'. Run scripts/proofs to list all.")
 
 
-@pytest.mark.parametrize("script", ["demo", "install", "proofs", "release", "test"])
+@pytest.mark.parametrize("script", ["demo", "format", "install", "lint", "proofs", "release", "test"])
 def test_a_script_explains_itself(checkout: Path, script: str) -> None:
     """`--help` does nothing else."""
     shutil.copy(ROOT / "scripts" / script, checkout / "scripts")
@@ -133,7 +161,14 @@ def test_what_makes_a_proof_stale(checkout: Path) -> None:
     for name in ("nornir_stack/node.py", "docs/index.md", "tasks/web2/page.py", "tests/other.py"):
         write(checkout / name, "# new\n")
     assert run(checkout, "proofs", "stale")[0] == 0
-    for name in ("tasks/web/page.py", "tasks/web/new.sh", "tests/trial.py", "tests/helper.py"):
+    for name in (
+        "tasks/web/page.py",
+        "tasks/web/new.sh",
+        "tests/trial.py",
+        "tests/helper.py",
+        "tests/conftest.py",
+        "scripts/driver.py",
+    ):
         path = checkout / name
         before = path.read_text() if path.exists() else None
         path.write_text(f"{before or ''}# new\n")
