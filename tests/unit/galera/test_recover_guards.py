@@ -437,7 +437,7 @@ def test_members_that_never_settle(galera: NewCluster) -> None:
 def test_a_group_joins_only_with_enough_donors(galera: NewCluster) -> None:
     """Two members would join together, but a donor has failed since the plan was made."""
     cluster = galera(*HEALTHY, "empty", "empty")
-    cluster.when("db1: save state", cluster["db3"].crash)
+    cluster.when("db3: save state", cluster["db3"].crash)
     assert "db4 and db5 cannot join together" in cluster.fail(recover())
     assert cluster.actions == []
 
