@@ -93,10 +93,11 @@ def test_a_hanging_upgrade_of_the_system_tables_is_repeated(galera: NewCluster, 
 
 
 def test_a_dry_run_does_not_wait_for_an_upgrade(galera: NewCluster) -> None:
-    """It has not started the server."""
+    """It has not started the server, so the wait is no step with an unknown result."""
     site = galera("down A 9").site
-    assert "run db1: galera_new_cluster" in site.run(BOOTSTRAP, on=DB1, dry_run=True).changed
-    assert site["db1"].commands("wait for mariadb-upgrade") == []
+    report = site.run(BOOTSTRAP, on=DB1, dry_run=True)
+    assert "run db1: galera_new_cluster" in report.changed
+    assert "mariadb-upgrade" not in report.to_json()
 
 
 def test_a_member_that_receives_data_is_not_stopped(galera: NewCluster) -> None:
