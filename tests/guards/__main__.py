@@ -156,7 +156,7 @@ def _choose_modules(words: Sequence[str]) -> list[DangerousModule]:
     parser = argparse.ArgumentParser("python -m tests.guards", description=__doc__.partition("\n")[0])
     parser.add_argument("paths", nargs="*", type=Path, help="modules or folders. The default is all modules of tests/guards")
     paths = parser.parse_args(words).paths or [ROOT]
-    chosen = {}
+    chosen: dict[str, DangerousModule] = {}
     for path in paths:
         below = [module for module in list_dangerous() if (ROOT / module.path).is_relative_to(path.resolve())]
         if not below:
