@@ -13,7 +13,7 @@ from nornir_stack.tasks.galera.member.service import wait_for_mariadb_upgrade
 from nornir_stack.tasks.galera.rolling import restart_member
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS
+from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_diff
 
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from nornir_stack import Result
 
 _REBOOT_SECONDS = 600.0
-_UPGRADE_SECONDS = 3600.0
 _LISTS_ARE_FRESH = Path(__file__).with_name("lists_are_fresh.sh").read_text()
 
 
@@ -45,7 +44,7 @@ def upgrade_packages(task: Task) -> Result[PendingUpdates]:
             MANAGERS[get_family(node).manager].upgrade_command(LOCK_SECONDS),
             description=f"upgrade {len(packages)} packages",
             diff=format_diff("packages", added=packages),
-            timeout=_UPGRADE_SECONDS,
+            timeout=TRANSACTION_SECONDS,
         )
     return node.result(lambda: pending_updates(task).value)
 

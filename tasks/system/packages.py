@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from nornir_stack import Command, Result
 
 LOCK_SECONDS = 300
+# A slow host or mirror needs more than the time of other commands, and an abort leaves packages half configured.
+TRANSACTION_SECONDS = 3600.0
 _NAME = re.compile(r"^[A-Za-z0-9][A-Za-z0-9+._-]*$")
 
 
@@ -116,7 +118,7 @@ def download_packages(node: Node, names: Sequence[str]) -> None:
     transaction = plan_transaction(names, (), current, no_start=False)
     if transaction.install:
         _simulate(node, apt, transaction)  # it fetches old lists
-        node.change(apt.download_command(transaction.install, LOCK_SECONDS), idempotent=True)
+        node.change(apt.download_command(transaction.install, LOCK_SECONDS), timeout=TRANSACTION_SECONDS, idempotent=True)
 
 
 def _run_transaction(
@@ -132,7 +134,7 @@ def _run_transaction(
         diff = "\n".join(["--- packages", "+++ packages", *simulation.diff_lines, ""])
     change = manager.transaction_command(transaction, LOCK_SECONDS)
     try:
-        node.change(change, description=transaction.description, diff=diff, idempotent=True)
+        node.change(change, description=transaction.description, diff=diff, timeout=TRANSACTION_SECONDS, idempotent=True)
     except CommandError as error:
         if unknown := manager.parse_unknown_packages(error.output.stdout + error.output.stderr):
             raise unknown_packages_error(unknown, node.name) from error

@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
-from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS
+from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -127,7 +127,7 @@ def download_packages(task: Task) -> Result[None]:
     upgrade = read_upgrade(node)
     if upgrade.changes:
         packages = (*upgrade.work.install, *(f"{name}-" for name in upgrade.work.remove))
-        node.change(sh(_DOWNLOAD, *packages, label="download the new packages"), idempotent=True)
+        node.change(sh(_DOWNLOAD, *packages, label="download the new packages"), timeout=TRANSACTION_SECONDS, idempotent=True)
     return node.result()
 
 
@@ -151,7 +151,8 @@ def replace_server(node: Node, now: Member, upgrade: PackageUpgrade) -> None:
         prepare_to_join(node, now)  # only the old release can read its own redo log
     transaction = MANAGERS[get_family(node).manager].transaction_command(upgrade.work, LOCK_SECONDS)
     install = sh(_INSTALL_STOPPED, unit, *transaction.argv, label="upgrade the database packages")
-    node.change(install, diff="\n".join(["--- packages", "+++ packages", *upgrade.changes, ""]), idempotent=True)
+    diff = "\n".join(["--- packages", "+++ packages", *upgrade.changes, ""])
+    node.change(install, diff=diff, timeout=TRANSACTION_SECONDS, idempotent=True)
     if not node.dry_run:
         test = node.read(sh(_TEST_CONFIG, label="test the configuration with the new server"), exit_codes=None)
         if not test.ok:
