@@ -12,6 +12,7 @@ from .chain import Check as Check
 from .chain import Plan as Plan
 from .chain import Stage as Stage
 from .chain import bind as bind
+from .chain import chain as chain
 from .chain import interrupts_host as interrupts_host
 from .commands import Command as Command
 from .commands import Output as Output
@@ -42,8 +43,10 @@ from .errors import RefusedError as RefusedError
 from .errors import RollbackError as RollbackError
 from .errors import RolledBackError as RolledBackError
 from .errors import SecretError as SecretError
+from .errors import StoppedError as StoppedError
 from .errors import TimedOutError as TimedOutError
 from .errors import UsageError as UsageError
+from .execution.run import Run as Run
 from .execution.threads import survey as survey
 from .node import Node as Node
 from .paths import state_folder as state_folder

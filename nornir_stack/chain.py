@@ -1,11 +1,11 @@
-"""The parts of a chain: stages, plans and checks. They are values; `execution.executor` runs them."""
+"""Chains and their parts: stages, checks and chain functions. They are values; `execution.executor` runs them."""
 
 from __future__ import annotations
 
 import inspect
 from dataclasses import dataclass, field, replace
-from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlias, TypeVar
 
 from nornir_stack.errors import UsageError
 from nornir_stack.results import function_name
@@ -17,15 +17,18 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack.execution.events import Listener
+    from nornir_stack.execution.run import Run
     from nornir_stack.results import Report, Result, Survey
     from nornir_stack.selection import Selector
 
 T = TypeVar("T")
+P = ParamSpec("P")
 Function = TypeVar("Function", bound="Callable[..., Any]")
 Serial: TypeAlias = "int | str | Sequence[int | str] | None"
 
 # Nornir's `run()` has these parameters, so they never reach a task.
 _RESERVED_PARAMETERS = frozenset({"name", "severity_level", "raise_on_error", "on_good", "on_failed"})
+_NAMED = (inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.Parameter.KEYWORD_ONLY)
 _LISTS_OF_TEXT = frozenset({"Sequence[str]", "Collection[str]", "list[str]", "tuple[str, ...]"})
 
 
@@ -240,6 +243,11 @@ class Chain:
         if twice := [name_ for name_ in names if names.count(name_) > 1]:
             raise UsageError(f"Chain '{name}' has two parts with the name '{twice[0]}'. Reports need different names.")
 
+    @property
+    def decides(self) -> bool:
+        """Whether some steps are chosen only while the chain runs."""
+        return any(isinstance(part, Plan) or (isinstance(part, Chain) and part.decides) for part in self.parts)
+
     def __repr__(self) -> str:
         return f"Chain({self.name!r}, {', '.join(repr(part.name) for part in self.parts)})"
 
@@ -289,6 +297,65 @@ class Chain:
         from nornir_stack.reports.notebook import run_in_notebook  # noqa: PLC0415  only notebooks need it
 
         return run_in_notebook(run)
+
+
+class FunctionChain(Chain):
+    """A chain whose steps a function chooses while it runs. `chain` creates it."""
+
+    def __init__(self, name: str, function: Callable[[Run], None], hosts: Selector) -> None:
+        super().__init__(name)
+        self.function = function
+        self.hosts = hosts
+
+    @property
+    def decides(self) -> bool:
+        return True
+
+    def __repr__(self) -> str:
+        return f"Chain({self.name!r})"
+
+
+def chain(name: str = "", *, hosts: Selector) -> Callable[[Callable[Concatenate[Run, P], None]], Callable[P, Chain]]:
+    """Make a chain of a function that reads hosts, refuses and runs stages. Its first parameter is a `Run`.
+
+    Calling the decorated function with the other arguments does nothing yet. It returns a `Chain`.
+
+    Args:
+        name: For reports. By default, the name of the function.
+        hosts: The hosts that the run locks before the function begins, so that no other run changes what it reads. Stages lock
+            further hosts when they begin.
+
+    Raises:
+        UsageError: The arguments of a call do not fit the function.
+    """
+    require_selector("chain", hosts)
+
+    def decorate(function: Callable[Concatenate[Run, P], None]) -> Callable[P, Chain]:
+        if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):  # a call would not run the body
+            raise UsageError(f"{function_name(function)}: a chain function cannot be 'async def' or have 'yield'.")
+        run_parameter, *others = inspect.signature(function).parameters.values()
+        if any(parameter.kind not in _NAMED for parameter in others):
+            raise UsageError(
+                f"{function_name(function)}: each parameter of a chain function needs a name, without '/', '*args' or '**'."
+            )
+        signature = inspect.Signature(others, return_annotation=Chain)
+
+        @wraps(function)
+        def create(*positional: P.args, **named: P.kwargs) -> Chain:
+            try:
+                given = signature.bind(*positional, **named)
+            except TypeError as error:
+                raise UsageError(f"{name or function.__name__}: {error}") from None
+            _check_texts(function, given.arguments)
+            return FunctionChain(name or function.__name__, partial(function, **given.arguments), hosts)
+
+        # help() and the command line show these.
+        create.__dict__["__signature__"] = signature
+        create.__annotations__ = {**function.__annotations__, "return": Chain}
+        create.__annotations__.pop(run_parameter.name, None)
+        return create
+
+    return decorate
 
 
 def batches(hosts: Sequence[str], serial: Serial) -> list[tuple[str, ...]]:

@@ -177,6 +177,10 @@ class CancelledError(NornirStackError):
     """The run was interrupted before this step ended."""
 
 
+class StoppedError(NornirStackError):
+    """A chain function cannot continue, because a step failed or the run was interrupted. The report has the reason."""
+
+
 class LockedError(NornirStackError):
     """Another run has the lock.
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from docstring_parser import DocstringStyle, parse
 
-from nornir_stack.chain import Chain, Check, Plan, Stage
+from nornir_stack.chain import Chain, Check, FunctionChain, Plan, Stage
 from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
@@ -67,15 +67,13 @@ def explain(entry: Entry, words: list[str], chain: Chain, inventory: Inventory, 
         )
     yield "\nSteps"
     yield from _parts(chain, inventory, limit, "  ")
-    if _has_plan(chain):
+    if chain.decides:
         yield f"\nThe decisions depend on the hosts. To see their stages: {shlex.join(['nornir-stack', 'check', entry.name, *words])}"
 
 
-def _has_plan(chain: Chain) -> bool:
-    return any(_has_plan(part) if isinstance(part, Chain) else isinstance(part, Plan) for part in chain.parts)
-
-
 def _parts(chain: Chain, inventory: Inventory, limit: Selector | None, indent: str) -> Iterator[str]:
+    if isinstance(chain, FunctionChain):
+        yield f"{indent}read {_hosts(chain.hosts, inventory)}, then decide on the next steps"
     for number, part in enumerate(chain.parts, 1):
         start, inner = f"{indent}{number}. ", f"{indent}   "
         if isinstance(part, Chain):

@@ -116,15 +116,11 @@ def _run(chain: Chain, args: Namespace, nr: Nornir, *, dry_run: bool) -> Report:
 
 
 def check_limit(chain: Chain, limit: str | None, nr: Nornir) -> None:
-    """Raise UsageError if `--limit` excludes all hosts of the chain. A plan can still choose others."""
-    from nornir_stack.chain import Chain, Plan  # noqa: PLC0415
+    """Raise UsageError if `--limit` excludes all hosts of the chain. A chain that decides can still choose others."""
     from nornir_stack.execution.executor import selected_hosts  # noqa: PLC0415
     from nornir_stack.selection import parse_selection  # noqa: PLC0415
 
-    def has_plan(part: object) -> bool:
-        return isinstance(part, Plan) or (isinstance(part, Chain) and any(map(has_plan, part.parts)))
-
-    if limit and not has_plan(chain):
+    if limit and not chain.decides:
         wanted = selected_hosts(chain, nr)
         if not set(wanted) & set(parse_selection(limit, nr.inventory).resolve(nr.inventory)):
             hint = f" {chain.name} runs on {', '.join(wanted)}." if wanted else ""

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import threading
 import time
+from collections import Counter
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.chain import Chain, Check, Plan, Stage, batches
+from nornir_stack.chain import Chain, Check, FunctionChain, Plan, Stage, batches
 from nornir_stack.changes import Deadline, RunState
 from nornir_stack.errors import CancelledError, LockedError, RefusedError, UsageError
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks, downgrade_dry_run_failures, format_error, remedy_of
 from nornir_stack.execution.peers import guard_checks, separate_peers
 from nornir_stack.execution.placement import placement_of
 from nornir_stack.execution.processors import isolate_errors
+from nornir_stack.execution.run import Run
 from nornir_stack.execution.threads import HostRunner
 from nornir_stack.execution.turns import Turns
 from nornir_stack.redaction import escape_controls
@@ -38,6 +41,16 @@ def _join(path: str, name: str) -> str:
     return escape_controls(f"{path}/{name}" if path else name)
 
 
+def _selectors_of(part: Stage | Plan[Any] | Chain) -> list[Selector]:
+    """List the hosts that a stage or plan reads or changes."""
+    if isinstance(part, Chain):
+        return []
+    if isinstance(part, Plan):
+        return [part.hosts]
+    checks = [check for check in (part.before, part.after) if check]
+    return [part.hosts, *(check.hosts for check in checks)]
+
+
 @dataclass(frozen=True)
 class _Background:
     """A stage that runs in another thread. `index` is the place of its report among those of the run."""
@@ -45,6 +58,53 @@ class _Background:
     hosts: frozenset[str]
     thread: threading.Thread
     index: int
+
+
+@dataclass
+class Steps:
+    """How far one chain has come.
+
+    Attributes:
+        path: The path of the chain in the run.
+        has_begun: The run was not interrupted before the chain. Otherwise its `always` stages have nothing to repair.
+        stopped: Why no further step may start, or an empty string.
+        repairs: For each `always` stage, whether it succeeded.
+    """
+
+    path: str
+    has_begun: bool
+    stopped: str = ""
+    repairs: list[bool] = field(default_factory=list)
+    _names: Counter[str] = field(default_factory=Counter)
+
+    def stop(self, why: str) -> None:
+        """Keep the first reason. An empty one stops nothing."""
+        self.stopped = self.stopped or why
+
+    def new_path(self, name: str) -> str:
+        """Return the path of the next step. A function can repeat a name in a loop, and reports need different ones."""
+        self._names[name] += 1
+        if self._names[name] > 1:
+            name = f"{name} ({self._names[name]})"
+        return _join(self.path, name)
+
+
+@dataclass
+class Decision:
+    """A read of hosts, and what a chain concluded from it.
+
+    Attributes:
+        started: In seconds since the epoch. `clock` is the same moment in monotonic time.
+        is_uncertain: A dry run read the hosts after changes that it did not make.
+    """
+
+    path: str
+    started: float
+    clock: float
+    is_uncertain: bool
+    hosts: tuple[HostReport, ...] = ()
+    reasons: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass
@@ -115,35 +175,48 @@ class ChainRun:
     # Chains
 
     def run_chain(self, chain: Chain, path: str) -> bool:
-        """Run the parts of a chain. After a failure, run only its `always` stages. Return whether all parts succeeded."""
+        """Run the steps of a chain. After a failure, run only its `always` stages. Return whether all steps succeeded."""
         # Read this first. Afterwards an uninterruptible chain ignores the interruption.
-        why = _INTERRUPTED if chain.parts and self._is_stopping else ""
-        started = not why
-        repaired: list[bool] = []
+        steps = Steps(path, has_begun=not self._is_stopping)
+        if not steps.has_begun and (chain.parts or isinstance(chain, FunctionChain)):
+            steps.stop(_INTERRUPTED)
         outer = len(self.background)
         self.uninterruptible += chain.uninterruptible
         try:
+            if isinstance(chain, FunctionChain):
+                Run(self, steps)._call(chain.function)  # noqa: SLF001  not for the function itself
             for part in chain.parts:
-                where = _join(path, part.name)
-                failed = self._join_background(self._needed_by(part))
-                why = why or (_INTERRUPTED if self._is_stopping else failed)
-                always = isinstance(part, Stage) and part.always
-                if why and not (always and started and not self.state.aborted.is_set()):
-                    self._report_not_reached(part, where, why)
-                    ok = False
-                else:
-                    ok = self._run_part(part, where)
-                    why = why or ("" if ok else _INTERRUPTED if self._is_stopping else f"{where} failed.")
-                if always:
-                    repaired.append(ok)
+                self.run_step(steps, part)
         finally:
-            failed = self._join_background(self.background[outer:])
+            steps.stop(self._join_background(self.background[outer:]))
             del self.background[outer:]
             self.uninterruptible -= chain.uninterruptible
-        why = why or failed
-        if why and started and chain.unfinished and not self.state.dry_run and not (repaired and all(repaired)):
+        is_repaired = bool(steps.repairs) and all(steps.repairs)
+        if steps.stopped and steps.has_begun and chain.unfinished and not self.state.dry_run and not is_repaired:
             self.unfinished.append(chain.unfinished)
-        return not why
+        return not steps.stopped
+
+    def run_step(self, steps: Steps, part: Stage | Plan[Any] | Chain) -> bool:
+        """Run the next part of a chain, or report it as not reached. Return whether it succeeded."""
+        path = steps.new_path(part.name)
+        self.prepare_step(steps, *_selectors_of(part))
+        always = isinstance(part, Stage) and part.always
+        is_repair = always and steps.has_begun and not self.state.aborted.is_set()
+        ok = False
+        if steps.stopped and not is_repair:
+            self._report_not_reached(part, path, steps.stopped)
+        else:
+            ok = self._run_part(part, path)
+        if not ok:
+            steps.stop(_INTERRUPTED if self._is_stopping else f"{path} failed.")
+        if always:
+            steps.repairs.append(ok)
+        return ok
+
+    def prepare_step(self, steps: Steps, *selectors: Selector) -> None:
+        """Wait for the background stages on the hosts of a step. Stop the chain if one failed, or after an interruption."""
+        failed = self._join_background(self._background_on(selectors))
+        steps.stop(_INTERRUPTED if self._is_stopping else failed)
 
     @property
     def _is_stopping(self) -> bool:
@@ -168,20 +241,20 @@ class ChainRun:
             return self._add_report(replace(report, status=status, started=started, duration=spent))
 
     def _report_not_reached(self, part: Stage | Plan[Any] | Chain, path: str, why: str) -> None:
-        if isinstance(part, Chain):
-            for inner in part.parts:
-                self._report_not_reached(inner, _join(path, inner.name), why)
+        if isinstance(part, (Stage, Plan, FunctionChain)):
+            self._add_report(self._not_reached_report(part, path, why))
             return
-        self._add_report(self._not_reached_report(part, path, why))
+        for inner in part.parts:
+            self._report_not_reached(inner, _join(path, inner.name), why)
 
-    def _not_reached_report(self, part: Stage | Plan[Any], path: str, why: str) -> StageReport:
+    def _not_reached_report(self, part: Stage | Plan[Any] | FunctionChain, path: str, why: str) -> StageReport:
         """Create the report of a part that did not reach its hosts."""
         try:
             names = part.hosts.resolve(self.nr.inventory)
         except UsageError:  # an unknown host or role
             names = ()
         hosts = tuple(HostReport(name, Status.NOT_REACHED, why) for name in names)
-        kind = "plan" if isinstance(part, Plan) else "stage"
+        kind = "stage" if isinstance(part, Stage) else "plan"
         return StageReport(path, kind, Status.NOT_REACHED, hosts, (why,), started=time.time())
 
     def _add_report(self, report: StageReport) -> bool:
@@ -211,15 +284,14 @@ class ChainRun:
         self.background.append(_Background(frozenset(host.host for host in unfinished.hosts), thread, index))
         return True
 
-    def _needed_by(self, part: Stage | Plan[Any] | Chain) -> list[_Background]:
-        """List the background stages on hosts that a stage or plan reads or changes."""
-        if isinstance(part, Chain) or not self.background:
+    def _background_on(self, selectors: Sequence[Selector]) -> list[_Background]:
+        """List the background stages that work on one of these hosts."""
+        if not self.background:
             return []
-        checks = (part.before, part.after) if isinstance(part, Stage) else ()
-        try:
-            hosts = {name for one in (part, *checks) if one for name in one.hosts.resolve(self.nr.inventory)}
-        except UsageError:  # the part reports it
-            return []
+        hosts: set[str] = set()
+        for selector in selectors:
+            with suppress(UsageError):  # the step reports it
+                hosts.update(selector.resolve(self.nr.inventory))
         return [stage for stage in self.background if stage.hosts & hosts]
 
     def _join_background(self, stages: Sequence[_Background]) -> str:
@@ -230,43 +302,47 @@ class ChainRun:
         reports = [self.stages[stage.index] for stage in stages]
         return next((f"{report.name} failed." for report in reports if report.status.is_failure), "")
 
-    # Plans
+    # Decisions
+
+    def begin_decision(self, path: str, hosts: Selector | None = None) -> Decision:
+        """Announce that the chain reads these hosts, and decides."""
+        names = hosts.resolve(self.nr.inventory) if hosts else ()
+        self.emit("part", path, kind="plan", hosts=names)
+        return Decision(path, time.time(), time.monotonic(), is_uncertain=bool(self.hosts_to_change))
+
+    def end_decision(self, decision: Decision, error: Exception | None) -> bool:
+        """Report a decision, or the error that ended it. Return whether the chain may continue."""
+        report = StageReport(
+            name=decision.path,
+            kind="plan",
+            status=Status.OK,
+            hosts=decision.hosts,
+            decided=decision.reasons,
+            started=decision.started,
+            duration=time.monotonic() - decision.clock,
+            warnings=decision.warnings,
+        )
+        if error is None:
+            self.emit("decided", decision.path, reasons=decision.reasons)
+            if decision.is_uncertain:
+                assumption = "The pending changes do not alter the state on which this decision depends."
+                report = replace(report, assumptions=(assumption,))
+        elif decision.is_uncertain and isinstance(error, RefusedError):
+            assumption = f"The decision may change. With the current state it is: {error}"
+            report = replace(report, status=Status.UNKNOWN, assumptions=(assumption,), remedy=remedy_of(error))
+        else:
+            report = replace(report, status=Status.FAILED, problems=(format_error(error),), remedy=remedy_of(error))
+        return self._add_report(report)
 
     def _run_plan(self, plan: Plan[Any], path: str) -> bool:
-        started, clock = time.time(), time.monotonic()
-        names = plan.hosts.resolve(self.nr.inventory)
-        self.emit("part", path, kind="plan", hosts=names)
-        survey, hosts = self.runner.observe(plan.observe, plan.hosts)
-        problems: tuple[str, ...] = ()
-        assumptions: tuple[str, ...] = ()
-        status, remedy = Status.OK, ""
-        chain = Chain(plan.name)
+        decision = self.begin_decision(path, plan.hosts)
+        survey, decision.hosts = self.runner.observe(plan.observe, plan.hosts)
         try:
             chain = plan.decide(survey)
         except Exception as error:  # noqa: BLE001  a bug in a decision ends the chain, but not the report
-            status, problems, remedy = Status.FAILED, (format_error(error),), remedy_of(error)
-            if self.hosts_to_change and isinstance(error, RefusedError):
-                status, problems = Status.UNKNOWN, ()
-                assumptions = (f"The decision may change. With the current state it is: {error}",)
-        else:
-            if self.hosts_to_change:
-                assumptions = ("The pending changes do not alter the state on which this decision depends.",)
-            parts = [part.name for part in chain.parts]
-            self.emit("decided", path, reasons=chain.reasons, parts=parts)
-        report = StageReport(
-            name=path,
-            kind="plan",
-            status=status,
-            hosts=hosts,
-            problems=problems,
-            assumptions=assumptions,
-            decided=chain.reasons,
-            started=started,
-            duration=time.monotonic() - clock,
-            warnings=chain.warnings,
-            remedy=remedy,
-        )
-        return self._add_report(report) and self.run_chain(chain, path)
+            return self.end_decision(decision, error)
+        decision.reasons, decision.warnings = chain.reasons, chain.warnings
+        return self.end_decision(decision, None) and self.run_chain(chain, path)
 
     # Stages
 

@@ -28,7 +28,7 @@ class Event:
     | `task-end` | a task ended | task, status, error, duration |
     | `waiting` | a check does not pass yet, or a host is locked. Repeated if the problems differ | problems |
     | `check` | a check ended | ok, problems |
-    | `decided` | a plan decided | reasons, parts |
+    | `decided` | a chain decided on its next steps | reasons |
     | `part-end` | a stage or plan ended | status, problems, hosts (host to status) |
     | `interrupt` | the run is stopping (first signal) or aborting (second) | aborted |
     | `run-end` | the run ended | exit_code, changed |

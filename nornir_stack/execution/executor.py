@@ -7,9 +7,9 @@ from contextlib import nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from nornir_stack.chain import Chain, Stage, batches
+from nornir_stack.chain import Chain, FunctionChain, Stage, batches
 from nornir_stack.changes import Answers, RunState
-from nornir_stack.errors import Interrupted, LockedError, NornirStackError
+from nornir_stack.errors import Interrupted, LockedError, NornirStackError, UsageError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_run import ChainRun
 from nornir_stack.execution.events import Emitter
@@ -56,7 +56,7 @@ def execute(
     started, clock = time.time(), time.monotonic()
     acting = tuple(name for name in wanted if not run.skip_reason(name))
     emit("run", chain=chain.name, run=record.run, dry_run=dry_run, hosts=acting)
-    error, locked = "", None
+    error, early_error = "", None
     with SignalHandler(state, emit):
         try:
             with nullcontext() if dry_run else inventory_lock(nr.inventory, run.owner, wait, state.stop.is_set):
@@ -67,7 +67,8 @@ def execute(
             if not isinstance(problem, NornirStackError) and not run.stages:
                 raise  # a bug, before there is anything to report
             error = format_error(problem)
-            locked = problem if isinstance(problem, LockedError) and not run.stages else None
+            if isinstance(problem, (LockedError, UsageError)) and not run.stages:
+                early_error = problem
         finally:
             run.unlock()
         report = Report(
@@ -89,13 +90,15 @@ def execute(
     if state.stop.is_set():  # perhaps while the report was being written
         hide_traceback()
         raise Interrupted(replace(report, interrupted=True))
-    if locked:
-        raise locked
+    if early_error:
+        raise early_error
     return report
 
 
 def selected_hosts(chain: Chain, nr: Nornir) -> tuple[str, ...]:
     """List the hosts that a chain names before it runs. Raise UsageError if a part does not fit the inventory."""
+    if isinstance(chain, FunctionChain):
+        return chain.hosts.resolve(nr.inventory)
     wanted: set[str] = set()
     for part in chain.parts:
         if isinstance(part, Chain):

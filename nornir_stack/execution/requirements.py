@@ -13,7 +13,7 @@ from importlib.util import find_spec
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.chain import BoundTask, Chain, Check, Plan, Stage
+from nornir_stack.chain import BoundTask, Chain, Check, FunctionChain, Plan, Stage
 from nornir_stack.connections.client import Client
 from nornir_stack.errors import UsageError
 
@@ -60,7 +60,9 @@ def used_clients(root: object) -> set[type[Client[Any]]]:
 
 def _references(value: object) -> Iterator[object]:
     """List what a part, a function or a class refers to."""
-    if isinstance(value, Chain):
+    if isinstance(value, FunctionChain):
+        yield value.function
+    elif isinstance(value, Chain):
         yield from value.parts
     elif isinstance(value, Stage):
         yield from (*value.tasks, value.before, value.after)

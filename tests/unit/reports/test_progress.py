@@ -108,8 +108,8 @@ def test_waits_decisions_and_interruptions_are_lines() -> None:
     said = plain(
         Event("run", data={"chain": "galera.deploy", "run": "r1", "dry_run": True, "hosts": ()}),
         Event("waiting", data={"problems": ["db1 is locked by root@here"]}),
-        Event("decided", "elect", data={"reasons": ["db1 goes first"], "parts": ["join db1"]}),
-        Event("decided", "quiet", data={"reasons": [], "parts": []}),
+        Event("decided", "elect", data={"reasons": ["db1 goes first"]}),
+        Event("decided", "quiet", data={"reasons": []}),
         Event("interrupt", data={"aborted": False}),
     )
     assert "galera.deploy: dry run r1 started\n" in said

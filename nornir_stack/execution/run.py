@@ -1,0 +1,164 @@
+"""The object through which a chain function reads hosts and runs stages."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from nornir_stack.chain import Stage, to_bound_task
+from nornir_stack.errors import RefusedError, StoppedError, UsageError
+from nornir_stack.selection import require_selector
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from nornir.core.inventory import Inventory
+
+    from nornir_stack.chain import BoundTask, Chain, Check, Serial
+    from nornir_stack.execution.chain_run import ChainRun, Decision, Steps
+    from nornir_stack.results import Result, Survey
+    from nornir_stack.selection import Selector
+
+T = TypeVar("T")
+
+
+class Run:
+    """The run of a chain function. `read` observes hosts, `refuse` ends the chain, and `stage` changes hosts.
+
+        @chain(hosts=WEB)
+        def clear_cache(run: Run) -> None:
+            visitors = run.read(count_visitors, WEB)
+            run.refuse(visitors.missing_problems())
+            run.stage("clear", [delete_cache], WEB, serial=1)
+
+    Each call returns when its step has ended. If a step fails, or after Ctrl-C, it raises StoppedError, and so does every later
+    step, even if the function catches the error. Only stages with `always=True` still run, so put them into a `finally` block.
+
+    A dry run calls the function too. Its reads see the hosts without the pending changes. So a refusal after a pending change ends
+    the function with the status `unknown`, and the chain that included it continues.
+    """
+
+    def __init__(self, engine: ChainRun, steps: Steps) -> None:
+        self._engine = engine
+        self._steps = steps
+        self._decision: Decision | None = None
+        self._has_uncertain_read = False
+
+    @property
+    def inventory(self) -> Inventory:
+        """The whole inventory, even if the run is limited to some hosts."""
+        return self._engine.nr.inventory
+
+    def read(self, task: Callable[..., Result[T]] | BoundTask, hosts: Selector, *, name: str = "") -> Survey[T]:
+        """Run a read-only task on hosts, even on those outside of the run's limit.
+
+        Args:
+            task: It fails if it tries to change a host.
+            hosts: A host that fails or does not answer is in `missing` of the result. The chain continues.
+            name: For the report. By default, the name of the task.
+        """
+        require_selector("run.read", hosts)
+        bound = to_bound_task(task)
+        self._end_decision()
+        self._engine.prepare_step(self._steps, hosts)
+        if self._steps.stopped:
+            raise StoppedError(self._steps.stopped)
+        self._decision = self._engine.begin_decision(self._steps.new_path(name or bound.name), hosts)
+        self._has_uncertain_read = self._decision.is_uncertain
+        survey, self._decision.hosts = self._engine.runner.observe(bound, hosts)
+        return survey
+
+    def refuse(self, blockers: Sequence[str], *, run: str = "") -> None:
+        """End the chain if there are blockers. Without any, do nothing.
+
+        Args:
+            blockers: Sentences that say what is wrong, and what the operator can do.
+            run: The command that solves them, as for RefusedError.
+        """
+        if sentences := _as_sentences(blockers):
+            raise RefusedError("\n".join(sentences), run=run)
+
+    def explain(self, reasons: Sequence[str]) -> None:
+        """Add sentences to the report that explain why the chain takes the next steps, or none."""
+        self._current_decision().reasons += _as_sentences(reasons)
+
+    def warn(self, warnings: Sequence[str]) -> None:
+        """Report what an operator should fix, and continue. The run then has exit code 3 if nothing fails."""
+        if warnings:
+            self._current_decision().warnings += _as_sentences(warnings)
+
+    def stage(
+        self,
+        name: str,
+        tasks: Sequence[Callable[..., Result[Any]] | BoundTask],
+        hosts: Selector,
+        *,
+        serial: Serial = None,
+        before: Check[Any] | None = None,
+        after: Check[Any] | None = None,
+        max_failures: int = 0,
+        timeout: float | None = None,
+        retries: int = 0,
+        always: bool = False,
+        background: bool = False,
+    ) -> None:
+        """Run tasks on hosts. The arguments are those of `Stage`."""
+        stage = Stage(
+            name,
+            tasks,
+            hosts,
+            serial=serial,
+            before=before,
+            after=after,
+            max_failures=max_failures,
+            timeout=timeout,
+            retries=retries,
+            always=always,
+            background=background,
+        )
+        self.include(stage)
+
+    def include(self, part: Chain | Stage) -> None:
+        """Run another chain as a step of this one, or a stage that exists as a value."""
+        self._end_decision()
+        if not self._engine.run_step(self._steps, part):
+            raise StoppedError(self._steps.stopped)
+
+    def _current_decision(self) -> Decision:
+        """Return the decision that follows the last read. After a stage, begin one without hosts."""
+        if self._decision is None:
+            self._decision = self._engine.begin_decision(self._steps.new_path("decision"))
+            self._decision.is_uncertain = self._has_uncertain_read
+        return self._decision
+
+    def _end_decision(self, error: Exception | None = None) -> None:
+        decision, self._decision = self._decision, None
+        if decision and not self._engine.end_decision(decision, error):
+            self._steps.stop(f"{decision.path} failed.")
+
+    def _call(self, function: Callable[[Run], object]) -> None:
+        """Call a chain function, and report how it ended."""
+        error = None
+        try:
+            if function(self) is not None:
+                raise UsageError("A chain function must not return anything. To run a chain or stage, call run.include().")  # noqa: TRY301
+        except Exception as raised:  # a bug in a function ends the chain, but not the report
+            if isinstance(raised, UsageError) and not (self._engine.stages or self._decision):
+                raise  # wrong arguments, before there is anything to report
+            error = _unreported_error(raised)
+        if error:
+            self._current_decision()
+        self._end_decision(error)
+
+
+def _as_sentences(sentences: Sequence[str]) -> tuple[str, ...]:
+    """Accept one sentence too. As a sequence, it would be a list of letters."""
+    if isinstance(sentences, str):
+        return (sentences,) if sentences else ()
+    return tuple(sentences)
+
+
+def _unreported_error(error: BaseException | None) -> Exception | None:
+    """Skip StoppedError, whose step has its report. A step in a `finally` block may have raised it during another error."""
+    while isinstance(error, StoppedError):
+        error = error.__context__
+    return error if isinstance(error, Exception) else None
