@@ -33,6 +33,12 @@ def cloud_settings(inventory: Inventory, settings: type[S]) -> S:
     return settings_of(inventory.hosts[names[0]], settings)
 
 
+def skipped_cloud_blockers(inventory: Inventory) -> list[str]:
+    """Report a cloud that the inventory skips. A chain would change the other hosts, but leave out the steps of the API."""
+    skipped = [name for name in CLOUD.resolve(inventory) if inventory.hosts[name].get("skip")]
+    return [f"{name}: the inventory skips this host, but the chain needs its API. Remove 'skip'." for name in skipped]
+
+
 def read_cloud(node: Node, description: str, read: Callable[[Any], T]) -> T:
     """Read from the cloud's API. A dry run cannot know the answer of a Keystone that is not deployed yet.
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, bind, hosts
+from nornir_stack import Check, Node, RefusedError, Run, bind, chain, hosts
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, initiator_name
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
@@ -15,11 +15,10 @@ from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.databases import databases, local_database
 from nornir_stack.tasks.openstack.deployment.https import (
     SITE,
-    MovedEndpoint,
     check_client,
     https_site,
+    move_public_endpoints,
     moved_endpoints,
-    public_endpoints,
 )
 from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
@@ -37,50 +36,22 @@ from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discove
 from nornir_stack.tasks.openstack.service_probe import service_status, services_not_answering
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
-from nornir_stack.tasks.openstack.swift.rings import RingState, SwiftLayout, get_layout, plan_rings, ring_status
+from nornir_stack.tasks.openstack.swift.rings import create_rings, get_layout
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, check_systems, read_system
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 
 if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
-    from nornir_stack.tasks.galera.planning.member import Member
     from nornir_stack.tasks.openstack.service_probe import HostServices
+    from nornir_stack.tasks.openstack.swift.rings import SwiftLayout
+    from nornir_stack.tasks.openstack.topology import Topology
 
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200
 _TRUST = "{file} on {host}. Import it in your browser, and name it in clouds.yaml (cacert) or OS_CACERT"
-
-
-@dataclass(frozen=True)
-class Deployment:
-    """The declared cloud, as far as the order of the stages depends on it.
-
-    Attributes:
-        database_members: Members of the Galera cluster that has the databases.
-        agents: Host and program of each agent.
-        services: Name and type of the controller's services. The type is empty for a service without an API.
-        layout: Swift's devices.
-        volume_nodes: Hosts that export volumes.
-        uses_iscsi: Compute nodes reach volumes by iSCSI.
-        ovn: The network driver is OVN.
-        https: Users reach the cloud by HTTPS.
-        moved_endpoints: The public endpoints, if the cloud has or had HTTPS.
-        nodes: The network, compute and storage nodes, except the controller.
-    """
-
-    database_members: tuple[str, ...]
-    agents: tuple[tuple[str, str], ...]
-    services: tuple[tuple[str, str], ...]
-    layout: SwiftLayout
-    volume_nodes: tuple[str, ...] = ()
-    uses_iscsi: bool = False
-    ovn: bool = False
-    https: bool = False
-    moved_endpoints: tuple[MovedEndpoint, ...] = ()
-    nodes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -94,7 +65,8 @@ class AccessInfo:
     authority: str = "none"
 
 
-def deploy(*, horizon: bool = True, timeout: float = 180.0) -> Chain:
+@chain("openstack.deploy", hosts=OPENSTACK_HOSTS)
+def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     """Install OpenStack on the hosts of the inventory, or complete it.
 
     The chain installs Keystone, Glance, Placement, Nova, Neutron and Swift, each on the hosts of its role. It adds Cinder if a host
@@ -106,42 +78,66 @@ def deploy(*, horizon: bool = True, timeout: float = 180.0) -> Chain:
         horizon: Install the dashboard too.
         timeout: Seconds until services answer and agents report, after their start.
     """
-    plan = partial(_plan_stages, horizon=horizon, timeout=timeout)
-    return Chain(
-        "openstack.deploy",
-        Plan("systems", read_system, check_systems, OPENSTACK_HOSTS),
-        Plan("inventory", read_deployment, plan, CONTROLLER),
-    )
+    run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems")))
+
+    # Wrong settings raise here, before the first change.
+    inventory = run.inventory
+    cloud_settings(inventory, NeutronSettings)  # raises unless the inventory has exactly one cloud
+    topology = get_topology(inventory)
+    layout = get_layout(inventory)
+    agents = expected_agents(inventory)
+    controllers = run.read(inspect_controller, CONTROLLER, name="controller")
+    controllers.require_all()
+    had_https = controllers[topology.controller]
+    moved = moved_endpoints(inventory) if topology.https or had_https else ()
+
+    if topology.database_members:
+        run.include(_databases_in_cluster())
+    else:
+        run.stage("databases", [local_database, databases], CONTROLLER)
+    if nodes := ((NETWORK | COMPUTE | STORAGE) - CONTROLLER).resolve(inventory):
+        run.stage("node packages", [node_packages], hosts(*nodes), background=True)
+
+    keystone = bind(deploy_service, service="keystone")
+    run.stage("keystone", [keystone], CONTROLLER, after=_apis_answer(("identity",), timeout))
+    if topology.https:
+        run.stage("https", [https_site], CONTROLLER)
+    registration = [check_client, register_services] if moved else [register_services]
+    run.stage("register services", registration, CLOUD)
+    if topology.runs_instances and topology.network_driver == "ovn":
+        run.stage("ovn", [ovn_databases], CONTROLLER)
+
+    _deploy_apis(run, topology, timeout)
+    _deploy_object_storage(run, layout, timeout)
+    _deploy_volumes(run, topology, timeout)
+    _deploy_network_and_compute(run, topology, agents, timeout)
+    for service in topology.services:
+        if not service.catalog_entry:  # it needs the APIs of the others
+            run.stage(service.name, [bind(deploy_service, service=service.name)], CONTROLLER)
+
+    # Users always have endpoints that answer: HTTPS starts before they move, and ends afterwards.
+    if moved:
+        run.include(move_public_endpoints(moved=moved))
+    if moved and not topology.https:
+        run.stage("https", [https_site], CONTROLLER)
+    if horizon:
+        page_answers = Check(login_page_status, login_page_problems, CONTROLLER, timeout=120)
+        run.stage("horizon", [deploy_horizon], CONTROLLER, after=page_answers)
+    run.include(check_endpoints())
+    run.stage("access", [bind(access_info, horizon=horizon)], CONTROLLER)
 
 
-def read_deployment(task: Task) -> Result[Deployment]:
-    """Read the declared cloud.
+def inspect_controller(task: Task) -> Result[bool]:
+    """Show whether the controller has the HTTPS site of an earlier deployment.
 
     Raises:
-        UsageError: The inventory does not have exactly one controller and one host of the role cloud.
         RefusedError: The cloud has another network driver than the inventory.
     """
-    inventory = task.nornir.inventory
-    cloud_settings(inventory, NeutronSettings)
-    topology = get_topology(inventory)
-    types = {service.name: service.catalog_entry.type if service.catalog_entry else "" for service in topology.services}
     node = Node(task)
+    topology = get_topology(task.nornir.inventory)
     if topology.runs_instances:
         require_server_driver(node, topology.network_driver)
-    https = bool(topology.https)
-    deployment = Deployment(
-        database_members=topology.database_members,
-        agents=expected_agents(inventory),
-        services=tuple((name, KINDS.get(type_, type_)) for name, type_ in types.items()),
-        layout=get_layout(inventory),
-        volume_nodes=tuple(topology.volume_nodes),
-        uses_iscsi=topology.uses_iscsi,
-        ovn=topology.runs_instances and topology.network_driver == "ovn",
-        https=https,
-        moved_endpoints=moved_endpoints(inventory) if https or node.file_state(SITE) else (),
-        nodes=((NETWORK | COMPUTE | STORAGE) - CONTROLLER).resolve(inventory),
-    )
-    return node.result(deployment)
+    return node.result(node.file_state(SITE) is not None)
 
 
 def access_info(task: Task, *, horizon: bool) -> Result[AccessInfo]:
@@ -164,110 +160,68 @@ def login_page_status(task: Task) -> Result[int]:
     return node.result(http_get(node, base, _LOGIN_PAGE).status)
 
 
-def _plan_stages(deployments: Survey[Deployment], *, horizon: bool, timeout: float) -> Chain:
-    deployments.require_all()
-    if len(deployments) != 1:
-        raise RefusedError(f"The inventory has {len(deployments)} hosts of the role controller. Declare exactly one.")
-    ((_, wanted),) = deployments.items()
-    https_stage = Stage("https", [https_site], CONTROLLER)
-    page = Check(login_page_status, login_page_problems, CONTROLLER, timeout=120)
-    return Chain(
-        "in order",
-        _databases(wanted.database_members),
-        *([Stage("node packages", [node_packages], hosts(*wanted.nodes), background=True)] if wanted.nodes else []),
-        Stage(
-            "keystone",
-            [bind(deploy_service, service="keystone")],
-            CONTROLLER,
-            after=_check_services(("identity",), timeout),
-        ),
-        *([https_stage] if wanted.https else []),
-        Stage("register services", [*([check_client] if wanted.moved_endpoints else []), register_services], CLOUD),
-        *([Stage("ovn", [ovn_databases], CONTROLLER)] if wanted.ovn else []),
-        *_controller_services(wanted.services, timeout),
-        *_object_storage(wanted.layout, timeout),
-        *_volumes(wanted.volume_nodes, timeout),
-        *_network_and_compute(wanted, timeout),
-        *(
-            Stage(name, [bind(deploy_service, service=name)], CONTROLLER)
-            for name, type_ in wanted.services
-            if not type_  # It needs the APIs of the others.
-        ),
-        # Users always have endpoints that answer: HTTPS starts before this, and ends after it.
-        *([public_endpoints(wanted.moved_endpoints)] if wanted.moved_endpoints else []),
-        *([https_stage] if wanted.moved_endpoints and not wanted.https else []),
-        *([Stage("horizon", [deploy_horizon], CONTROLLER, after=page)] if horizon else []),
-        check_endpoints(),
-        Stage("access", [bind(access_info, horizon=horizon)], CONTROLLER),
-    )
+@chain("databases", hosts=CLOUD_DB)
+def _databases_in_cluster(run: Run) -> None:
+    """Create the databases on one member. The others get them by replication.
 
-
-def _controller_services(services: tuple[tuple[str, str], ...], timeout: float) -> list[Stage]:
-    """Install the controller's other APIs, and RabbitMQ for their messages."""
-    others = [bind(deploy_service, service=name) for name, type_ in services if type_ and name != "keystone"]
-    check = _check_services(tuple(type_ for _, type_ in services if type_), timeout)
-    if not others:
-        return []
-    return [Stage("rabbitmq", [rabbitmq], CONTROLLER), Stage("services", others, CONTROLLER, after=check)]
-
-
-def _object_storage(wanted: SwiftLayout, timeout: float) -> list[Stage | Plan[RingState]]:
-    """Install Swift on the storage nodes that have devices. All nodes have the same rings."""
-    if not wanted.devices:
-        return []
-    nodes = hosts(*wanted.nodes)
-    return [
-        Stage("prepare storage", [prepare_storage], nodes),
-        Plan("rings", ring_status, partial(plan_rings, wanted=wanted), nodes),
-        Stage(
-            "object storage",
-            [storage_node],
-            nodes,
-            after=Check(service_status, partial(proxy_problems, port=8080), nodes, timeout=timeout),
-        ),
-    ]
-
-
-def _volumes(nodes: tuple[str, ...], timeout: float) -> list[Stage]:
-    """Install Cinder on the storage nodes that have a volume group."""
-    if not nodes:
-        return []
-    check = Check(cinder_status, partial(volume_service_problems, nodes=nodes), CLOUD, timeout=timeout)
-    return [Stage("volumes", [volume_node], hosts(*nodes)), Stage("volume services", [], CLOUD, after=check)]
-
-
-def _network_and_compute(wanted: Deployment, timeout: float) -> list[Stage]:
-    if not wanted.agents:
-        return []
-    agents = Check(agent_status, partial(agent_problems, expected=wanted.agents), CLOUD, timeout=timeout)
-    initiators = Check(initiator_name, duplicate_initiator_problems, COMPUTE) if wanted.uses_iscsi else None
-    return [
-        Stage("network", [network_node], NETWORK | COMPUTE),
-        Stage("compute", [compute_node], COMPUTE, after=initiators),
-        Stage("agents", [agent_status], CLOUD, after=agents),
-        Stage("cell", [discover_hosts], CONTROLLER),
-    ]
-
-
-def _check_services(types: tuple[str, ...], timeout: float) -> Check[HostServices]:
-    return Check(service_status, partial(services_not_answering, kinds=types), CONTROLLER, timeout=timeout)
-
-
-def _databases(members: tuple[str, ...]) -> Chain | Stage:
-    if not members:
-        return Stage("databases", [local_database, databases], CONTROLLER)
-    return Chain("databases", Plan("members", member_status, _on_synced_member, CLOUD_DB))
-
-
-def _on_synced_member(members: Survey[Member]) -> Chain:
-    """Create the databases on one member. The others get them by replication."""
+    As a chain of its own, it lets a dry run continue while the cluster does not exist yet.
+    """
+    members = run.read(member_status, CLOUD_DB, name="members")
     synced = [host for host, member in members.items() if member.synced]
     if not synced:
         raise RefusedError(
             "No member of the Galera cluster is Synced. Run galera.status, then galera.deploy or galera.recover.",
             run="galera.status",
         )
-    return Chain("on one member", Stage("create databases", [databases], hosts(synced[0])))
+    run.stage("create databases", [databases], hosts(synced[0]))
+
+
+def _deploy_apis(run: Run, topology: Topology, timeout: float) -> None:
+    """Install the controller's APIs apart from Keystone, and RabbitMQ for their messages."""
+    apis = {service.name: service.catalog_entry.type for service in topology.services if service.catalog_entry}
+    tasks = [bind(deploy_service, service=name) for name in apis if name != "keystone"]
+    if not tasks:
+        return
+    kinds = tuple(KINDS.get(type_, type_) for type_ in apis.values())
+    run.stage("rabbitmq", [rabbitmq], CONTROLLER)
+    run.stage("services", tasks, CONTROLLER, after=_apis_answer(kinds, timeout))
+
+
+def _deploy_object_storage(run: Run, layout: SwiftLayout, timeout: float) -> None:
+    """Install Swift on the storage nodes that have devices. All nodes have the same rings."""
+    if not layout.devices:
+        return
+    nodes = hosts(*layout.nodes)
+    proxies_answer = Check(service_status, partial(proxy_problems, port=8080), nodes, timeout=timeout)
+    run.stage("prepare storage", [prepare_storage], nodes)
+    run.include(create_rings(layout=layout))
+    run.stage("object storage", [storage_node], nodes, after=proxies_answer)
+
+
+def _deploy_volumes(run: Run, topology: Topology, timeout: float) -> None:
+    """Install Cinder on the storage nodes that have a volume group."""
+    nodes = tuple(topology.volume_nodes)
+    if not nodes:
+        return
+    services_report = Check(cinder_status, partial(volume_service_problems, nodes=nodes), CLOUD, timeout=timeout)
+    run.stage("volumes", [volume_node], hosts(*nodes))
+    run.stage("volume services", [], CLOUD, after=services_report)
+
+
+def _deploy_network_and_compute(run: Run, topology: Topology, agents: tuple[tuple[str, str], ...], timeout: float) -> None:
+    """Install the network and compute nodes. `agents` has the host and the program of each agent that must report."""
+    if not agents:
+        return
+    agents_report = Check(agent_status, partial(agent_problems, expected=agents), CLOUD, timeout=timeout)
+    initiators_differ = Check(initiator_name, duplicate_initiator_problems, COMPUTE)
+    run.stage("network", [network_node], NETWORK | COMPUTE)
+    run.stage("compute", [compute_node], COMPUTE, after=initiators_differ if topology.uses_iscsi else None)
+    run.stage("agents", [agent_status], CLOUD, after=agents_report)
+    run.stage("cell", [discover_hosts], CONTROLLER)
+
+
+def _apis_answer(kinds: tuple[str, ...], timeout: float) -> Check[HostServices]:
+    return Check(service_status, partial(services_not_answering, kinds=kinds), CONTROLLER, timeout=timeout)
 
 
 def login_page_problems(statuses: Survey[int]) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError, settings_of, sh
+from nornir_stack import Node, RefusedError, settings_of, sh
 from nornir_stack.tasks.openstack.topology import COMPUTE, controller_settings
 from nornir_stack.tasks.vm.capacity import Reservation, check_capacity
 from nornir_stack.tasks.vm.networks import vms_of
@@ -57,7 +57,7 @@ def read_hardware(task: Task) -> Result[Hardware]:
     return node.result(hardware)
 
 
-def check_hardware(survey: Survey[Hardware]) -> Chain:
+def check_hardware(survey: Survey[Hardware]) -> None:
     """Refuse machines that are too small for their VMs, and compute nodes without KVM.
 
     Raises:
@@ -70,4 +70,3 @@ def check_hardware(survey: Survey[Hardware]) -> Chain:
                 f"{host}: /dev/kvm is missing, so no instance can start. Enable virtualization in the firmware. For a trial with"
                 " slow instances, set 'openstack: compute_driver: qemu'."
             )
-    return Chain("hardware")

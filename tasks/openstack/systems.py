@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError, Selector, settings_of
+from nornir_stack import Node, RefusedError, Selector, settings_of
 from nornir_stack.tasks.openstack.settings import CinderSettings, SwiftSettings
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.facts import read_facts
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Survey
+    from nornir_stack import Result
 
 SYSTEM, SUITE = ("debian", "13"), "trixie"
 
@@ -42,26 +42,20 @@ def read_system(task: Task) -> Result[tuple[str, str]]:
     return node.result((facts.os, facts.version))
 
 
-def check_systems(survey: Survey[tuple[str, str]]) -> Chain:
-    """Refuse systems without the right packages before any change.
-
-    Raises:
-        RefusedError: A host does not have Debian 13.
-    """
-    _refuse_other_systems(survey)
-    return Chain("systems")
-
-
 def require_debian_13(node: Node) -> None:
     """Raise RefusedError if the host does not have Debian 13. Tasks that install a service call this first."""
     facts = read_facts(node)
-    _refuse_other_systems({node.name: (facts.os, facts.version)})
+    if blockers := system_blockers({node.name: (facts.os, facts.version)}):
+        raise RefusedError(blockers[0])
 
 
-def _refuse_other_systems(systems: Mapping[str, tuple[str, str]]) -> None:
+def system_blockers(systems: Mapping[str, tuple[str, str]]) -> list[str]:
+    """Name the hosts that do not have Debian 13, and so do not have the right packages."""
     wrong = [f"{host} has {' '.join(system)}" for host, system in systems.items() if system != SYSTEM]
-    if wrong:
-        raise RefusedError(
-            f"{join_words(wrong)}. This library installs OpenStack only on Debian 13. Build a new cloud on hosts with Debian 13."
-            " Do not upgrade the hosts of an older cloud: the commands for repair and maintenance still support it."
-        )
+    if not wrong:
+        return []
+    blocker = (
+        f"{join_words(wrong)}. This library installs OpenStack only on Debian 13. Build a new cloud on hosts with Debian 13."
+        " Do not upgrade the hosts of an older cloud: the commands for repair and maintenance still support it."
+    )
+    return [blocker]

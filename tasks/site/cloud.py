@@ -7,11 +7,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, bind, settings_of
+from nornir_stack import Node, Run, bind, chain, settings_of
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, INSTANCES, cloud_settings, read_cloud
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, INSTANCES, cloud_settings, read_cloud, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.hardware import check_hardware, read_hardware
@@ -24,7 +24,7 @@ from nornir_stack.tasks.openstack.nova.instances import deploy_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3, find_s3_url
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, check_systems, read_system
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
@@ -44,35 +44,6 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class DeclaredSite:
-    """Which parts of a cloud the inventory declares.
-
-    Attributes:
-        vms: It has VMs on hypervisors.
-        uplinks: Hypervisors connect public networks.
-        databases: It has a Galera cluster.
-        objects: It has devices for Swift.
-        networks: It has provider networks.
-        projects: It has projects.
-        instances: Names of the instances.
-        downloads: Names of the images that have a source.
-        missing_images: Files of other images that this machine does not have.
-        other_suites: VM to its release of Debian, if the VM gets OpenStack and its image is not Debian 13.
-    """
-
-    vms: bool = False
-    uplinks: bool = False
-    databases: bool = False
-    objects: bool = False
-    networks: bool = False
-    projects: bool = False
-    instances: tuple[str, ...] = ()
-    downloads: tuple[str, ...] = ()
-    missing_images: tuple[str, ...] = ()
-    other_suites: Mapping[str, str] = field(default_factory=dict)
-
-
-@dataclass(frozen=True)
 class CloudAccess(AccessInfo):
     """Where to log in, the addresses of the instances, and what to do next."""
 
@@ -81,21 +52,55 @@ class CloudAccess(AccessInfo):
     next: str = "add hosts with the role instance to hosts.yaml, and run nova.deploy_instances"
 
 
-def deploy_cloud() -> Chain:
+@chain("site.deploy_cloud", hosts=((HYPERVISORS | OPENSTACK_HOSTS) - VMS) | CLOUD)
+def deploy_cloud(run: Run) -> None:
     """Deploy a cloud, from the hypervisors to an instance with a floating IP.
 
     The chain runs `vm.deploy`, `vm.deploy_uplinks`, `galera.deploy`, `loadbalancer.deploy`, `openstack.deploy`,
     `swift.deploy_s3`, `neutron.deploy_networks`, `neutron.deploy_projects` and `nova.deploy_instances`, each if the inventory declares
     something for it. You can run each of them alone. After a failure, run the chain again: it continues where it ended.
     """
-    existing = (HYPERVISORS | OPENSTACK_HOSTS) - VMS
-    return Chain(
-        "site.deploy_cloud",
-        Plan("systems", read_system, check_systems, existing),
-        Plan("host names", read_hostname, check_hostnames, (NETWORK | COMPUTE) - VMS),
-        Plan("hardware", read_hardware, check_hardware, (HYPERVISORS | COMPUTE) - VMS),
-        Plan("site", read_site, plan_site, CLOUD),
-    )
+    # The VMs may not exist yet. `openstack.deploy` checks them later.
+    systems = run.read(read_system, (HYPERVISORS | OPENSTACK_HOSTS) - VMS, name="systems")
+    run.refuse(system_blockers(systems))
+    hostnames = run.read(read_hostname, (NETWORK | COMPUTE) - VMS, name="host names")
+    run.refuse(hostname_blockers(hostnames))
+    check_hardware(run.read(read_hardware, (HYPERVISORS | COMPUTE) - VMS, name="hardware"))
+
+    # Wrong settings raise here, before the first change.
+    inventory = run.inventory
+    neutron = cloud_settings(inventory, NeutronSettings)
+    nova = cloud_settings(inventory, NovaSettings)
+    instances = declared_instances(inventory)
+    has_swift = bool(get_layout(inventory).devices)
+    hypervisors = [inventory.hosts[name] for name in HYPERVISORS.resolve(inventory)]
+    has_uplinks = any(settings_of(host, UplinkSettings).networks for host in hypervisors)
+    run.refuse(skipped_cloud_blockers(inventory))
+    run.refuse(suite_blockers(inventory))
+    run.refuse(image_file_blockers(nova))
+
+    downloads = [bind(download_image, image=name) for name, image in nova.images.items() if image.source]
+    if downloads:
+        run.stage("images", downloads, CLOUD)
+    if hypervisors:
+        run.include(deploy_vms())
+        run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs")))
+    if has_uplinks:
+        run.include(deploy_uplinks())
+    run.stage("names", [hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE)
+    if CLOUD_DB.resolve(inventory):
+        run.include(deploy_galera())
+        run.include(deploy_loadbalancer())
+    run.include(deploy_openstack())
+    if has_swift:
+        run.include(deploy_s3())
+    if neutron.provider_networks:
+        run.include(deploy_networks())
+    if neutron.projects:
+        run.include(deploy_projects())
+    if instances:
+        run.include(deploy_instances())
+    run.stage("access", [show_access], CLOUD)
 
 
 def read_hostname(task: Task) -> Result[str]:
@@ -104,98 +109,47 @@ def read_hostname(task: Task) -> Result[str]:
     return node.result(node.read("uname", "-n").text)
 
 
-def check_hostnames(survey: Survey[str]) -> Chain:
-    """Refuse hosts with another name than in the inventory. Nova and Neutron know a host by its own name."""
-    if wrong := [f"{host} calls itself {name}" for host, name in survey.items() if name != host]:
-        raise RefusedError(
-            f"{', '.join(wrong)}. Use this name in the inventory, or change it: system.hostname to=NAME --limit HOST"
-        )
-    return Chain("host names")
+def hostname_blockers(hostnames: Mapping[str, str]) -> list[str]:
+    """Name the hosts with another name than in the inventory. Nova and Neutron know a host by its own name."""
+    wrong = [f"{host} calls itself {name}" for host, name in hostnames.items() if name != host]
+    if not wrong:
+        return []
+    return [f"{', '.join(wrong)}. Use this name in the inventory, or change it: system.hostname to=NAME --limit HOST"]
 
 
-def read_site(task: Task) -> Result[DeclaredSite]:
-    """Read which parts of a cloud the inventory declares."""
-    inventory = task.nornir.inventory
-    neutron, nova = cloud_settings(inventory, NeutronSettings), cloud_settings(inventory, NovaSettings)
-    files = [
-        path for one in nova.images.values() for path in (None if one.source else one.file, one.kernel, one.initrd) if path
-    ]
-    hypervisors = [inventory.hosts[name] for name in HYPERVISORS.resolve(inventory)]
-    site = DeclaredSite(
-        vms=bool(hypervisors),
-        uplinks=any(settings_of(host, UplinkSettings).networks for host in hypervisors),
-        databases=bool(CLOUD_DB.resolve(inventory)),
-        objects=bool(get_layout(inventory).devices),
-        networks=bool(neutron.provider_networks),
-        projects=bool(neutron.projects),
-        instances=tuple(declared_instances(inventory)),
-        downloads=tuple(name for name, image in nova.images.items() if image.source),
-        missing_images=tuple(path for path in files if not Path(path).is_file()),
-        other_suites=_other_suites(inventory),
-    )
-    return Node(task).result(site)
-
-
-def _other_suites(inventory: Inventory) -> dict[str, str]:
-    """Read the declared images. The release of a finished image is unknown until `openstack.deploy` asks its VM."""
-    suites = {}
+def suite_blockers(inventory: Inventory) -> list[str]:
+    """Name the VMs that would not get Debian 13. The release of a finished image is unknown until its VM runs."""
+    wrong = []
     for name in (OPENSTACK_HOSTS & VMS).resolve(inventory):
         vm = settings_of(inventory.hosts[name], VmSettings)
         image = settings_of(inventory.hosts[vm.hypervisor], HypervisorSettings).images.get(vm.image)
         if image and not image.source and image.suite != SUITE:
-            suites[name] = image.suite
-    return suites
+            wrong.append(f"{name} has an image of {image.suite}")
+    if not wrong:
+        return []
+    remedy = f"Set 'suite: {SUITE}' in 'hypervisor: images'."
+    return [f"{', '.join(wrong)}. This library installs OpenStack only on Debian 13. {remedy}"]
 
 
-def plan_site(survey: Survey[DeclaredSite]) -> Chain:
-    """Choose the chains for what the inventory declares.
-
-    Raises:
-        RefusedError: The file of an image is missing, or a VM would not have Debian 13. Otherwise the run would fail late.
-    """
-    survey.require_all()
-    site = next(iter(survey.values()), DeclaredSite())
-    if site.other_suites:
-        vms = ", ".join(f"{vm} has an image of {suite}" for vm, suite in site.other_suites.items())
-        raise RefusedError(
-            f"{vms}. This library installs OpenStack only on Debian 13. Set 'suite: {SUITE}' in 'hypervisor: images'."
-        )
-    if site.missing_images:
-        raise RefusedError(
-            f"This machine does not have {', '.join(site.missing_images)}. Download it, or correct nova: images."
-        )
-    images = [Stage("images", [bind(download_image, image=name) for name in site.downloads], CLOUD)] if site.downloads else []
-    if not site.vms:
-        return Chain("in order", *images, *_cloud_parts(site))
-    return Chain("in order", *images, deploy_vms(), Plan("cloud", list_domains, partial(plan_cloud, site=site), HYPERVISORS))
+def image_file_blockers(nova: NovaSettings) -> list[str]:
+    """Name the files of images that this machine does not have. Otherwise the run would fail at its end."""
+    missing = []
+    for image in nova.images.values():
+        missing += [path for path in image.local_files if not Path(path).is_file()]
+    if not missing:
+        return []
+    return [f"This machine does not have {', '.join(missing)}. Download it, or correct nova: images."]
 
 
-def plan_cloud(survey: Survey[HostDomains], *, site: DeclaredSite) -> Chain:
-    """Plan the services, which need all VMs.
-
-    Raises:
-        RefusedError: A VM does not exist. After a dry run of `vm.deploy`, this is an assumption.
-    """
-    missing = [vm for each in survey.values() for vm in each.declared if vm not in each.domains]
-    if missing or survey.unreachable:
-        raise RefusedError(
-            f"{', '.join([*missing, *survey.unreachable])}: not ready for the services of the cloud. Run vm.deploy first."
-        )
-    return Chain("in order", *_cloud_parts(site))
-
-
-def _cloud_parts(site: DeclaredSite) -> list[Chain | Stage]:
-    return [
-        *([deploy_uplinks()] if site.uplinks else []),
-        Stage("names", [hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE),
-        *([deploy_galera(), deploy_loadbalancer()] if site.databases else []),
-        deploy_openstack(),
-        *([deploy_s3()] if site.objects else []),
-        *([deploy_networks()] if site.networks else []),
-        *([deploy_projects()] if site.projects else []),
-        *([deploy_instances()] if site.instances else []),
-        Stage("access", [show_access], CLOUD),
-    ]
+def missing_vm_blockers(hypervisors: Survey[HostDomains]) -> list[str]:
+    """Name the VMs that do not exist, and the hypervisors that do not answer."""
+    missing = []
+    for hypervisor in hypervisors.values():
+        missing += [vm for vm in hypervisor.declared if vm not in hypervisor.domains]
+    missing += hypervisors.unreachable
+    if not missing:
+        return []
+    return [f"{', '.join(missing)}: not ready for the services of the cloud. Run vm.deploy first."]
 
 
 def show_access(task: Task) -> Result[CloudAccess]:

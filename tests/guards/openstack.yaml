@@ -85,8 +85,6 @@ dangerous:
     tests:
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/swift/test_rings.py
-    survivors:
-      "plan_rings: no call: seen.require_all()": The next check, ring_mismatches, also refuses a host that did not answer.
   tasks/openstack/swift/storage.py:
     danger: Sets the hash values by which Swift finds objects, and restarts its servers.
     tests:
@@ -157,10 +155,6 @@ dangerous:
     danger: Plans the bootstrap of a cloud, and the restart of its services.
     tests:
       - tests/unit/openstack/test_deploy.py
-    survivors:
-      "_plan_stages: no call: deployments.require_all()": Without the answer of the one controller, the next check refuses a number of 0 controllers.
-      "_object_storage: never: not wanted.devices": The stages then have no hosts, and send nothing.
-      "_volumes: never: not nodes": One stage then has no hosts, and the other one only reads.
   tasks/openstack/gnocchi.py:
     danger: Shortens the time for which Gnocchi stores points.
     tests:

@@ -34,7 +34,7 @@ def site(lab: Lab, folder: Path, *, https: bool) -> Nornir:
 
 def refused(nr: Nornir) -> str:
     """Return why `openstack.deploy` refuses to work with this entry of clouds.yaml."""
-    return deploy().run(nr).stage("inventory/register services").host("cloud1").error
+    return deploy().run(nr).stage("register services").host("cloud1").error
 
 
 def test_https_comes_and_goes(boot: Callable[..., Lab], tmp_path: Path) -> None:

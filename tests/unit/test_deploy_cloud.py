@@ -10,37 +10,23 @@ import pytest
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.openstack.hardware import Hardware, check_hardware
-from nornir_stack.tasks.site.cloud import DeclaredSite, check_hostnames, plan_cloud, plan_site
+from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
+from nornir_stack.tasks.site.cloud import hostname_blockers, image_file_blockers, missing_vm_blockers
 from nornir_stack.tasks.vm.capacity import Reservation
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.migration.location import HostDomains
 
-SERVICES = ["names", "openstack.deploy", "access"]
-
-
-@pytest.mark.parametrize(
-    ("declared", "parts"),
-    [
-        ({}, SERVICES),
-        ({"vms": True, "uplinks": True}, ["vm.deploy", "cloud"]),
-        ({"vms": True, "downloads": ("debian",)}, ["images", "vm.deploy", "cloud"]),
-        ({"objects": True}, [*SERVICES[:2], "swift.deploy_s3", "access"]),
-        ({"databases": True}, ["names", "galera.deploy", "loadbalancer.deploy", "openstack.deploy", "access"]),
-        (
-            {"networks": True, "projects": True, "instances": ("web",)},
-            [*SERVICES[:2], "neutron.deploy_networks", "neutron.deploy_projects", "nova.deploy_instances", "access"],
-        ),
-    ],
-)
-def test_only_declared_parts_run(declared: dict[str, Any], parts: list[str]) -> None:
-    """Hosts that exist already need no hypervisor."""
-    assert [part.name for part in plan_site(Survey({"cloud1": DeclaredSite(**declared)})).parts] == parts
-
 
 def test_a_missing_image_is_found_first() -> None:
-    """Otherwise the run would fail after a quarter of an hour."""
-    with pytest.raises(RefusedError, match=r"does not have /srv/debian\.qcow2\. Download it"):
-        plan_site(Survey({"cloud1": DeclaredSite(missing_images=("/srv/debian.qcow2",))}))
+    """Otherwise the run would fail after a quarter of an hour. The run downloads the file of a source, but no kernel."""
+    images = {
+        "own": GlanceImage(file="/nowhere/own.qcow2"),
+        "public": GlanceImage(file="/nowhere/public.qcow2", source="https://example.net/a.qcow2", kernel="/nowhere/kernel"),
+        "present": GlanceImage(file=__file__),
+    }
+    assert image_file_blockers(NovaSettings(images=images)) == [
+        "This machine does not have /nowhere/own.qcow2, /nowhere/kernel. Download it, or correct nova: images."
+    ]
 
 
 @pytest.mark.parametrize(
@@ -61,18 +47,16 @@ def test_a_small_machine_is_refused_first(change: dict[str, Any], problem: str) 
 
 
 def test_services_wait_for_their_vms() -> None:
-    """A dry run reports this as an assumption."""
-    found = HostDomains({"c1": DomainState("c1", "<domain/>", "<domain/>")}, ("c1",))
-    assert [part.name for part in plan_cloud(Survey({"hv1": found}), site=DeclaredSite(uplinks=True)).parts] == [
-        "vm.deploy_uplinks",
-        *SERVICES,
+    """The blocker names only the VMs that do not exist."""
+    domains = {"c1": DomainState("c1", "<domain/>", "<domain/>")}
+    assert missing_vm_blockers(Survey({"hv1": HostDomains(domains, ("c1",))})) == []
+    assert missing_vm_blockers(Survey({"hv1": HostDomains(domains, ("c1", "n1"))})) == [
+        "n1: not ready for the services of the cloud. Run vm.deploy first."
     ]
-    with pytest.raises(RefusedError, match=r"n1: not ready for the services of the cloud\. Run vm\.deploy first"):
-        plan_cloud(Survey({"hv1": HostDomains(found.domains, ("c1", "n1"))}), site=DeclaredSite())
 
 
 def test_a_compute_node_has_its_own_name() -> None:
     """Nova would report a node that the inventory does not know."""
-    check_hostnames(Survey({"host1": "host1"}))
-    with pytest.raises(RefusedError, match=r"host1 calls itself pve\. Use this name"):
-        check_hostnames(Survey({"host1": "pve"}))
+    assert hostname_blockers({"host1": "host1"}) == []
+    (blocker,) = hostname_blockers({"host1": "pve"})
+    assert blocker.startswith("host1 calls itself pve. Use this name")

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Node, Stage, hosts
+from nornir_stack import Chain, Node, Stage, Status, hosts
 from nornir_stack.tasks.site import cloud as parts
 from nornir_stack.tasks.site.cloud import deploy_cloud
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
+from tests.unit.openstack.nova.test_instance_hosts import PUBLIC
 from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import reasons
 
@@ -19,6 +20,10 @@ if TYPE_CHECKING:
     from tests.unit.scripted import Script, Site
 
 HARDWARE = "read processors, memory and KVM"
+CHAINS = """deploy_vms deploy_uplinks deploy_galera deploy_loadbalancer deploy_openstack deploy_s3 deploy_networks
+deploy_projects deploy_instances"""
+NEUTRON = {"provider_networks": {"public": PUBLIC}, "projects": {"shop": {"cidr": "10.1.0.0/24"}}}
+WEB = {"project": "shop", "image": "debian", "flavor": "small"}
 SERVICES = ["ctl: hosts_file", "cloud1: deploy_openstack"]
 
 
@@ -31,8 +36,8 @@ def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str,
     site = Cloud(scripted, monkeypatch, {"compute": ["ctl"], **roles}, **settings).site
     set_host_name(site["ctl"], "ctl")
     site["ctl"].answer(HARDWARE, "4\n16777216\nkvm\n")
-    for name in ("deploy_vms", "deploy_galera", "deploy_loadbalancer", "deploy_openstack", "deploy_s3"):
-        stand_in(monkeypatch, getattr(parts, name), partial(part, name))
+    for name in CHAINS.split():
+        monkeypatch.setattr(parts, name, partial(part, name))
     for name in ("hosts_file", "download_image"):
         stand_in(monkeypatch, getattr(parts, name), note_task(name))
     return site
@@ -65,7 +70,7 @@ def test_existing_hosts_get_only_the_declared_parts(scripted: Script, monkeypatc
     site = new_site(scripted, monkeypatch, {})
     report = site.run(deploy_cloud())
     assert (report.ok, site.changes) == (True, SERVICES)
-    assert [stage.name for stage in report.stages if "images" in stage.name or "cloud" in stage.name] == []
+    assert [stage.name for stage in report.stages[3:]] == ["names", "deploy_openstack/deploy_openstack", "access"]
 
 
 @pytest.mark.parametrize(("declared", "changes"), [((), SERVICES), (("vm1",), [])])
@@ -97,3 +102,53 @@ def test_images_are_downloaded_first(
     stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ())))
     site.run(deploy_cloud())
     assert site.changes == ["cloud1: download_image debian", *vms, *SERVICES]
+
+
+@pytest.mark.parametrize(
+    ("roles", "settings", "chains"),
+    [
+        ({"storage": ["st1"]}, {}, "openstack s3"),
+        ({"db": ["st1"]}, {}, "galera loadbalancer openstack"),
+        ({}, {"neutron": {"provider_networks": {"public": PUBLIC}}}, "openstack networks"),
+        ({}, {"neutron": NEUTRON, "nova": {"instances": {"web": WEB}}}, "openstack networks projects instances"),
+    ],
+)
+def test_declared_parts_run_in_order(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str, list[str]], settings: dict[str, Any], chains: str
+) -> None:
+    """Each part follows those that it needs."""
+    site = new_site(scripted, monkeypatch, roles, **settings)
+    site.run(deploy_cloud())
+    assert site.changes[0] == "ctl: hosts_file"
+    assert [change for change in site.changes if "hosts_file" not in change] == [
+        f"cloud1: deploy_{name}" for name in chains.split()
+    ]
+
+
+def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Wrong settings of the uplinks prevent the VMs too."""
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]})
+    stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ())))
+    site.nr.inventory.hosts["ctl"].data["uplinks"] = {"typo": 1}
+    assert "typo" in site.refusal(deploy_cloud())
+    site.nr.inventory.hosts["ctl"].data["uplinks"] = {
+        "networks": {"public": {"mode": "routed", "interface": "eth0", "bridge": "br-ex"}}
+    }
+    assert site.run(deploy_cloud()).ok
+    assert site.changes == ["cloud1: deploy_vms", "cloud1: deploy_uplinks", *SERVICES]
+
+
+def test_a_dry_run_ends_at_vms_that_do_not_exist_yet(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It reports the missing VMs as an assumption, and does not fail."""
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]})
+    stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ("vm1",))))
+    report = site.run(deploy_cloud(), dry_run=True)
+    assert (report.exit_code, report.stages[-1].status) == (3, Status.UNKNOWN)
+    assert "vm1: not ready" in report.stages[-1].assumptions[0]
+
+
+def test_a_skipped_cloud_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The services could not be registered."""
+    site = new_site(scripted, monkeypatch, {})
+    site.nr.inventory.hosts["cloud1"].data["skip"] = "moving"
+    assert "cloud1: the inventory skips this host" in site.refusal(deploy_cloud())

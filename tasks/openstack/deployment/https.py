@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, bind, hosts
+from nornir_stack import BoundTask, Node, RefusedError, Run, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD, read_cloud
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.deployment.register import service_entries
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Inventory
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Secret, Survey
+    from nornir_stack import Result, Secret
     from nornir_stack.tasks.openstack.keystone.catalog import Catalog
     from nornir_stack.tasks.openstack.topology import Topology
 
@@ -166,21 +166,22 @@ def moved_endpoints(inventory: Inventory) -> tuple[MovedEndpoint, ...]:
     )
 
 
-def public_endpoints(moved: Sequence[MovedEndpoint]) -> Plan[Catalog]:
+@chain("public endpoints", hosts=CLOUD)
+def move_public_endpoints(run: Run, *, moved: Sequence[MovedEndpoint]) -> None:
     """Set the public endpoints after the setting `https` changed. URLs that an operator chose stay."""
-    return Plan("public endpoints", catalog, partial(plan_public_endpoints, moved=moved), CLOUD)
+    for cloud, current in run.read(catalog, CLOUD).items():
+        if changes := endpoint_changes(current, moved):
+            run.stage("endpoints", changes, hosts(cloud))
 
 
-def plan_public_endpoints(catalogs: Survey[Catalog], *, moved: Sequence[MovedEndpoint]) -> Chain:
-    """Plan the change of each public endpoint that has an old URL."""
-    stages = []
-    for cloud, found in catalogs.items():
-        names = {service.id: service.name for service in found.services}
-        tasks = [
-            bind(endpoint, service=move.service, interface="public", url=move.new, region=one.region)
-            for one in found.endpoints
-            for move in moved
-            if (names.get(one.service), one.interface, one.url) == (move.service, "public", move.old)
-        ]
-        stages += [Stage("endpoints", tasks, hosts(cloud))] if tasks else []
-    return Chain("public endpoints", *stages)
+def endpoint_changes(current: Catalog, moved: Sequence[MovedEndpoint]) -> list[BoundTask]:
+    """List a task for each public endpoint that has an old URL."""
+    names = {service.id: service.name for service in current.services}
+    new_urls = {(move.service, move.old): move.new for move in moved}
+    changes = []
+    for entry in current.endpoints:
+        service = names.get(entry.service, "")
+        url = new_urls.get((service, entry.url))
+        if url and entry.interface == "public":
+            changes.append(bind(endpoint, service=service, interface="public", url=url, region=entry.region))
+    return changes

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.openstack.nova.node_status import join_names
@@ -27,7 +27,7 @@ _CONFIRM = "Its owner must run `openstack server resize confirm {0}` or `opensta
 class EvacuationApproval:
     """The permission to rebuild the instances of a dead compute node on others.
 
-    Only a plan creates it, after three checks: Nova reports the node as down, the node does not answer, and the operator
+    Only `evacuate_node` creates it, after three checks: Nova reports the node as down, the node does not answer, and the operator
     declares that its power is off.
     """
 
@@ -54,6 +54,13 @@ def unknown_node_blockers(nodes: ComputeNodes, host: str) -> list[str]:
     return [
         f"{host}: Nova does not know this compute node. It knows: {', '.join(each.host for each in nodes.nodes) or 'none'}."
     ]
+
+
+def role_blockers(nodes: ComputeNodes, host: str) -> list[str]:
+    """Report a host that the inventory does not declare as a compute node."""
+    if host in nodes.declared:
+        return []
+    return [f"{host} does not have the role compute. Hosts with this role: {', '.join(nodes.declared) or 'none'}."]
 
 
 def enable_blockers(node: ComputeNode) -> list[str]:
@@ -184,6 +191,24 @@ def evacuation_blockers(nodes: ComputeNodes, host: str, *, fenced: str, instance
         if each.status not in EVACUABLE_STATUSES
     ]
     return blockers + capacity_blockers(nodes, host, pending)
+
+
+def own_probe_blockers(answers: Survey[Any], host: str) -> list[str]:
+    """Report a compute node that answers this machine, although it should be dead."""
+    if host in answers:
+        return [f"{host} answers, so its instances may run. Cut its power before an evacuation."]
+    return []
+
+
+def controller_probe_blockers(answers: Survey[str], host: str) -> list[str]:
+    """Report a compute node that answers a controller, and controllers that could not ask it."""
+    if not answers.hosts:
+        return [f"The inventory has no host with the role controller, which must check whether {host} answers."]
+    blockers = answers.missing_problems()
+    for controller, answer in answers.items():
+        if answer:
+            blockers.append(f"{host} answers {controller}: {answer}. Cut its power before an evacuation.")
+    return blockers
 
 
 def is_rebuilding(instance: NodeInstance) -> bool:

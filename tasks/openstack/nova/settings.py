@@ -49,6 +49,12 @@ class GlanceImage:
         if (self.initrd or self.kernel_cmdline) and not self.kernel:
             raise ValueError("initrd and kernel_cmdline need a kernel. Set kernel, too")
 
+    @property
+    def local_files(self) -> list[str]:
+        """The files that this machine must have, because no run downloads them."""
+        files = [self.kernel, self.initrd] if self.source else [self.file, self.kernel, self.initrd]
+        return [path for path in files if path]
+
 
 @dataclass(frozen=True, kw_only=True)
 class Flavor:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Check, Node, RefusedError, Stage, UsageError, bind, hosts, settings_of, sh
+from nornir_stack import Check, Node, RefusedError, Run, UsageError, bind, chain, hosts, settings_of, sh
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.topology import STORAGE, address_of
 from nornir_stack.text import url_host
@@ -151,31 +151,37 @@ def make_rings(task: Task, *, known: Mapping[str, str] | None = None) -> Result[
     return node.result()
 
 
-def plan_rings(seen: Survey[RingState], *, wanted: SwiftLayout) -> Chain:
-    """Plan to create missing rings.
+@chain("rings", hosts=STORAGE)
+def create_rings(run: Run, *, layout: SwiftLayout) -> None:
+    """Create the missing rings. Refuse if existing rings differ from those that the inventory would create."""
+    nodes = hosts(*layout.nodes)
+    states = run.read(ring_status, nodes, name="rings")
+    run.refuse(ring_mismatches(states))
+    run.refuse(foreign_ring_blockers(states, layout))
+    incomplete = [host for host, state in states.items() if SERVERS.keys() - state.rings.keys()]
+    if not incomplete:
+        return
+    checksums = {}
+    for state in states.values():
+        checksums |= {kind: ring.checksum for kind, ring in state.rings.items()}
+    are_equal = Check(ring_status, ring_mismatches, nodes)
+    run.stage("create", [bind(make_rings, known=checksums)], hosts(*incomplete), after=are_equal)
 
-    Raises:
-        RefusedError: Existing rings differ from those that the inventory would create.
-    """
-    seen.require_all()
-    if problems := ring_mismatches(seen):
-        raise RefusedError("; ".join(problems))
-    missing = {host: [kind for kind in SERVERS if kind not in state.rings] for host, state in seen.items()}
-    missing = {host: kinds for host, kinds in missing.items() if kinds}
-    for host, state in seen.items():
+
+def foreign_ring_blockers(states: Mapping[str, RingState], layout: SwiftLayout) -> list[str]:
+    """Name the rings that another host lacks, and that it cannot create from the inventory."""
+    blockers = []
+    for host, state in states.items():
         for kind, ring in state.rings.items():
-            others = ", ".join(other for other, kinds in missing.items() if kind in kinds)
-            if others and ring.devices != wanted.ring_devices(kind):
-                raise RefusedError(
+            others = ", ".join(other for other in states if kind not in states[other].rings)
+            declared = layout.ring_devices(kind)
+            if others and ring.devices != declared:
+                blockers.append(
                     f"The ring of {kind} on {host} has the devices {', '.join(sorted(ring.devices))}, but the inventory declares"
-                    f" {', '.join(sorted(wanted.ring_devices(kind)))}. {others} has no such ring. Change the ring with"
+                    f" {', '.join(sorted(declared))}. {others} has no such ring. Change the ring with"
                     f" swift-ring-builder on {host}, and copy its builders and rings to {others}."
                 )
-    if not missing:
-        return Chain("rings")
-    known = {kind: ring.checksum for _, state in seen.items() for kind, ring in state.rings.items()}
-    check = Check(ring_status, ring_mismatches, hosts(*seen))
-    return Chain("rings", Stage("create", [bind(make_rings, known=known)], hosts(*missing), after=check))
+    return blockers
 
 
 def ring_mismatches(seen: Survey[RingState]) -> list[str]:

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Node, Stage, hosts
+from nornir_stack import Chain, Node, Stage, Status, hosts
 from nornir_stack.tasks.openstack import deploy as steps
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, SERVERS
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.scripted_cloud import KEYSTONE, Cloud
-from tests.unit.scripted import reasons
+from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
     from nornir_stack.commands import Command
@@ -81,7 +81,7 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str
     for name in CHECKS.split():
         stand_in(monkeypatch, getattr(steps, name), lambda *_, **__: [])
     last = Chain("endpoints", Stage("check", [note_task("check_endpoints")], hosts("cloud1")))
-    stand_in(monkeypatch, vars(steps)["check_endpoints"], lambda: last)
+    monkeypatch.setattr(steps, "check_endpoints", lambda: last)
     ports = {9292: "image", 8778: "placement", 8774: "compute", 9696: "network", 8776: "volume", 8041: "metric"}
     cloud.listening |= {("ctl", port): kind for port, kind in (ports | {80: "page", 443: "page"}).items()}
     for name in roles.get("storage", ()):
@@ -117,9 +117,9 @@ def test_https_ends_after_the_endpoints_moved_away(scripted: Script, monkeypatch
     cloud = new_cloud(scripted, monkeypatch, {})
     cloud.site["ctl"].files[vars(steps)["SITE"]] = ""
     cloud.endpoints[0].url = "https://10.0.0.5/identity/v3"
-    assert cloud.site.run(deploy(horizon=False)).ok
+    assert cloud.site.run(deploy()).ok
     move = f"cloud1: correct the public endpoint of keystone: {KEYSTONE}"
-    assert cloud.site.changes[3:-1] == ["cloud1: check_client", "cloud1: register_services", move, "ctl: https_site"]
+    assert cloud.site.changes[3:] == ["cloud1: check_client", "cloud1: register_services", move, "ctl: https_site", *STEPS[-2:]]
 
 
 @pytest.mark.parametrize(
@@ -146,6 +146,32 @@ def test_a_service_that_does_not_work_ends_the_run(
     assert whole.site.changes[-1] == last_step
 
 
+@pytest.mark.parametrize(("driver", "is_checked"), [("qemu", True), ("kvm", True), ("fake", False)])
+def test_only_real_instances_need_different_initiators(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, driver: str, is_checked: bool
+) -> None:
+    """They reach their volumes by iSCSI."""
+    cloud = new_cloud(scripted, monkeypatch, WHOLE, openstack={"compute_driver": driver}, cinder={"volume_group": "volumes"})
+    stand_in(monkeypatch, vars(steps)["duplicate_initiator_problems"], lambda *_: ["the same name"])
+    assert ("the same name" in reasons(cloud.site.run(deploy()))) is is_checked
+
+
+@pytest.mark.parametrize(("timeout", "ok"), [(0, False), (600, True)])
+def test_the_timeout_limits_the_wait_for_volume_services(
+    whole: Cloud, monkeypatch: pytest.MonkeyPatch, timeout: float, ok: bool
+) -> None:
+    """The services report at the third request."""
+    answers = [[], ["not yet"], ["not yet"]]
+    stand_in(monkeypatch, vars(steps)["volume_service_problems"], lambda *_, **__: answers.pop())
+    assert whole.site.run(deploy(timeout=timeout)).ok is ok
+
+
+def test_a_silent_controller_prevents_all_changes(whole: Cloud) -> None:
+    """Its network driver is unknown."""
+    whole.site["ctl"].reachable = False
+    assert "No answer from ctl" in whole.site.refusal(deploy())
+
+
 def test_a_host_that_does_not_fit_prevents_all_changes(whole: Cloud) -> None:
     """The cloud has another network driver, or a host has another system."""
     whole.site["ctl"].files["/etc/neutron/neutron.conf"] = "[database]\nconnection = mysql://neutron\n"
@@ -158,7 +184,7 @@ def test_a_host_that_does_not_fit_prevents_all_changes(whole: Cloud) -> None:
 def test_a_cloud_needs_a_controller(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The inventory has none."""
     cloud = new_cloud(scripted, monkeypatch, {"controller": []})
-    assert "0 hosts of the role controller" in cloud.site.refusal(deploy())
+    assert "exactly one host of the role controller" in cloud.site.refusal(deploy())
 
 
 def test_databases_are_created_on_one_synced_member(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -174,10 +200,55 @@ def test_databases_are_created_on_one_synced_member(scripted: Script, monkeypatc
     assert cloud.site.run(deploy()).ok
     assert cloud.site.changes[:2] == ["db2: databases", "ctl: deploy_service keystone"]
 
+    # In `site.deploy_cloud`, the cluster is a pending change. The dry run still shows the services.
+    members.states = dict.fromkeys(MEMBERS, "outside A 9")
+    cluster = Stage("cluster", [note_task("bootstrap")], hosts("db1"))
+    report = cloud.site.run(Chain("site", cluster, deploy()), dry_run=True)
+    assert report.stage("openstack.deploy/databases/members").status is Status.UNKNOWN
+    assert report.stage("openstack.deploy/keystone").changed
+
 
 @pytest.fixture
 def two_nodes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Cloud:
     return new_cloud(scripted, monkeypatch, {"storage": ["st1", "st2"]})
+
+
+def test_wrong_settings_of_swift_prevent_all_changes(two_nodes: Cloud) -> None:
+    """Swift is installed late, but its settings are read first."""
+    two_nodes.site.nr.inventory.hosts["st1"].data["swift"] = {"replicas": 1}
+    assert "swift.replicas must be the same" in two_nodes.site.refusal(deploy())
+
+
+def test_a_cloud_without_instances_gets_keystone_and_swift(two_nodes: Cloud) -> None:
+    """A storage node without devices gets no Swift."""
+    two_nodes.site.nr.inventory.hosts["st2"].data["swift"] = {"devices": []}
+    assert two_nodes.site.run(deploy(horizon=False)).ok
+    swift = [step for step in STEPS if step.startswith("st1") and "volume" not in step]
+    assert two_nodes.site.changes == [*STEPS[:3], "cloud1: register_services", *swift, STEPS[-1]]
+
+
+def test_new_nodes_get_their_rings_once(two_nodes: Cloud) -> None:
+    """No other node has a ring that they must equal."""
+    for _ in range(2):
+        assert two_nodes.site.run(deploy()).ok
+        for name in ("st1", "st2"):
+            assert [command.argv[7] for command in two_nodes.site[name].commands(_CREATE_RING)] == [""] * len(SERVERS)
+
+
+def test_no_ring_is_created_while_a_node_does_not_show_its_rings(two_nodes: Cloud) -> None:
+    """They may differ from the new ones."""
+    two_nodes.site["st2"].answer(_READ_RINGS, Reply(exit_code=1))
+    assert "No answer from st2" in reasons(two_nodes.site.run(deploy()))
+    assert two_nodes.site["st1"].commands(_CREATE_RING) == []
+
+
+def test_a_dry_run_continues_after_rings_that_differ(two_nodes: Cloud) -> None:
+    """It read them after pending changes, so the refusal is only an assumption."""
+    Rings(two_nodes.site["st1"], "aa")
+    Rings(two_nodes.site["st2"], "bb")
+    report = two_nodes.site.run(deploy(), dry_run=True)
+    assert report.stage("rings/rings").status is Status.UNKNOWN
+    assert report.stage("horizon").changed
 
 
 def test_only_missing_rings_are_created(two_nodes: Cloud) -> None:

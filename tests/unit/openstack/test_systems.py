@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Plan, Secret, Survey, bind, hosts
+from nornir_stack import Chain, Node, Secret, bind, hosts
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node
 from nornir_stack.tasks.openstack.databases import local_database
 from nornir_stack.tasks.openstack.deploy import deploy
@@ -16,11 +16,12 @@ from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
 from nornir_stack.tasks.openstack.neutron.agents import network_node
 from nornir_stack.tasks.openstack.nova import nodes
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.swift.storage import storage_node
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.site.cloud import deploy_cloud, plan_site, read_site
+from nornir_stack.tasks.site.cloud import deploy_cloud
 from tests.unit.fleets import fleet
+from tests.unit.maintenance.models import note_task, set_host_name, stand_in
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -47,9 +48,10 @@ def with_debian_12(scripted: Script, *names: str) -> Site:
     return site
 
 
-def add_n2(*known: ComputeNode) -> Chain:
+def add_n2(monkeypatch: pytest.MonkeyPatch, *known: ComputeNode) -> Chain:
     """Return the chain of nova.add_node for a cloud that knows these compute nodes."""
-    return nodes._plan_add(Survey({"cloud1": ComputeNodes(known, declared=("n2",))}), node="n2")
+    stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes(known, declared=("n2",))))
+    return nodes.add_node(node="n2")
 
 
 @pytest.mark.parametrize("chain", [deploy(), deploy_cloud()], ids=lambda chain: chain.name)
@@ -99,25 +101,36 @@ def test_a_vm_with_an_image_of_debian_12_is_refused_before_it_exists(scripted: S
     old, new = {"vm": {**vm, "image": "old"}}, {"vm": {**vm, "image": "new"}}
     roles = {**ROLES, "hypervisor": ["hv1"], "vm": ["c1", "n1", "web1"]}
     site = scripted(cloud(roles, hv1=hypervisor, c1=old, n1=new, web1=old))
-    reasons = site.refusal(Chain("site", Plan("site", read_site, plan_site, hosts("cloud1"))))
-    assert reasons.startswith(
+    for name in ("n2", "hv1"):
+        set_host_name(site[name], name)
+        site[name].answer("read processors, memory and KVM", "16\n67108864\nkvm\n")
+    assert site.refusal(deploy_cloud()).startswith(
         "c1 has an image of bookworm. This library installs OpenStack only on Debian 13. Set 'suite: trixie'"
     )
 
 
 @pytest.mark.parametrize("old", [("n2",), ("c1",), ("c1", "n2")])
-def test_a_new_compute_node_and_its_controller_need_debian_13(scripted: Script, old: tuple[str, ...]) -> None:
+def test_a_new_compute_node_and_its_controller_need_debian_13(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, old: tuple[str, ...]
+) -> None:
     """A node with Debian 13 would have a newer Nova than a controller with Debian 12."""
-    assert f"{old[-1]} has debian 12. {REMEDY}" in with_debian_12(scripted, *old).refusal(add_n2())
+    assert f"{old[-1]} has debian 12. {REMEDY}" in with_debian_12(scripted, *old).refusal(add_n2(monkeypatch))
 
 
-def test_a_known_node_that_was_reinstalled_with_debian_12_is_refused(scripted: Script) -> None:
+def test_a_known_node_that_was_reinstalled_with_debian_12_is_refused(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its cloud has Debian 13."""
-    assert f"n2 has debian 12. {REMEDY}" in with_debian_12(scripted, "n2").refusal(add_n2(ComputeNode("n2", "id")))
+    assert f"n2 has debian 12. {REMEDY}" in with_debian_12(scripted, "n2").refusal(add_n2(monkeypatch, ComputeNode("n2", "id")))
 
 
-@pytest.mark.parametrize(("release", "stages"), [("12", []), ("13", ["network", "compute"])])
-def test_a_drained_node_of_an_older_cloud_returns_without_an_installation(release: str, stages: list[str]) -> None:
+@pytest.mark.parametrize(("old", "installation"), [(("c1", "n2"), []), ((), ["n2: network_node", "n2: compute_node"])])
+def test_a_drained_node_of_an_older_cloud_returns_without_an_installation(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, old: tuple[str, ...], installation: list[str]
+) -> None:
     """maintenance.patch needs nova.drain_node and nova.add_node in older clouds too."""
-    systems = Survey(dict.fromkeys(("c1", "n2"), ("debian", release)))
-    assert [part.name for part in nodes._plan_install(systems, node="n2", known=True).parts] == stages
+    for name in ("network_node", "compute_node", "discover_hosts", "enable_node"):
+        monkeypatch.setattr(nodes, name, note_task(name))
+    monkeypatch.setattr(nodes, "agent_status", lambda task: Node(task).result(()))
+    monkeypatch.setattr(nodes, "agent_problems", lambda *_, **__: [])
+    site = with_debian_12(scripted, *old)
+    assert site.run(add_n2(monkeypatch, ComputeNode("n2", "id"))).ok
+    assert site.changes == [*installation, "c1: discover_hosts", "cloud1: enable_node n2"]

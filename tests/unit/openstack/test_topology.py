@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 
-from nornir_stack.chain import Stage
 from nornir_stack.errors import UsageError
 from nornir_stack.results import Survey
 from nornir_stack.secret import Secret
 from nornir_stack.settings import settings_of
 from nornir_stack.tasks.openstack.databases import alembic_heads
-from nornir_stack.tasks.openstack.deploy import Deployment, _plan_stages, login_page_problems
+from nornir_stack.tasks.openstack.deploy import login_page_problems
 from nornir_stack.tasks.openstack.deployment.first_start import missing_resource_types
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.neutron.agents import expected_agents
@@ -23,7 +22,6 @@ from nornir_stack.tasks.openstack.services.neutron import agent_configuration
 from nornir_stack.tasks.openstack.services.nova import compute_configuration
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
-from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.vm.specs import reserved_memory
 
@@ -222,14 +220,10 @@ def test_optional_services() -> None:
         "messagingv2",
         False,
     )
-    services = tuple((one.name, one.catalog_entry.type if one.catalog_entry else "") for one in topology.services)
-    parts = _plan_stages(Survey({"c1": Deployment((), (), services, get_layout(more))}), horizon=False, timeout=1.0).parts
     assert [one.measures_instances for one in (topology, get_topology(inventory()))] == [True, False]
     assert not get_topology(
         inventory(telemetry=True, compute_driver="fake")
     ).measures_instances  # there is no hypervisor to measure
-    names = [part.name for part in parts]
-    assert names.index("services") < names.index("ceilometer") < names.index("keystone.check_endpoints")
 
 
 def test_missing_resource_types_of_gnocchi() -> None:
@@ -246,19 +240,6 @@ def test_a_cloud_without_instances() -> None:
     assert [one.name for one in get_topology(objects).services] == ["keystone"]
     assert [one.name for one in service_entries(objects)] == ["keystone", "swift"]
     assert expected_agents(objects) == ()
-    parts = _plan_stages(
-        Survey({"c1": Deployment((), (), (("keystone", "identity"),), get_layout(objects))}), horizon=False, timeout=1.0
-    ).parts
-    assert [part.name for part in parts] == [
-        "databases",
-        "keystone",
-        "register services",
-        "prepare storage",
-        "rings",
-        "object storage",
-        "keystone.check_endpoints",
-        "access",
-    ]
     for other in ("compute", "network"):
         assert [one.name for one in get_topology(inventory({other: []})).services] == [
             "keystone",
@@ -292,16 +273,6 @@ def test_compute_nodes_reach_volumes_by_iscsi(driver: str, wanted: bool) -> None
     given.hosts["n1"].data["cinder"] = {"volume_group": "cinder-volumes"}
     topology = get_topology(given)
     assert topology.uses_iscsi == wanted
-    seen = Survey(
-        {"c1": Deployment((), expected_agents(given), (), get_layout(given), tuple(topology.volume_nodes), topology.uses_iscsi)}
-    )
-    stages = {part.name: part for part in _plan_stages(seen, horizon=False, timeout=7.0).parts}
-    compute, volumes = stages["compute"], stages["volume services"]
-    assert isinstance(compute, Stage)
-    assert isinstance(volumes, Stage)
-    assert (compute.after is not None) == wanted
-    assert volumes.after is not None
-    assert volumes.after.timeout == 7.0
 
 
 HEADS = """\

@@ -5,25 +5,20 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-import pytest
-
-from nornir_stack import Secret, Stage
-from nornir_stack.chain import BoundTask
-from nornir_stack.results import Survey
-from nornir_stack.tasks.openstack.deploy import Deployment, _plan_stages
+from nornir_stack import Secret
 from nornir_stack.tasks.openstack.deployment.https import (
     certificate_problem,
+    endpoint_changes,
     moved_endpoints,
-    plan_public_endpoints,
     render_site,
 )
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, CatalogService, Endpoint
-from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.system import authority
 from tests.unit.openstack.test_topology import inventory
 
 if TYPE_CHECKING:
+    import pytest
     from nornir.core.inventory import Inventory
 
 FILES = ("/etc/ssl/cloud.pem", "/etc/ssl/cloud.key")
@@ -62,13 +57,13 @@ def test_apache_forwards_each_path_to_its_service() -> None:
     assert ("websockify" in bare, "8443" in bare, '<Location "/identity">' in bare) == (False, False, True)
 
 
-def catalog(urls: dict[str, str]) -> Survey[Catalog]:
+def catalog(urls: dict[str, str]) -> Catalog:
     """Return a catalog with these public endpoints, and with the same internal ones."""
     services = tuple(CatalogService(f"id-{name}", name, "") for name in urls)
     found = [
         Endpoint("", f"id-{name}", kind, "RegionOne", url) for name, url in urls.items() for kind in ("public", "internal")
     ]
-    return Survey({"cloud1": Catalog(services, tuple(found))})
+    return Catalog(services, tuple(found))
 
 
 def test_the_setting_moves_public_endpoints() -> None:
@@ -76,28 +71,11 @@ def test_the_setting_moves_public_endpoints() -> None:
     plain = {one.name: one.url for one in service_entries(site())}
     for https, old, new in ((True, plain, HTTPS_URLS), (False, HTTPS_URLS, plain)):
         moved = moved_endpoints(site(https=https))
-        (stage,) = plan_public_endpoints(catalog({**old, "glance": "https://images.example.net"}), moved=moved).parts
-        assert isinstance(stage, Stage)
-        words = [task.parameters for task in stage.tasks if isinstance(task, BoundTask)]
+        changes = endpoint_changes(catalog({**old, "glance": "https://images.example.net"}), moved)
+        words = [task.parameters for task in changes]
         assert {one["service"]: one["url"] for one in words} == {name: url for name, url in new.items() if name != "glance"}
         assert {one["interface"] for one in words} == {"public"}
-        assert plan_public_endpoints(catalog(new), moved=moved).parts == ()
-
-
-@pytest.mark.parametrize(
-    ("https", "had_https", "order"),
-    [
-        (True, True, ["https", "register services", "public endpoints", "horizon"]),
-        (False, True, ["register services", "public endpoints", "https", "horizon"]),
-        (False, False, ["register services", "horizon"]),
-    ],
-)
-def test_public_endpoints_always_answer(https: bool, had_https: bool, order: list[str]) -> None:
-    """HTTPS starts before the endpoints move there, and ends after they moved away."""
-    moved = moved_endpoints(site(https=https)) if had_https else ()
-    wanted = Deployment((), (), (("keystone", "identity"),), get_layout(site()), https=https, moved_endpoints=moved)
-    names = [part.name for part in _plan_stages(Survey({"c1": wanted}), horizon=True, timeout=1.0).parts]
-    assert [name for name in names if name in {"https", "register services", "public endpoints", "horizon"}] == order
+        assert endpoint_changes(catalog(new), moved) == []
 
 
 CA = authority.derive_authority(Secret(literal="the-clouds-secret"))

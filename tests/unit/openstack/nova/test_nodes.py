@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
-from nornir_stack import Chain, ConnectError, ConnectReason, Plan, RefusedError, Stage, Survey, UsageError
-from nornir_stack.tasks.openstack.nova import nodes as chains
+from nornir_stack import ConnectError, ConnectReason, RefusedError, Survey
 from nornir_stack.tasks.openstack.nova.migrate import explain_connect_error
 from nornir_stack.tasks.openstack.nova.node_rules import (
-    DISABLED_REASON_PREFIX,
     capacity_blockers,
+    controller_probe_blockers,
     describe_migrations,
     describe_rebuilds,
     drain_blockers,
+    enable_blockers,
     evacuation_blockers,
+    own_probe_blockers,
     remaining_instance_problems,
     removal_blockers,
     require_compute_nodes,
+    role_blockers,
     select_instances,
 )
 from nornir_stack.tasks.openstack.nova.node_status import (
@@ -30,9 +32,6 @@ from nornir_stack.tasks.openstack.nova.node_status import (
     free_resources,
 )
 from nornir_stack.tasks.system.services import UnitState
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 SMALL = {"VCPU": 1, "MEMORY_MB": 512}
 LARGE = {"VCPU": 4, "MEMORY_MB": 6000}
@@ -53,16 +52,6 @@ def cloud(*nodes: ComputeNode) -> ComputeNodes:
 
 def seen(*nodes: ComputeNode) -> Survey[ComputeNodes]:
     return Survey({"cloud1": cloud(*nodes)})
-
-
-def refusal(decide: Callable[..., Chain], survey: Survey[Any], **arguments: Any) -> str:
-    with pytest.raises(RefusedError) as caught:
-        decide(survey, **arguments)
-    return str(caught.value)
-
-
-def part_names(chain: Chain) -> list[str]:
-    return [part.name for part in chain.parts]
 
 
 @pytest.mark.parametrize(
@@ -94,20 +83,12 @@ def test_a_compute_node_is_described_in_one_line(found: ComputeNode, text: str) 
 # drain
 
 
-def test_a_drain_disables_the_node_and_migrates_its_instances() -> None:
-    """The plan names each instance and how it migrates."""
+def test_a_drain_describes_its_migrations() -> None:
+    """The report names each instance and how it migrates."""
     nodes = cloud(node("n1", instance("web"), instance("old", status="SHUTOFF")), node("n2"))
     assert drain_blockers(nodes, "n1") == []
     migrations = ["web will migrate from n1 (live).", "old will migrate from n1 (cold)."]
     assert describe_migrations(nodes.nodes[0]) == migrations
-    chain = chains._plan_drain(Survey({"cloud1": nodes}), node="n1")
-    assert part_names(chain) == ["disable", "migrate"]
-    assert list(chain.reasons) == migrations
-
-
-def test_a_drained_node_needs_no_changes() -> None:
-    """A drained node is disabled and has no instances."""
-    assert part_names(chains._plan_drain(seen(node("n1", enabled=False), node("n2")), node="n1")) == []
 
 
 @pytest.mark.parametrize("status", [{"enabled": False}, {"up": False}])
@@ -179,8 +160,8 @@ def test_an_unknown_node_cannot_be_drained() -> None:
 def test_a_drain_confirms_an_earlier_cold_migration() -> None:
     """Until the confirmation, the node has the instance's disk and cannot be removed."""
     found = node("n1", enabled=False, unconfirmed=(instance("old", status="VERIFY_RESIZE"),))
-    chain = chains._plan_drain(seen(found, node("n2")), node="n1")
-    assert chain.reasons == ("The cold migration of old from n1 will be confirmed.",)
+    assert drain_blockers(cloud(found, node("n2")), "n1") == []
+    assert describe_migrations(found) == ["The cold migration of old from n1 will be confirmed."]
     assert "n1 still has the disks of old" in removal_blockers(cloud(found), "n1")[0]
 
 
@@ -215,20 +196,20 @@ def test_a_node_that_is_up_cannot_be_evacuated() -> None:
 
 def test_an_evacuation_needs_the_operators_confirmation() -> None:
     """A failed switch looks the same as a dead host."""
-    message = refusal(chains._plan_evacuation, seen(DEAD, node("n2")), node="n1", fenced="", names=())
+    (message,) = evacuation_blockers(cloud(DEAD, node("n2")), "n1", fenced="", instances=DEAD.instances)
     assert message.endswith("add fenced=n1.")
 
 
 def test_a_node_that_answers_cannot_be_evacuated() -> None:
     """This machine and the controller probe the node. If the controller cannot probe it, the evacuation is refused."""
     state = UnitState("nova-compute.service", "loaded", "inactive", "dead", "enabled")
-    after_host_probe, after_controller_probe = chains._plan_after_host_probe, chains._plan_after_controller_probe
-    assert "n1 answers, so its instances may run" in refusal(after_host_probe, Survey({"n1": state}), node="n1", instances=())
+    assert "n1 answers, so its instances may run" in own_probe_blockers(Survey({"n1": state}), "n1")[0]
+    assert own_probe_blockers(Survey({}, {"n1": "no answer within 10 s"}), "n1") == []
     answer = Survey({"c1": "it refuses SSH connections"})
-    assert "n1 answers c1: it refuses SSH connections." in refusal(after_controller_probe, answer, node="n1", instances=())
-    assert "no host with the role controller" in refusal(after_controller_probe, Survey({}), node="n1", instances=())
-    unreachable: Survey[str] = Survey({}, {"c1": "timeout"})
-    assert "No answer from c1: timeout" in refusal(after_controller_probe, unreachable, node="n1", instances=())
+    assert "n1 answers c1: it refuses SSH connections." in controller_probe_blockers(answer, "n1")[0]
+    assert "no host with the role controller" in controller_probe_blockers(Survey({}), "n1")[0]
+    assert controller_probe_blockers(Survey({}, {"c1": "timeout"}), "n1") == ["No answer from c1: timeout"]
+    assert controller_probe_blockers(Survey({"c1": ""}), "n1") == []
 
 
 def test_a_refused_connection_is_an_answer() -> None:
@@ -243,21 +224,12 @@ def test_a_refused_connection_is_an_answer() -> None:
         explain_connect_error(ConnectError("c1: the login was refused", ConnectReason.FORBIDDEN), "c1")
 
 
-def test_a_dead_node_is_evacuated_after_both_probes() -> None:
-    """The approval is for exactly the listed instances. The plan warns of the loss of local data."""
-    chain = chains._plan_evacuation(seen(DEAD, node("n2")), node="n1", fenced="n1", names=())
-    (reason,) = chain.reasons
+def test_an_evacuation_warns_of_the_loss_of_local_data() -> None:
+    """The instance is rebuilt from its image."""
+    (reason,) = describe_rebuilds(DEAD, DEAD.instances)
     assert reason.startswith(
         "web (ACTIVE) will be rebuilt on another compute node than n1. WARNING: the data on its local disk"
     )
-    (plan,) = chain.parts
-    assert isinstance(plan, Plan)
-    (plan,) = plan.decide(Survey({}, {"n1": "no answer within 10 s"})).parts
-    assert isinstance(plan, Plan)
-    (stage,) = plan.decide(Survey({"c1": ""})).parts
-    assert isinstance(stage, Stage)
-    approval = stage.bound[0].parameters["approval"]
-    assert (approval.node, approval.instances) == ("n1", ("id-web",))
 
 
 def test_an_evacuation_needs_free_resources_on_other_nodes() -> None:
@@ -287,19 +259,6 @@ def test_an_instance_that_is_already_rebuilt_is_no_blocker(task_state: str) -> N
     assert describe_rebuilds(nodes.nodes[0], [web]) == ["web is already being rebuilt on another compute node."]
 
 
-def test_an_evacuated_node_needs_no_changes() -> None:
-    """An evacuated node is declared down, disabled, and has no instances."""
-    survey = seen(node("n1", up=False, forced_down=True, enabled=False), node("n2"))
-    assert part_names(chains._plan_evacuation(survey, node="n1", fenced="n1", names=())) == []
-
-
-def test_fenced_must_name_the_same_node() -> None:
-    """Another name is a typing error."""
-    for chain in (chains.evacuate_node, chains.remove_node):
-        with pytest.raises(UsageError, match="fenced=n2 must name the same compute node as node=n1"):
-            chain(node="n1", fenced="n2")
-
-
 # remove
 
 
@@ -314,63 +273,27 @@ def test_fenced_must_name_the_same_node() -> None:
 )
 def test_records_of_a_node_in_use_stay(found: ComputeNode, fenced: bool, message: str) -> None:
     """Nova could not manage an instance whose service has no record."""
-    assert message in refusal(chains._plan_removal, seen(found), node="n1", fenced=fenced)
+    assert message in removal_blockers(cloud(found), "n1", fenced=fenced)[0]
 
 
 def test_a_node_with_another_name_in_nova_is_not_removed() -> None:
     """Otherwise its services would stop while it has instances."""
-    message = refusal(chains._plan_removal, seen(node("n1.example.org", instance("web"))), node="n1", fenced=False)
+    (message,) = removal_blockers(cloud(node("n1.example.org", instance("web"))), "n1")
     assert message.startswith("n1: Nova calls this compute node n1.example.org")
 
 
-def test_services_stop_before_their_records_are_deleted() -> None:
-    """Otherwise they would register again. A host without power has no running services."""
-    survey = seen(node("n1", enabled=False, up=False))
-    assert part_names(chains._plan_removal(survey, node="n1", fenced=False)) == ["stop services", "delete records"]
-    assert part_names(chains._plan_removal(survey, node="n1", fenced=True)) == ["delete records"]
-
-
-# add and replace
-
-
-def test_an_evacuated_node_restarts_nova_compute_when_it_returns() -> None:
-    """The restart deletes the node's copies of the evacuated instances. After a drain there are no copies."""
-    reason = f"{DISABLED_REASON_PREFIX}dead"
-    evacuated = seen(node("n1", up=False, forced_down=True, enabled=False, disabled_reason=reason))
-    assert "restart nova-compute" in part_names(chains._plan_add(evacuated, node="n1"))
-    drained = seen(node("n1", enabled=False, disabled_reason=reason))
-    assert "restart nova-compute" not in part_names(chains._plan_add(drained, node="n1"))
+# add
 
 
 def test_a_node_that_an_operator_disabled_stays_disabled() -> None:
     """The message has the operator's reason."""
-    survey = seen(node("n1", enabled=False, disabled_reason="fan broken"))
-    assert "an operator disabled this compute node (fan broken)" in refusal(chains._plan_add, survey, node="n1")
+    (blocker,) = enable_blockers(node("n1", enabled=False, disabled_reason="fan broken"))
+    assert "an operator disabled this compute node (fan broken)" in blocker
 
 
 def test_only_hosts_with_the_role_compute_are_added() -> None:
     """The message lists them."""
-    assert refusal(chains._plan_add, seen(), node="c1") == (
-        "c1 does not have the role compute. Hosts with this role: n1, n2, n3."
-    )
-
-
-def test_a_replacement_adds_a_node_and_removes_another() -> None:
-    """A node cannot replace itself."""
-    with pytest.raises(UsageError, match="n1 cannot replace itself"):
-        chains.replace_node(old="n1", new="n1")
-    with pytest.raises(UsageError, match="fenced=n2 must name the same compute node as old=n1"):
-        chains.replace_node(old="n1", new="n2", fenced="n2")
-    assert part_names(chains.replace_node(old="n1", new="n2")) == ["nova.add_node", "leave", "nova.remove_node"]
-
-
-def test_a_replaced_node_is_drained_or_evacuated_once() -> None:
-    """A second run finds that the node has been removed."""
-    running = seen(node("n1", instance("web")), node("n2"))
-    assert part_names(chains._plan_leave(running, node="n1", fenced="")) == ["disable", "migrate"]
-    assert part_names(chains._plan_leave(seen(DEAD, node("n2")), node="n1", fenced="n1")) == ["probe from this machine"]
-    removed = chains._plan_leave(seen(node("n2")), node="n1", fenced="")
-    assert (part_names(removed), removed.reasons) == ([], ("n1: Nova does not know this compute node. It knows: n2.",))
+    assert role_blockers(cloud(), "c1") == ["c1 does not have the role compute. Hosts with this role: n1, n2, n3."]
 
 
 def test_a_cloud_that_does_not_answer_is_refused() -> None:

@@ -89,7 +89,9 @@ def test_a_drain_disables_the_node_before_it_moves_its_instances(site: Site, clo
     cloud.state.boot("web", "n1")
     cloud.state.boot("old", "n1", "SHUTOFF")
     leave_unconfirmed(cloud, "migration")
-    assert site.run(drain_node(node="n1")).ok
+    report = site.run(drain_node(node="n1"))
+    assert report.ok
+    assert "web will migrate from n1 (live)." in report.stage("compute nodes").decided
     assert site.changes == [
         "cloud1: disable n1",
         "cloud1: migrate web from n1 (live)",
@@ -182,7 +184,10 @@ def test_a_dead_node_is_fenced_in_nova_before_its_instances_are_rebuilt(site: Si
     cloud.state.boot("web", "n1")
     cloud.state.boot("db", "n1")
     cut_power(site, cloud)
-    assert site.run(evacuate_node(node="n1", fenced="n1", instances=["web"])).ok
+    report = site.run(evacuate_node(node="n1", fenced="n1", instances=["web"]))
+    assert report.ok
+    (reason,) = report.stage("compute nodes").decided
+    assert reason.startswith("web (ACTIVE) will be rebuilt")
     assert site.changes == [*FENCE, "cloud1: rebuild web on another compute node than n1"]
     assert cloud.places == {"other": "ACTIVE on n2", "web": "ACTIVE on n2", "db": "ACTIVE on n1"}
     assert site.run(EVACUATE).ok
@@ -261,6 +266,7 @@ def test_a_controller_that_fails_during_its_probe_proves_nothing(site: Site, clo
     ("roles", "chain", "reason"),
     [
         ({}, evacuate_node(node="n1"), "add fenced=n1"),
+        ({}, evacuate_node(node="n9", fenced="n9", instances=["wbe"]), "Nova does not know this compute node"),
         ({}, evacuate_node(node="n1", fenced="n1", instances=["wbe"]), "Unknown instance: wbe"),
         ({"controller": [], "storage": ["c1"]}, EVACUATE, "no host with the role controller"),
         ({"cloud": ["cloud1", "cloud2"]}, EVACUATE, "2 hosts with the role cloud"),
@@ -285,10 +291,12 @@ def test_an_evacuation_needs_a_complete_request(
         (replace_node, {"old": "n1", "new": "n1"}, "cannot replace itself"),
     ],
 )
-def test_contradicting_names_are_refused(command: Callable[..., Chain], arguments: dict[str, str], reason: str) -> None:
+def test_contradicting_names_are_refused(
+    site: Site, command: Callable[..., Chain], arguments: dict[str, str], reason: str
+) -> None:
     """The operator may have cut the power of the wrong host."""
     with pytest.raises(UsageError, match=reason):
-        command(**arguments)
+        site.run(command(**arguments))
 
 
 def test_a_removal_stops_the_services_and_deletes_only_the_records_of_its_node(site: Site, cloud: ComputeCloud) -> None:
@@ -474,3 +482,4 @@ def test_a_replacement_adds_then_moves_then_removes(site: Site, cloud: ComputeCl
     assert changes == ["cloud1: enable n2", *moves, *DELETE_RECORDS]
     report = site.run(chain)
     assert (report.ok, report.changed) == (True, ())
+    assert report.stage("compute nodes").decided == ("n1: Nova does not know this compute node. It knows: n2.",)

@@ -13,7 +13,6 @@ import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.openstack.deploy import Deployment, _plan_stages
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.swift import rings as swift_rings
 from nornir_stack.tasks.openstack.swift.rings import (
@@ -21,9 +20,9 @@ from nornir_stack.tasks.openstack.swift.rings import (
     Ring,
     RingState,
     SwiftLayout,
+    foreign_ring_blockers,
     get_layout,
     parse_rings,
-    plan_rings,
     ring_mismatches,
 )
 from nornir_stack.tasks.openstack.swift.storage import rsync_modules
@@ -58,9 +57,6 @@ def test_a_storage_node_without_devices() -> None:
     both = inventory(TWO)
     both.hosts["st2"].data = {"swift": {"devices": [], "replicas": 3}}
     assert get_layout(both) == SwiftLayout(((1, "10.0.0.14", "d1"),), 1, ("st1",))
-    parts = _plan_stages(Survey({"c1": Deployment((), (), (), get_layout(both))}), horizon=False, timeout=1.0).parts
-    swift = [part for part in parts if part.name in {"prepare storage", "rings", "object storage"}]
-    assert [str(part.hosts) for part in swift] == ["st1"] * 3  # type: ignore[union-attr]
 
 
 def test_the_first_proxy_is_the_endpoint() -> None:
@@ -84,16 +80,6 @@ def test_a_rings_devices_are_read_from_its_file() -> None:
     assert parse_rings("") == RingState({})
     with pytest.raises(RefusedError, match="does not have version 1"):
         parse_rings(f"account abc {base64.b64encode(b'R2NG').decode()}\n")
-
-
-def test_missing_rings_are_created() -> None:
-    """Hosts without rings get them, also after an interrupted run."""
-    for have, lacking in (({}, "st1,st2"), (ring(), "st2")):
-        seen = Survey({"st1": RingState(have, "w"), "st2": RingState({}, "w")})
-        (stage,) = plan_rings(seen, wanted=WANTED).parts
-        assert str(stage.hosts) == lacking  # type: ignore[union-attr]
-        assert stage.tasks[0].parameters == {"known": dict.fromkeys(have, "aa")}  # type: ignore[union-attr]
-    assert plan_rings(Survey({"st1": RingState(ring(), "w"), "st2": RingState(ring(), "w")}), wanted=WANTED).parts == ()
 
 
 @pytest.mark.parametrize(
@@ -129,23 +115,23 @@ def test_a_ring_must_equal_those_of_other_hosts(there: tuple[str, ...], known: s
 def test_rings_with_other_devices_stay() -> None:
     """Manually changed rings stay. A new host without rings then needs copies of them."""
     more = ring(object=frozenset({"10.0.0.14:6200/d9"}))
-    assert plan_rings(Survey({"st1": RingState(more), "st2": RingState(more)}), wanted=WANTED).parts == ()
-    with pytest.raises(
-        RefusedError,
-        match=r"ring of object on st1 has the devices 10\.0\.0\.14:6200/d9, but .* copy its builders and rings to st2",
-    ):
-        plan_rings(Survey({"st1": RingState(more), "st2": RingState({})}), wanted=WANTED)
+    assert foreign_ring_blockers({"st1": RingState(more), "st2": RingState(more)}, WANTED) == []
+    assert foreign_ring_blockers({"st1": RingState(ring()), "st2": RingState({})}, WANTED) == []
+    (blocker,) = foreign_ring_blockers({"st1": RingState(more), "st2": RingState({})}, WANTED)
+    assert blocker.startswith("The ring of object on st1 has the devices 10.0.0.14:6200/d9, but")
+    assert blocker.endswith("copy its builders and rings to st2.")
 
 
 def test_rings_that_differ_are_refused() -> None:
     """Different rings or hash values are refused, and so is an unreachable host."""
-    with pytest.raises(RefusedError, match=r"rings of account differ \(st1 aa, st2 bb\).*rings of object differ"):
-        plan_rings(Survey({"st1": RingState(ring()), "st2": RingState(ring("bb"))}), wanted=WANTED)
+    problems = ring_mismatches(Survey({"st1": RingState(ring()), "st2": RingState(ring("bb"))}))
+    assert [problem.partition(".")[0] for problem in problems] == [
+        f"The rings of {kind} differ (st1 aa, st2 bb)" for kind in SERVERS
+    ]
     assert ring_mismatches(Survey({"st1": RingState(ring(), "w"), "st2": RingState(ring(), "v")})) == [
         "swift_hash_path_suffix or swift_hash_path_prefix differs between st1, st2. Set the same values."
     ]
-    with pytest.raises(RefusedError, match=r"No answer from st2: unreachable"):
-        plan_rings(Survey({"st1": RingState(ring())}, {"st2": "unreachable"}), wanted=WANTED)
+    assert ring_mismatches(Survey({"st1": RingState(ring())}, {"st2": "unreachable"})) == ["No answer from st2: unreachable"]
 
 
 def test_rsync_accepts_only_storage_nodes() -> None:
