@@ -14,6 +14,8 @@ from .chain import Stage as Stage
 from .chain import bind as bind
 from .chain import chain as chain
 from .chain import interrupts_host as interrupts_host
+from .cluster import Cluster as Cluster
+from .cluster import MemberState as MemberState
 from .commands import Command as Command
 from .commands import Output as Output
 from .commands import command as command
@@ -45,6 +47,7 @@ from .errors import RolledBackError as RolledBackError
 from .errors import SecretError as SecretError
 from .errors import StoppedError as StoppedError
 from .errors import TimedOutError as TimedOutError
+from .errors import UnwatchedError as UnwatchedError
 from .errors import UsageError as UsageError
 from .execution.run import Run as Run
 from .execution.threads import survey as survey
@@ -66,5 +69,6 @@ from .selection import hosts as hosts
 from .selection import role as role
 from .selection import shell_hosts as shell_hosts
 from .settings import settings_of as settings_of
+from .watching import only_reads as only_reads
 
 def open(path: str | pathlib.Path = "inventory") -> nornir.core.Nornir: ...

@@ -8,6 +8,7 @@ from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlias, TypeVar
 
 from nornir_stack.errors import UsageError
+from nornir_stack.node import Node
 from nornir_stack.results import function_name
 from nornir_stack.selection import require_selector
 
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from nornir.core import Nornir
+    from nornir.core.task import Task
 
     from nornir_stack.execution.events import Listener
     from nornir_stack.execution.run import Run
@@ -23,7 +25,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 P = ParamSpec("P")
-Function = TypeVar("Function", bound="Callable[..., Any]")
 Serial: TypeAlias = "int | str | Sequence[int | str] | None"
 
 # Nornir's `run()` has these parameters, so they never reach a task.
@@ -106,14 +107,21 @@ def _require_size(where: str, text: str) -> None:
         raise UsageError(f"{where}: {error}") from None
 
 
-def interrupts_host(function: Function) -> Function:
-    """Mark a task that can cut off or restart its host. Hosts of one role then run it one after the other.
+def interrupts_host(function: Callable[Concatenate[Task, P], T]) -> Callable[Concatenate[Task, P], T]:
+    """Make a task that can cut off or restart its host wait for its turn (`Node.wait_for_turn`) before it begins.
 
-    This holds in every chain, and also for a task that runs alone. Before each host, the guards of its roles are asked: for example,
-    all other members of its Galera cluster must be Synced.
+    Hosts that share a group then run it one after the other, in a chain, under `nr.run` and as a subtask. Before each host, the guards
+    of its roles are asked: for example, all other members of its Galera cluster must be Synced. A stage with such a task also runs
+    its checks around each turn.
     """
-    function.__dict__["interrupts_host"] = True
-    return function
+
+    @wraps(function)
+    def in_turn(task: Task, /, *positional: P.args, **named: P.kwargs) -> T:
+        Node(task).wait_for_turn()
+        return function(task, *positional, **named)
+
+    in_turn.__dict__["interrupts_host"] = True
+    return in_turn
 
 
 def to_bound_task(task: Callable[..., Any] | BoundTask) -> BoundTask:
@@ -266,7 +274,7 @@ class Chain:
         """Run the chain on an inventory. A notebook shows the progress, and at the end the report.
 
         Args:
-            nr: The whole inventory. Filtered copies are refused.
+            nr: The inventory. A copy from `nr.filter` works like `limit`.
             dry_run: Read the hosts and report the changes, but do not make them. Nornir's own `dry_run` also counts.
             limit: Change only these hosts, such as `db,lb1`. All hosts are still read.
             wait: Seconds to wait for the lock of another run.

@@ -19,9 +19,10 @@ from nornir.core.state import GlobalState
 
 from nornir_stack.errors import CancelledError, DryRunUnknownError, RefusedError, TimedOutError
 from nornir_stack.redaction import redact_fields
+from nornir_stack.watching import require_watched, watched
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable, Sequence
+    from collections.abc import Callable, Hashable, Iterable, Sequence
 
     from nornir.core.task import Task
 
@@ -52,9 +53,14 @@ class Change:
         redact_fields(self, "description", "diff")
 
 
+def join_diffs(changes: Iterable[Change]) -> str:
+    """Return the diffs of changes as one text."""
+    return "\n".join(change.diff.rstrip("\n") for change in changes if change.diff)
+
+
 @dataclass
 class ChangeLog:
-    """The changes of one call of a task on one host, in order."""
+    """The changes of one call of a task on one host, and of its subtasks, in order."""
 
     changes: list[Change] = field(default_factory=list)
 
@@ -69,6 +75,9 @@ class Deadline:
         aborted: Set when the run is aborted.
         read_only: Refuse changes.
         on_change: Called before each change.
+
+    Attributes:
+        lock: Called before a real change. It raises if another run has the host. A chain has locked its hosts already.
     """
 
     def __init__(
@@ -82,6 +91,7 @@ class Deadline:
         self.deadline = deadline
         self.read_only = read_only
         self.on_change = on_change
+        self.lock: Callable[[], None] = lambda: None
         self._aborted = aborted or _NEVER
         self._is_closed = False
         self._earlier: list[Deadline] = []
@@ -228,7 +238,14 @@ def deadline_of(task: Task) -> Deadline:
 
 
 def change_log_of(task: Task) -> ChangeLog:
-    """Return the log of a call of a task. If a task function calls another one directly, both write to the same log."""
+    """Return the log of a call of a task. Its subtasks write to the same log, whether it calls them directly or by `task.run`."""
+    while task not in _change_logs and task.parent_task is not None:
+        task = task.parent_task
+    return _change_logs.setdefault(task, ChangeLog())
+
+
+def start_change_log(task: Task) -> ChangeLog:
+    """Give a subtask a log apart from that of its parent."""
     return _change_logs.setdefault(task, ChangeLog())
 
 
@@ -236,6 +253,8 @@ def overlay_of(task: Task) -> dict[str, FileState | None]:
     """Return the files and folders that a dry run would have changed on the host: path to state, None if absent."""
     if isinstance(task.nornir.data, RunState):
         return task.nornir.data.overlays.setdefault(task.host.name, {})
+    while task.parent_task is not None:
+        task = task.parent_task
     return _overlays.setdefault(task, {})
 
 
@@ -279,6 +298,11 @@ class ChangeGate:
         """Raise CancelledError or TimedOutError if `what` may not start."""
         self._deadline.check(what)
 
+    def require_watched(self, what: str) -> None:
+        """Raise UnwatchedError if a dry run or survey uses a connection outside of `read` and `change`."""
+        if self.dry_run or self._deadline.read_only:
+            require_watched(self._host, what)
+
     def checked(self, handle: H, what: str) -> H:
         """Return a connection if `what` may still start. Opening the connection may have taken long."""
         self._deadline.check(what)
@@ -300,7 +324,8 @@ class ChangeGate:
         self._deadline.check(what)
         if self.pending and not ignore_pending:
             raise DryRunUnknownError(what, self.pending.description)
-        found = send()
+        with watched():
+            found = send()
         self._deadline.check_finished(what)
         return found
 
@@ -353,6 +378,7 @@ class ChangeGate:
             raise RefusedError(f"A read-only task tried to change the host: {what}")
         self._deadline.check(what)
         if not self.dry_run:
+            self._deadline.lock()
             connect()
             self._deadline.check(what)
         PLACE.set(Place())

@@ -47,6 +47,10 @@ class SecretError(UsageError):
     """A secret cannot be read, or is used in a place where others can read it, such as `argv`."""
 
 
+class UnwatchedError(UsageError):
+    """A task of a dry run or survey wanted a connection through which it could change the host unnoticed."""
+
+
 class RefusedError(NornirStackError):
     """A task will not act, and the operator must decide. The message has the reason and the remedy.
 

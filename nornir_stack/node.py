@@ -6,17 +6,20 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
-from nornir_stack.changes import ChangeGate, RunState, overlay_of
+from nornir_stack.changes import ChangeGate, RunState, join_diffs, overlay_of
 from nornir_stack.command_log import send_logged
 from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
 from nornir_stack.errors import DryRunUnknownError, RefusedError, UsageError
+from nornir_stack.peers import require_no_peers
 from nornir_stack.remote_files import files, ini
 from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
 from nornir_stack.secret import Secret, reveal
+from nornir_stack.unfiltered import unfiltered
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Callable, Collection, Mapping
 
     from nornir.core.task import Task
@@ -38,6 +41,39 @@ class PendingOutput(Output):
         if name in {"exit_code", "out", "err", "stdout", "stderr", "text", "lines", "ok"}:
             raise DryRunUnknownError("The output", object.__getattribute__(self, "command").line)
         return object.__getattribute__(self, name)
+
+
+class WatchedShell:
+    """The shell of a host. In a dry run or survey, it sends something only within `node.gate.read`, or for `only_reads`."""
+
+    def __init__(self, shell: ShellConnection, gate: ChangeGate) -> None:
+        self._shell = shell
+        self._gate = gate
+
+    @property
+    def alive(self) -> bool:
+        """False after the connection was lost."""
+        return self._shell.alive
+
+    @property
+    def facts(self) -> dict[str, object]:
+        """What `Node.cached` keeps."""
+        return self._shell.facts
+
+    @property
+    def locks(self) -> dict[str, str]:
+        """The lock that this connection has: path to owner."""
+        return self._shell.locks
+
+    def run(self, command: Command, *, timeout: float | None = None) -> Output:
+        """Run a command as a part of a larger change. It is not in the report, and any exit code is accepted."""
+        self._gate.require_watched("node.connection.run")
+        return self._shell.run(command, timeout=timeout)
+
+    def open_socket(self, target: str | tuple[str, int]) -> socket.socket:
+        """Connect to a Unix socket (a path) or a TCP port (host, port) from the host. Raise ConnectError if nothing listens."""
+        self._gate.require_watched("node.connection.open_socket")
+        return self._shell.open_socket(target)
 
 
 class Node:
@@ -71,8 +107,11 @@ class Node:
         return self.gate.dry_run
 
     @property
-    def connection(self) -> ShellConnection:
-        """The shell of the host. It is opened on first use, and all tasks share it."""
+    def connection(self) -> WatchedShell:
+        """The shell of the host, for sockets. It is opened on first use, and all tasks share it."""
+        return WatchedShell(self._shell(), self.gate)
+
+    def _shell(self) -> ShellConnection:
         return get_shell(self.host, self.task.nornir.config)
 
     # Commands
@@ -147,17 +186,22 @@ class Node:
     def wait_for_turn(self, *, active_since: float = 0.0) -> None:
         """Wait until this host may stop or restart a running service. Call this before the change.
 
-        Hosts of one role then do so one after the other, and the guards of the role are asked before each (`interrupts_host`). All
+        Hosts that share a group then do so one after the other, and the guards of their roles are asked before each. All
         other work stays parallel. A service that started during this stage has no clients yet, so it does not wait.
 
         Args:
             active_since: When the service started, in seconds after boot.
 
         Raises:
-            RefusedError: A guard found a problem, or an earlier host failed.
+            RefusedError: A guard found a problem, an earlier host failed, or the runner of `nr.run` cannot give turns.
         """
         state = self.task.nornir.data
-        turns = state.turns if isinstance(state, RunState) and not self.dry_run else None
+        if self.dry_run:
+            return
+        if not isinstance(state, RunState):
+            require_no_peers(self.host, unfiltered(self.task.nornir).inventory)
+            return
+        turns = state.turns
         if turns is None:
             return
         if active_since:
@@ -180,14 +224,14 @@ class Node:
         return self.gate.change(
             description or wanted.line,
             lambda: self._run(wanted, timeout),
-            connect=lambda: self.connection,
+            connect=self._shell,
             diff=diff,
             idempotent=idempotent,
             path=path,
         )
 
     def _run(self, wanted: Command, timeout: float, describe: Callable[[Output], list[str]] | None = None) -> Output:
-        shell = self.connection  # first, since the deadline may pass while the connection opens
+        shell = self._shell()  # first, since the deadline may pass while the connection opens
         return send_logged(
             self.name,
             wanted.line,
@@ -450,7 +494,7 @@ class Node:
 
     def cached(self, key: str, read: Callable[[], T]) -> T:
         """Return a fact that cannot change while the system runs. It is read once for each connection."""
-        facts = self.connection.facts
+        facts = self._shell().facts
         if key not in facts:
             facts[key] = read()
         return cast("T", facts[key])
@@ -474,8 +518,7 @@ class Node:
                 value = value()
             except DryRunUnknownError as why:
                 value, unknown = None, str(why)
-        diff = "\n".join(change.diff.rstrip("\n") for change in changes if change.diff)
-        return Result(self.host, value, changed=bool(changes), diff=diff, unknown=unknown)
+        return Result(self.host, value, changed=bool(changes), diff=join_diffs(changes), unknown=unknown)
 
     def skipped(self, why: str) -> Result[None]:
         """Return the result of a task that has nothing to do on this host."""

@@ -115,6 +115,7 @@ class TaskReport:
         changes: What the task changed, or in a dry run would change.
         reason: Why the task was skipped, or why its result is unknown.
         remedy: The chain that solves the error, if there is one.
+        is_unexpected: The error is not one that the library raises for the state of a host. No pending change can explain it.
     """
 
     task: str
@@ -130,6 +131,7 @@ class TaskReport:
     duration: float = 0.0
     function: str = ""
     remedy: str = ""
+    is_unexpected: bool = False
 
     def __post_init__(self) -> None:
         redact_fields(self, "diff", "error", "reason", "changes")
@@ -155,6 +157,10 @@ class HostReport:
     def error(self) -> str:
         return next((task.error for task in self.tasks if task.error), "")
 
+    @property
+    def has_unexpected_error(self) -> bool:
+        return any(task.is_unexpected for task in self.tasks)
+
 
 @dataclass(frozen=True)
 class StageReport:
@@ -165,7 +171,7 @@ class StageReport:
         kind: `stage` or `plan`.
         problems: What a check or a decision found.
         assumptions: What a dry run had to assume.
-        decided: The reasons that a plan gave for its decision.
+        decided: The reasons for a decision, or why the hosts of a stage took turns.
         warnings: What a plan found that an operator should fix.
         remedy: The chain that solves the problems, if there is one.
     """

@@ -56,7 +56,7 @@ class Selector:
         if missing := [name for name in getattr(inventory.groups, "declared", ()) if name not in inventory.hosts]:
             raise UsageError(
                 f"This Nornir object was filtered and does not have {', '.join(missing)}."
-                " Use the whole inventory, and limit= (or --limit) for the hosts to change."
+                " Run the task in a chain, or with the runner 'stack', which nornir_stack.open() chooses."
             )
         for name in sorted(self.names - set(inventory.hosts)):
             raise UsageError(f"Unknown host '{name}'{did_you_mean(name, inventory.hosts)}")
@@ -109,9 +109,9 @@ shell_hosts = Selector("hosts with a shell", has_shell)
 
 
 class DeclaredGroups(Groups):
-    """The groups of an inventory, with the names of all declared hosts. All filtered copies of the inventory share them."""
+    """The groups of an inventory, with all declared hosts by name. All filtered copies of the inventory share them."""
 
-    declared: tuple[str, ...] = ()
+    declared: dict[str, Host]
 
 
 def parse_selection(text: str, inventory: Inventory) -> Selector:

@@ -15,6 +15,7 @@ from nornir_stack.changes import PLACE
 from nornir_stack.connections.routes import find_jump_host
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError
 from nornir_stack.selection import has_shell
+from nornir_stack.watching import WatchedConnections, watched
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -210,6 +211,18 @@ def login_parameters(host: Host, name: str) -> dict[str, Any]:
     return {**found, "extras": {key: value for key, value in extras.items() if value is not None}}
 
 
+def watch_connections(host: Host) -> None:
+    """Let a host refuse its connections to tasks that bypass the gate in a dry run or survey. See `watching`."""
+    if isinstance(host.connections, WatchedConnections):
+        return
+    connections = WatchedConnections(host.connections)
+    connections.host = host.name
+    for state in connections.values():
+        if isinstance(state, _State):
+            state.connections = connections
+    host.connections = connections
+
+
 def _state(host: Host, name: str) -> _State:
     key = f"{name} state"
     return cast("_State", host.connections.setdefault(key, cast("Any", _State(key, host.connections))))
@@ -221,7 +234,8 @@ def _shell_name(host: Host) -> str:
 
 def _open_connection(host: Host, name: str) -> Any:
     """Return the connection if one was opened, also if it was lost since."""
-    plugin = host.connections.get(name)
+    with watched():  # the callers pass the gate, or send nothing
+        plugin = host.connections.get(name)
     return None if plugin is None else plugin.connection
 
 

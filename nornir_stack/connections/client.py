@@ -45,6 +45,7 @@ class Client(Generic[C]):
     @property
     def connection(self) -> C:
         """The open connection. Use it only within a function that `read` or `change` of a client calls."""
+        self._gate.require_watched(f"{type(self).__name__}.connection")
         return self._connect(self._host, self._config)
 
     def _connect(self, host: Host, config: Config) -> C:

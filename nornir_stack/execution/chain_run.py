@@ -13,13 +13,21 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack.chain import Chain, Check, FunctionChain, Plan, Stage, batches
 from nornir_stack.changes import Deadline, RunState
 from nornir_stack.errors import CancelledError, LockedError, RefusedError, UsageError
-from nornir_stack.execution.host_tasks import HostProgress, HostTasks, downgrade_dry_run_failures, format_error, remedy_of
-from nornir_stack.execution.peers import guard_checks, separate_peers
+from nornir_stack.execution.guards import guard_checks
+from nornir_stack.execution.host_tasks import (
+    HostProgress,
+    HostTasks,
+    downgrade_dry_run_failures,
+    format_error,
+    is_unexpected,
+    remedy_of,
+)
 from nornir_stack.execution.placement import placement_of
 from nornir_stack.execution.processors import isolate_errors
 from nornir_stack.execution.run import Run
 from nornir_stack.execution.threads import HostRunner
 from nornir_stack.execution.turns import Turns
+from nornir_stack.peers import explain_turns, separate_peers
 from nornir_stack.redaction import escape_controls
 from nornir_stack.results import HostReport, StageReport, Status, worst_status
 
@@ -49,6 +57,10 @@ def _selectors_of(part: Stage | Plan[Any] | Chain) -> list[Selector]:
         return [part.hosts]
     checks = [check for check in (part.before, part.after) if check]
     return [part.hosts, *(check.hosts for check in checks)]
+
+
+def _has_unexpected_error(hosts: Iterable[HostReport]) -> bool:
+    return any(host.has_unexpected_error for host in hosts)
 
 
 @dataclass(frozen=True)
@@ -327,7 +339,7 @@ class ChainRun:
             if decision.is_uncertain:
                 assumption = "The pending changes do not alter the state on which this decision depends."
                 report = replace(report, assumptions=(assumption,))
-        elif decision.is_uncertain and isinstance(error, RefusedError):
+        elif decision.is_uncertain and isinstance(error, RefusedError) and not _has_unexpected_error(decision.hosts):
             assumption = f"The decision may change. With the current state it is: {error}"
             report = replace(report, status=Status.UNKNOWN, assumptions=(assumption,), remedy=remedy_of(error))
         else:
@@ -364,7 +376,9 @@ class ChainRun:
         assumptions: list[str] = []
         failures = 0
         parts = batches(acting, stage.serial)
+        reasons: list[str] = []
         if stage.interrupts_hosts:
+            reasons += [reason for batch in parts for reason in explain_turns(batch, self.nr.inventory)]
             parts = [part for batch in parts for part in separate_peers(batch, self.nr.inventory)]
         for batch in parts:
             if problems or (self._is_stopping and not stage.always):
@@ -377,7 +391,7 @@ class ChainRun:
             if problems:
                 reports |= {name: HostReport(name, Status.NOT_REACHED, problems[0]) for name in batch}
                 continue
-            done = self._run_batch(stage, path, batch)
+            done = self._run_batch(stage, path, batch, reasons)
             reports |= done
             lost = {name: report for name, report in done.items() if report.status.is_failure}
             failures += len(lost)
@@ -403,6 +417,7 @@ class ChainRun:
             hosts=ordered,
             problems=problems,
             assumptions=tuple(assumptions),
+            decided=tuple(reasons),
             started=started,
             duration=time.monotonic() - clock,
         )
@@ -416,7 +431,8 @@ class ChainRun:
             return f"the run is limited to {self.limit}"
         return ""
 
-    def _run_batch(self, stage: Stage, path: str, batch: tuple[str, ...]) -> dict[str, HostReport]:
+    def _run_batch(self, stage: Stage, path: str, batch: tuple[str, ...], reasons: list[str]) -> dict[str, HostReport]:
+        """Run the tasks on hosts. Add to `reasons` why they took turns."""
         self.emit("batch", path, hosts=batch)
         progress = {name: HostProgress(name) for name in batch}
         stoppable = not self.uninterruptible and not stage.always
@@ -427,11 +443,13 @@ class ChainRun:
             return Deadline(deadline=end, aborted=self.state.aborted)
 
         # If the stage interrupts hosts anyway, its batches have no peers, and the guards were asked.
-        self.state.turns = None if stage.interrupts_hosts else Turns(partial(self._give_turns, stage, path, progress))
+        turns = Turns(partial(self._give_stage_turns, stage, path, progress))
+        self.state.turns = None if stage.interrupts_hosts else turns
         try:
             answers = self.runner.run(work.run, batch, start_deadline, self.processors)
         finally:
             self.state.turns = None
+        reasons += explain_turns([name for name in batch if name in turns.asked], self.nr.inventory)
         found = {}
         for name in batch:
             failure = answers[name][0].exception if name in answers and answers[name].failed else None
@@ -443,17 +461,24 @@ class ChainRun:
             self.hosts_to_change |= {name for name, report in found.items() if report.changed}
         return found
 
-    def _give_turns(self, stage: Stage, path: str, progress: dict[str, HostProgress], turns: Turns) -> None:
-        """Let the next hosts stop a service, or none if an earlier one failed or a guard finds a problem."""
-        batch = next(iter(separate_peers([name for name in progress if name in turns.waiting], self.nr.inventory)), ())
-        # All admitted hosts have ended. One with a current task was abandoned.
-        ended = {name: one for name, one in progress.items() if name in turns.admitted}
-        failed = [name for name, one in ended.items() if one.current or one.report(None).status.is_failure]
-        if self._is_stopping and not stage.always:
-            turns.refuse_all(_INTERRUPTED, CancelledError)
-        elif stage.background:
+    def _give_stage_turns(self, stage: Stage, path: str, progress: dict[str, HostProgress], turns: Turns) -> None:
+        if stage.background:
             turns.refuse_all("a background stage must not do this")
-        elif len(failed) > stage.max_failures:
+            return
+        # All admitted hosts have ended. One with a current task was abandoned.
+        ended = [host for name, host in progress.items() if name in turns.admitted]
+        failed = [host.host for host in ended if host.current or host.report(None).status.is_failure]
+        if len(failed) <= stage.max_failures:
+            failed = []
+        self.give_turns(turns, path, list(progress), failed=failed, is_stopping=self._is_stopping and not stage.always)
+
+    def give_turns(self, turns: Turns, path: str, hosts: Sequence[str], *, failed: Sequence[str], is_stopping: bool) -> None:
+        """Let the next of these hosts stop a service, or none if an earlier one `failed` or a guard finds a problem."""
+        waiting = [name for name in hosts if name in turns.waiting]
+        batch = next(iter(separate_peers(waiting, self.nr.inventory)), ())
+        if is_stopping:
+            turns.refuse_all(_INTERRUPTED, CancelledError)
+        elif failed:
             turns.refuse_all(f"{failed[0]} failed after its service was stopped or restarted")
         elif problems := self._ask_guards(path, batch, is_first=not turns.admitted):
             turns.refuse_all(problems[0])
@@ -486,7 +511,7 @@ class ChainRun:
         reported: tuple[str, ...] = ()
         end, pause = time.monotonic() + check.timeout, _MIN_PAUSE
         while True:
-            problems = self._run_check(check)
+            problems, is_certain = self._run_check(check)
             if not problems or self.state.dry_run or time.monotonic() > end or self._is_stopping:
                 break
             if problems != reported:
@@ -494,15 +519,16 @@ class ChainRun:
             reported = problems
             self.state.aborted.wait(pause)
             pause = min(pause * 1.5, _MAX_PAUSE)
-        if problems and self.hosts_to_change:
+        if problems and self.hosts_to_change and not is_certain:
             assumptions += [f"The pending changes solve this problem: {problem}" for problem in problems]
             problems = ()
         self.emit("check", path, ok=not problems, problems=problems)
         return problems
 
-    def _run_check(self, check: Check[Any]) -> tuple[str, ...]:
+    def _run_check(self, check: Check[Any]) -> tuple[tuple[str, ...], bool]:
+        """Return the problems, and whether an unexpected error caused them. Pending changes would not solve that."""
         try:
-            survey, _ = self.runner.observe(check.observe, check.hosts)
-            return tuple(check.find_problems(survey))
+            survey, hosts = self.runner.observe(check.observe, check.hosts)
+            return tuple(check.find_problems(survey)), _has_unexpected_error(hosts)
         except Exception as error:  # noqa: BLE001  a bug in a check counts as a problem
-            return (format_error(error),)
+            return (format_error(error),), is_unexpected(error)

@@ -21,6 +21,7 @@ from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.execution.threads import HostRunner
 from nornir_stack.results import Report, unreached_hosts
 from nornir_stack.selection import Selector, parse_selection
+from nornir_stack.unfiltered import filter_of, unfiltered
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -44,9 +45,13 @@ def execute(
 ) -> Report:
     """Run a chain, as `Chain.run` describes."""
     dry_run = dry_run or nr.data.dry_run
+    filtered = filter_of(nr)
+    nr = unfiltered(nr)
     wanted = selected_hosts(chain, nr)
     require_installed(chain, nr.inventory)
     only = parse_selection(limit, nr.inventory) if isinstance(limit, str) else limit
+    if filtered:
+        only = only & filtered if only else filtered
     state = RunState(dry_run=dry_run, task_timeout=timeout)
     inventory = str(nr.config.inventory.options.get("path", ""))
     record = new_run(chain.name, dry_run=dry_run, job=job, inventory=inventory)

@@ -9,7 +9,16 @@ from typing import TYPE_CHECKING, Any
 
 from nornir.core.exceptions import NornirSubTaskError
 
-from nornir_stack.changes import Change, ChangeLog, RunState, change_log_of, deadline_of, set_deadline
+from nornir_stack.changes import (
+    Change,
+    ChangeLog,
+    RunState,
+    change_log_of,
+    deadline_of,
+    join_diffs,
+    set_deadline,
+    start_change_log,
+)
 from nornir_stack.errors import (
     CancelledError,
     ConnectError,
@@ -18,6 +27,7 @@ from nornir_stack.errors import (
     NornirStackError,
     RefusedError,
     TimedOutError,
+    UnwatchedError,
     UsageError,
 )
 from nornir_stack.execution.placement import THIS_MACHINE, Placement
@@ -25,7 +35,7 @@ from nornir_stack.redaction import redact
 from nornir_stack.results import Attempt, HostReport, Result, Status, TaskReport, function_name, worst_status
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable, Iterator
 
     from nornir.core.task import Result as NornirResult
     from nornir.core.task import Task
@@ -120,7 +130,7 @@ class HostTasks:
 
         def call(sub: Task, **arguments: Any) -> object:
             calls.append(sub)
-            self.progress[task.host.name].change_log = change_log_of(sub)
+            self.progress[task.host.name].change_log = start_change_log(sub)
             timeout = min(filter(None, (bound.timeout, self.state.task_timeout)), default=None)
             set_deadline(sub, deadline_of(task).with_timeout(timeout, self._change_listener(task.host.name, bound)))
             return self.placement.call_task(sub, bound.function, arguments)
@@ -128,7 +138,7 @@ class HostTasks:
         started, clock = time.time(), time.perf_counter()
         result, error = _call(task, call, bound)
         self.progress[task.host.name].connect_reason = error.reason if isinstance(error, ConnectError) else None
-        changes = tuple(change_log_of(calls[0]).changes) if calls else ()
+        changes = _list_changes(calls[0]) if calls else ()
         report = task_report(bound.name, result, error, changes)
         function, duration = function_name(bound.function), time.perf_counter() - clock
         return replace(report, function=function, started=started, duration=duration), _can_retry(error, changes)
@@ -154,23 +164,50 @@ def _call(task: Task, call: Callable[..., object], bound: BoundTask) -> tuple[No
     try:
         return task.run(call, name=bound.name, **bound.parameters)[0], None
     except NornirSubTaskError as failure:
-        first: NornirResult = failure.result[0]
-        return first, _innermost_error(first.exception)
+        cause = _first_failure(failure.result)
+        return cause, cause.exception
     except BaseException as error:  # noqa: BLE001  the host boundary: any exception of a task is a failure of its host
         return None, error
 
 
-def _innermost_error(error: BaseException | None) -> BaseException | None:
-    while isinstance(error, NornirSubTaskError):
-        error = error.result[0].exception
-    return error
+def list_results(results: Iterable[Any]) -> Iterator[NornirResult]:
+    """List results with those of all their subtasks. Nornir nests the results of a subtask that has subtasks."""
+    for result in results:
+        if isinstance(result, list):
+            yield from list_results(result)
+        else:
+            yield result
+
+
+def _first_failure(results: Iterable[Any]) -> NornirResult:
+    """Find why a task failed. As in Nornir, a failed subtask counts even if the task has caught its error."""
+    candidates = list(list_results(results))
+    failure = next((result for result in candidates if result.failed), candidates[0])
+    if isinstance(failure.exception, NornirSubTaskError):
+        return _first_failure(failure.exception.result)
+    return failure
+
+
+def innermost_error(error: BaseException | None) -> BaseException | None:
+    """Return the error of the subtask that caused an error, or the error itself."""
+    return _first_failure(error.result).exception if isinstance(error, NornirSubTaskError) else error
+
+
+def _list_changes(task: Task) -> tuple[Change, ...]:
+    """List the changes that passed the gate, and those that subtasks of Nornir's plugins report."""
+    changes = list(change_log_of(task).changes)
+    for result in list_results(task.results[1:]):
+        is_logged = isinstance(result, Result) and bool(changes)
+        if result.changed and not is_logged:
+            changes.append(Change(str(result.name), str(result.diff or "")))
+    return tuple(changes)
 
 
 def task_report(name: str, result: NornirResult | None, error: BaseException | None, changes: tuple[Change, ...]) -> TaskReport:
     """Create the report of a call of a task from its result or error, and from its changes."""
     descriptions = tuple(change.description for change in changes)
     changed = bool(changes) or bool(result is not None and error is None and result.changed)
-    diff = "\n".join(change.diff.rstrip("\n") for change in changes if change.diff)
+    diff = join_diffs(changes)
     if error is not None:
         status = status_of(error, changes)
         text = format_error(error)
@@ -184,6 +221,7 @@ def task_report(name: str, result: NornirResult | None, error: BaseException | N
             reason=text if known else "",
             changes=descriptions,
             remedy=remedy_of(error),
+            is_unexpected=is_unexpected(error),
         )
     skipped, unknown = getattr(result, "skipped", ""), getattr(result, "unknown", "")
     status = Status.CHANGED if changed else Status.SKIPPED if skipped else Status.UNKNOWN if unknown else Status.OK
@@ -191,8 +229,13 @@ def task_report(name: str, result: NornirResult | None, error: BaseException | N
         status = Status.FAILED
     value = result.value if isinstance(result, Result) else getattr(result, "result", None)
     own_diff = diff or str(getattr(result, "diff", "") or "")
-    error_text = str(value) if status is Status.FAILED else ""
-    return TaskReport(name, status, changed, own_diff, value, error_text, skipped or unknown, descriptions)
+    report = TaskReport(name, status, changed, own_diff, value, reason=skipped or unknown, changes=descriptions)
+    return replace(report, error=str(value), is_unexpected=True) if status is Status.FAILED else report
+
+
+def is_unexpected(error: BaseException) -> bool:
+    """Return whether an error is a bug, or comes from code that knows nothing about dry runs."""
+    return isinstance(error, UnwatchedError) or not isinstance(error, NornirStackError)
 
 
 def status_of(error: BaseException, changes: tuple[Change, ...]) -> Status:
@@ -232,7 +275,7 @@ def _can_retry(error: BaseException | None, changes: tuple[Change, ...]) -> bool
 
 
 def downgrade_dry_run_failures(report: HostReport, *, pending: bool, has_own: bool = False) -> HostReport:
-    """Report failures after a pending change as unknown: a dry run cannot know whether the change prevents them.
+    """Report the library's own errors after a pending change as unknown: a dry run cannot know whether the change prevents them.
 
     Args:
         report: The report of a host.
@@ -241,7 +284,8 @@ def downgrade_dry_run_failures(report: HostReport, *, pending: bool, has_own: bo
     """
     tasks = []
     for task in report.tasks:
-        if (task.status is Status.FAILED and pending) or (task.status is Status.UNREACHABLE and has_own):
+        may_be_solved = (task.status is Status.FAILED and pending) or (task.status is Status.UNREACHABLE and has_own)
+        if may_be_solved and not task.is_unexpected:
             task = replace(task, status=Status.UNKNOWN, error="", reason=f"With the current state of the host: {task.error}")  # noqa: PLW2901
         has_own = has_own or task.changed
         pending = pending or has_own

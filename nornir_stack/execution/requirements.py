@@ -10,7 +10,7 @@ import shutil
 import sys
 from functools import partial
 from importlib.util import find_spec
-from types import CodeType, FunctionType, ModuleType
+from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.chain import BoundTask, Chain, Check, FunctionChain, Plan, Stage
@@ -73,11 +73,18 @@ def _references(value: object) -> Iterator[object]:
         yield from (value.function, *value.parameters.values())
     elif isinstance(value, partial):
         yield from (value.func, *value.args, *value.keywords.values())
-    elif isinstance(value, FunctionType) and _is_followed(value.__module__):
+    else:
+        yield from _code_references(value)
+
+
+def _code_references(value: object) -> Iterator[object]:
+    if isinstance(value, FunctionType) and _is_followed(value.__module__):
         yield from _names_in_code(value)
         yield from (cell.cell_contents for cell in value.__closure__ or ())
     elif isinstance(value, type) and _is_followed(value.__module__):
         yield from vars(value).values()
+    elif isinstance(value, MethodType):  # such as the steps of a Cluster, whose fields are the user's tasks
+        yield from (value.__func__, *getattr(value.__self__, "__dict__", {}).values())
     elif isinstance(value, (classmethod, staticmethod)):
         yield value.__func__
     elif isinstance(value, property):

@@ -17,7 +17,7 @@ from nornir.plugins.runners import SerialRunner
 
 from nornir_stack.chain import to_bound_task
 from nornir_stack.changes import PLACE, Deadline, Place, RunState, set_deadline
-from nornir_stack.connections import interrupt_command
+from nornir_stack.connections import interrupt_command, watch_connections
 from nornir_stack.errors import CancelledError, Interrupted, TimedOutError
 from nornir_stack.execution.events import Emitter
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks
@@ -26,6 +26,8 @@ from nornir_stack.execution.places import Places
 from nornir_stack.execution.signals import hide_traceback
 from nornir_stack.results import HostReport, Report, Result, StageReport, Status, Survey
 from nornir_stack.selection import require_selector
+from nornir_stack.unfiltered import filter_of, unfiltered
+from nornir_stack.watching import FORBIDS_CHANGES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
@@ -64,7 +66,7 @@ class HostRunner:
         self.state.reset_failed_hosts()
         is_serial = isinstance(self.nr._runner, SerialRunner)  # noqa: SLF001  `runner` raises if Nornir has none
         workers = 1 if is_serial else self.nr.config.runner.options.get("num_workers", MAX_WORKERS)
-        runner = StackRunner(workers, start_deadline, self.state.aborted, wanted, self.state.turns)
+        runner = DeadlineRunner(workers, start_deadline, self.state.aborted, wanted, self.state.turns)
         return Nornir(self.nr.inventory, self.nr.config, self.state, processors, runner).run(task=task, raise_on_error=False)
 
     def map(self, hosts: Iterable[str], function: Callable[[Host], T]) -> dict[str, T]:
@@ -133,13 +135,15 @@ class HostRunner:
 def survey(nr: Nornir, observe: Callable[..., Result[T]] | BoundTask, selector: Selector) -> Survey[T]:
     """Run a read-only task on hosts and return the answers. For notebooks and scripts.
 
-    A survey takes no lock and writes no history. Ctrl-C stops it on all hosts.
+    A survey takes no lock and writes no history. Ctrl-C stops it on all hosts. With a filtered `nr`, it reads only its hosts.
 
     Raises:
         Interrupted: The survey was interrupted. The exception has a report with the answers until then.
     """
     require_selector("survey", selector)
-    return HostRunner(nr, RunState()).observe(observe, selector)[0]
+    if only := filter_of(nr):
+        selector &= only
+    return HostRunner(unfiltered(nr), RunState()).observe(observe, selector)[0]
 
 
 _POLL_INTERVAL = 0.2  # seconds until a deadline or an interruption is noticed. Results wake the waiting thread immediately
@@ -154,7 +158,7 @@ class _RunningHost:
     interrupted_at: float | None = None
 
 
-class StackRunner:
+class DeadlineRunner:
     """A Nornir runner with deadlines. Every host gets a result, whatever its thread does.
 
     After the deadline of a host, or when the run is aborted, the running command of the host is stopped. A thread that still does
@@ -187,6 +191,8 @@ class StackRunner:
 
         Hosts outside of `only` are left out here, not by a filtered inventory. So a task can still read the whole inventory.
         """
+        for host in task.nornir.inventory.hosts.values():
+            watch_connections(host)
         wanted = [host for host in hosts if host.name in self._only]
         pool = _WorkerPool(self._workers, self._start_deadline, self._aborted, task, wanted)
         pool.turns = self._turns
@@ -276,6 +282,7 @@ class _WorkerPool:
         copy = self._task.copy()
         running = _RunningHost(host, self._start_deadline())
         set_deadline(copy, running.deadline)
+        FORBIDS_CHANGES.set(copy.is_dry_run() or running.deadline.read_only)
         self._running[host.name] = running
         if self._is_stopped:
             running.deadline.close()

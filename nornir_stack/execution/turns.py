@@ -25,6 +25,7 @@ class Turns:
     Attributes:
         give: Called when turns can be given. It calls `admit` or `refuse_all`.
         started: When the batch began, in monotonic time.
+        asked: The hosts that asked for a turn.
         waiting: The hosts that wait.
         admitted: The hosts that had their turn.
     """
@@ -32,6 +33,7 @@ class Turns:
     def __init__(self, give: Callable[[Turns], None]) -> None:
         self.give = give
         self.started = time.monotonic()
+        self.asked: set[str] = set()
         self.waiting: set[str] = set()
         self.admitted: set[str] = set()
         self._refused: dict[str, NornirStackError] = {}
@@ -40,6 +42,7 @@ class Turns:
         """Wait for the turn of a host. Raise the error of `refuse_all` if the host must not be interrupted."""
         if host in self.admitted:
             return
+        self.asked.add(host)
         self.waiting.add(host)
         try:
             while host not in self.admitted and host not in self._refused:

@@ -119,7 +119,7 @@ def build(sources: Sources, hosts: Mapping[str, Entry], groups: Mapping[str, Ent
         made_groups[name].groups = _parents(sources.groups, name, entry, made_groups, child=name)
     for name, entry in hosts.items():
         made_hosts[name].groups = _parents(sources.hosts, name, entry, made_groups)
-    made_groups.declared = tuple(made_hosts)
+    made_groups.declared = dict(made_hosts)
     return Inventory(hosts=made_hosts, groups=made_groups, defaults=made_defaults)
 
 

@@ -12,10 +12,10 @@ from nornir.core import Nornir
 from nornir.core.configuration import Config
 from nornir.core.inventory import Defaults, Groups, Hosts, Inventory
 from nornir.core.state import GlobalState
-from nornir.plugins.runners import ThreadedRunner
 
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import InventoryError
+from nornir_stack.execution.runner import StackRunner
 from nornir_stack.inventory.address_checks import check_addresses
 from nornir_stack.inventory.checks import check_hostnames, check_names, check_settings
 from nornir_stack.inventory.common_keys import OWN_KEYS, check_data
@@ -142,7 +142,7 @@ class LoadedInventory:
             from nornir_stack.execution.dask.runner import DaskRunner  # noqa: PLC0415  few inventories need it
 
             return Nornir(self.inventory, config, GlobalState(), runner=DaskRunner(**dask, num_workers=workers))
-        return Nornir(self.inventory, config, GlobalState(), runner=ThreadedRunner(workers))
+        return Nornir(self.inventory, config, GlobalState(), runner=StackRunner(workers))
 
 
 def merge_duplicates(problems: Iterable[Problem]) -> tuple[Problem, ...]:

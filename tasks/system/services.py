@@ -128,6 +128,11 @@ def service(
 @interrupts_host
 def restart_service(task: Task, *, unit: str) -> Result[UnitState]:
     """Restart a service, and wait until it is running. Hosts that replace each other restart it one after the other."""
+    return restart_unit(task, unit=unit)
+
+
+def restart_unit(task: Task, *, unit: str) -> Result[UnitState]:
+    """Restart a service as a step of another task. Only a service that may have clients waits for its turn."""
     node = Node(task)
     current = _read_unit(node, unit)
     _check_exists(node, current)

@@ -13,9 +13,24 @@ dangerous:
   nornir_stack/rollback/apply.py:
     danger: Changes the network of a host, and stops the timer that would restore it.
     tests: [tests/unit/rollback/test_apply_guards.py, tests/unit/rollback/test_apply.py]
-  nornir_stack/execution/peers.py:
+  nornir_stack/peers.py:
     danger: Decides which hosts are interrupted together.
+    tests: [tests/unit/execution/test_peers.py, tests/unit/test_promises.py]
+  nornir_stack/execution/guards.py:
+    danger: Chooses the checks that must pass before a host is interrupted.
     tests: [tests/unit/execution/test_peers.py]
+  nornir_stack/execution/runner.py:
+    danger: Runs the tasks of nr.run, which can stop services.
+    tests: [tests/unit/test_promises.py]
+  nornir_stack/execution/run.py:
+    danger: Starts the stages of a chain function.
+    tests: [tests/unit/test_chain_functions.py]
+  nornir_stack/cluster.py:
+    danger: Bootstraps a user's cluster, and restarts its members.
+    tests: [tests/unit/test_cluster.py]
+  nornir_stack/watching.py:
+    danger: Hands out connections in a dry run.
+    tests: [tests/unit/test_promises.py]
   nornir_stack/execution/turns.py:
     danger: Decides when a host may stop a running service.
     tests: [tests/unit/execution/test_peers.py, tests/unit/execution/test_turns.py]

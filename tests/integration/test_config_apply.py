@@ -101,7 +101,7 @@ def test_drift_is_corrected_once(lab: Lab) -> None:
         f"write {L3}",
         f"write {PLUGIN}",
         "systemctl restart -- neutron-api.service",
-        "restart_service(unit=neutron-l3-agent.service), if needed",
+        "restart_unit(unit=neutron-l3-agent.service), if needed",
     ]
     assert (started(lab), inside(lab, "find /etc/neutron -type f -exec sha256sum {} +")) == (before, sums)
 

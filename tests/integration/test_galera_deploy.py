@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 import pymysql
 import pytest
 
-from nornir_stack.errors import UsageError
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.results import Status
 from tests.integration.cluster_lab import (
@@ -421,12 +420,12 @@ def test_an_interrupted_run_reports_and_is_completed_by_the_next(fresh: Cluster)
     fresh.uuid()
 
 
-def test_a_filtered_inventory_is_refused(formed: Cluster) -> None:
-    """The chain refuses an inventory from `nr.filter()` in which members are missing. The error names them."""
+def test_a_filtered_inventory_limits_the_changes(formed: Cluster) -> None:
+    """After `nr.filter()`, the chain still sees the whole cluster. So it does not configure db1 as a cluster of one."""
     from nornir_stack.inventory import load  # noqa: PLC0415  only here
     from nornir_stack.tasks.galera.deploy import deploy  # noqa: PLC0415  only here
 
     nr = load(formed.folder).nornir()
-    with pytest.raises(UsageError, match="was filtered and does not have db2, db3"):
-        deploy().run(nr.filter(name="db1"))
+    report = deploy().run(nr.filter(name="db1"))
+    assert (report.exit_code, report.changed) == (0, ())
     nr.close_connections()

@@ -35,9 +35,9 @@ from nornir_stack.errors import (
 from nornir_stack.execution import locks
 from nornir_stack.execution.history import list_runs, read_report
 from nornir_stack.execution.locks import inventory_lock
-from nornir_stack.execution.peers import separate_peers
 from nornir_stack.execution.threads import HostRunner, survey
 from nornir_stack.node import Node
+from nornir_stack.peers import separate_peers
 from nornir_stack.results import Report, Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts, hosts, role
@@ -97,7 +97,7 @@ def test_hosts_that_need_each_other_are_interrupted_one_by_one(nr: Nornir, monke
     cut, plain = interrupts_host(log.task("cut")), log.task("plain")
     problems = {("db1",): [], ("db2",): ["db1 is not Synced."]}
     guard = SimpleNamespace(name="db", load=lambda: lambda names: Check(look, lambda _: problems[tuple(names)], hosts=DB))
-    monkeypatch.setattr("nornir_stack.execution.peers.entry_points", lambda group: [guard] if "guards" in group else [])
+    monkeypatch.setattr("nornir_stack.execution.guards.entry_points", lambda group: [guard] if "guards" in group else [])
     report = Chain("c", Stage("links", [cut], all_hosts), Stage("after", [plain], all_hosts)).run(nr)
     assert set(log.lines) == {"cut db1", "cut lb1"}
     assert [host.status for host in report.stage("links").hosts[1:3]] == [Status.NOT_REACHED] * 2
@@ -705,13 +705,6 @@ def test_secrets_never_reach_the_report_or_the_journal(nr: Nornir, tmp_path: Pat
     disk = "".join(path.read_text() for path in tmp_path.rglob("*") if path.is_file())
     for text in (report.to_json(), disk):
         assert "ter2" not in text
-
-
-def test_filtered_copies_are_refused_where_all_must_be_seen(nr: Nornir) -> None:
-    """A chain needs all hosts of the inventory, so `nr.filter()` is refused before anything runs."""
-    nr.inventory.groups.declared = tuple(nr.inventory.hosts)  # type: ignore[attr-defined]
-    with pytest.raises(UsageError, match="db1"):
-        Chain("c", Stage("a", [look], DB)).run(nr.filter(name="db2"))
 
 
 def test_unknown_hosts_and_arguments_are_usage_errors_before_anything_runs(nr: Nornir) -> None:

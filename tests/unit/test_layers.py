@@ -25,6 +25,7 @@ ENGINE = (
         "vm_image",
         "inventory",
         "reports",
+        "cluster",
         "execution",
         "chain",
         "node",
@@ -34,10 +35,13 @@ ENGINE = (
     ),
     *(
         "changes",
+        "watching",
         "command_log",
         "remote_files",
         "settings",
         "validation",
+        "peers",
+        "unfiltered",
         "selection",
         "commands",
         "entry_points",
@@ -127,7 +131,8 @@ def imports(name: str, *, late: bool = True) -> set[str]:
         elif node.module:
             for alias in node.names:
                 full = f"{node.module}.{alias.name}"
-                found.add(full if full in FILES else node.module)
+                is_module = full in FILES and full != "nornir_stack.chain"  # that name is also the decorator
+                found.add(full if is_module else node.module)
     return {one for one in found if one.split(".")[0] == "nornir_stack"}
 
 

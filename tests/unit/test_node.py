@@ -396,7 +396,7 @@ def test_nothing_is_sent_when_its_time_passed_while_the_connection_opened(
 
     def late(task: Task) -> Result[None]:
         node = Node(task)
-        node.connection.close()
+        node._shell().close()
         door = deadline_of(task).with_timeout(None, None)
         set_deadline(task, door)
 

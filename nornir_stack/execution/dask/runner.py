@@ -14,13 +14,13 @@ from nornir.core import Nornir
 from nornir.core.inventory import Hosts, Inventory
 from nornir.core.processor import Processors
 from nornir.core.task import Task
-from nornir.plugins.runners import ThreadedRunner
 
-from nornir_stack.changes import Change, RunState, change_log_of, deadline_of
+from nornir_stack.changes import Change, change_log_of, deadline_of
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError, WorkerLostError
 from nornir_stack.execution.dask import tokens
 from nornir_stack.execution.placement import Placement
+from nornir_stack.execution.runner import StackRunner, is_closing
 from nornir_stack.selection import has_shell
 
 if TYPE_CHECKING:
@@ -60,7 +60,7 @@ class DaskRunner(Placement):
                 "Dask is not installed. Run scripts/install dask, or in your environment: pip install 'nornir-stack[dask]'"
             )
         self._options = scheduler, ca, certificate, key
-        self._threads = ThreadedRunner(num_workers)
+        self._threads = StackRunner(num_workers)
         self._cluster: Cluster | None = None
         self._turn = threading.Lock()
         self._locks: dict[str, tokens.RunLock] = {}
@@ -68,10 +68,9 @@ class DaskRunner(Placement):
 
     def run(self, task: Task, hosts: list[Host]) -> AggregatedResult:
         """Run a task for `nr.run`."""
-        if task.name == "close_connections_task":  # Nornir has no other hook for `nr.close_connections`
+        if is_closing(task):
             self.close()
             return self._threads.run(task, hosts)
-        self._scopes.pop(task.nornir, None)
         placed = task.copy()
         placed.task = lambda one, /, **arguments: self.call_task(one, task.task, arguments)
         return self._threads.run(placed, hosts)
@@ -149,7 +148,7 @@ class DaskRunner(Placement):
         if change_log_of(task).changes:
             return tokens.BEGAN
         if lock is None:  # the first change waits until this machine has logged it. Tasks of plain Nornir may bypass the gate
-            return tokens.REVOKED if isinstance(task.nornir.data, RunState) else ""
+            return tokens.REVOKED if getattr(task.nornir.data, "run", "") else ""
         claim = partial(tokens.claim_token, folder=lock.folder, key=key, word=tokens.REVOKED)
         with suppress(NornirStackError):
             return self.call(claim, task.host, task.nornir.config)

@@ -19,7 +19,7 @@ from nornir.core.task import Task
 
 from nornir_stack.changes import Deadline, RunState, change_log_of, set_deadline
 from nornir_stack.command_log import LOGGER
-from nornir_stack.connections import interrupt_command
+from nornir_stack.connections import interrupt_command, watch_connections
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import CancelledError, LockedError, NornirStackError, UsageError
 from nornir_stack.execution import locks
@@ -28,6 +28,7 @@ from nornir_stack.execution.dask.tokens import BEGAN, claim_token
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.execution.turns import Turns
 from nornir_stack.secret import RESOLVER
+from nornir_stack.watching import FORBIDS_CHANGES
 
 if TYPE_CHECKING:
     from nornir.core.inventory import Host, Inventory
@@ -69,6 +70,7 @@ class _Session:
     def attach_connections(self, host: Host) -> None:
         """Let a copy of a host, and its jump hosts, use the connections of the earlier copies."""
         for one in (host, *getattr(host.defaults, "hosts", {}).values()):
+            watch_connections(one)
             one.connections = self.hosts.setdefault((one.name, one.hostname, one.port), one).connections
 
     def close(self) -> None:
@@ -181,6 +183,7 @@ class _Call:
         self._session.cache = request.scope, self._cache
         _current.set(self)
         RESOLVER.set(self._get_secret)
+        FORBIDS_CHANGES.set(request.dry_run or request.read_only)
         if request.logs_commands:
             LOGGER.setLevel(logging.DEBUG)
         state = self._state

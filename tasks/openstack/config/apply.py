@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.registry import RunningUnit, all_units, dialect_of, units_reading, units_to_restart
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.services import restart_service
+from nornir_stack.tasks.system.services import restart_unit
 from nornir_stack.text import parse_pairs
 
 if TYPE_CHECKING:
@@ -72,7 +72,7 @@ def apply_files(task: Task, *, files: Mapping[str, Sections], restart: bool = Tr
     written = {path: None if path in changed else times[path] for path in files}
     outdated = units_to_restart(written, running, family) if restart else ()
     for unit in outdated:
-        node.run_task(restart_service, unit=unit)
+        node.run_task(restart_unit, unit=unit)
     return node.result(AppliedConfig(changed, outdated))
 
 

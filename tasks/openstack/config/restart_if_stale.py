@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack import Node, sh
-from nornir_stack.tasks.system.services import restart_service, service
+from nornir_stack.tasks.system.services import restart_unit, service
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -37,7 +37,7 @@ def restart_if_stale(task: Task, *, unit: str, files: Sequence[str]) -> Result[U
     state = service(task, unit=unit, state="started", enabled=True).value
     started = any("systemctl start" in change.description for change in node.gate.changes[earlier:])
     if stale and not started:
-        state = node.run_task(restart_service, unit=unit) or state
+        state = node.run_task(restart_unit, unit=unit) or state
     return node.result(state)
 
 

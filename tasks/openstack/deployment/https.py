@@ -25,7 +25,7 @@ from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.authority import certificate_names, derive_authority, read_secret_file, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import restart_service
+from nornir_stack.tasks.system.services import restart_unit
 from nornir_stack.tasks.system.templates import render
 
 if TYPE_CHECKING:
@@ -63,7 +63,7 @@ def https_site(task: Task) -> Result[None]:
     topology = get_topology(task.nornir.inventory)
     if not topology.https:
         if node.remove_file(SITE):
-            node.run_task(restart_service, unit="apache2.service")
+            node.run_task(restart_unit, unit="apache2.service")
         return node.result()
     files = _certificate_files(node, topology)
     packages(task, present=("apache2",))

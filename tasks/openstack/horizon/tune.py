@@ -25,7 +25,7 @@ from nornir_stack.tasks.openstack.horizon.settings import HorizonSettings
 from nornir_stack.tasks.openstack.horizon.worker_sizes import WorkerSizes, compute_sizes, event_config, with_sizes
 from nornir_stack.tasks.system.facts import facts, get_family
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import restart_service, service
+from nornir_stack.tasks.system.services import restart_unit, service
 from nornir_stack.text import format_diff
 
 if TYPE_CHECKING:
@@ -144,7 +144,7 @@ def apache_mpm(
     if must_change(state, mpm):
         _switch_mpm(node, family, state, mpm)
     if node.gate.changes or restart or state.running != mpm:
-        node.run_task(restart_service, unit=family.unit("apache"))
+        node.run_task(restart_unit, unit=family.unit("apache"))
 
     def verify() -> ApacheState:
         found = _read_state(node, family)

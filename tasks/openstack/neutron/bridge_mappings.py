@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, OVS_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import OVS_PLUGIN_INI
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.services import restart_service
+from nornir_stack.tasks.system.services import restart_unit
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -50,7 +50,7 @@ def bridge_mappings(task: Task, *, mappings: Mapping[str, str] | None = None) ->
     path, value = plan_bridge_mappings(node, mappings)
     running = node.read("systemctl", "is-active", AGENT_UNIT, exit_codes=None, ignore_pending=True).ok
     if edit_config(node, path, {"ovs": {"bridge_mappings": value}}) and running:
-        node.run_task(restart_service, unit=AGENT_UNIT)
+        node.run_task(restart_unit, unit=AGENT_UNIT)
     return node.result(value)
 
 

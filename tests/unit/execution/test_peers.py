@@ -32,7 +32,7 @@ STOP = bind(service, unit="app", state="stopped")
 def guards(monkeypatch: pytest.MonkeyPatch) -> list[SimpleNamespace]:
     """Replace the guards of the roles by an empty list."""
     points: list[SimpleNamespace] = []
-    monkeypatch.setattr("nornir_stack.execution.peers.entry_points", lambda **_: points)
+    monkeypatch.setattr("nornir_stack.execution.guards.entry_points", lambda **_: points)
     return points
 
 

@@ -111,7 +111,7 @@ def test_the_guards_are_asked_before_each_turn(nr: Nornir, monkeypatch: pytest.M
         return Check(look, lambda _: ["db1 is not Synced."] if names == ["db2"] else [], all_hosts)
 
     point = SimpleNamespace(name="db", load=lambda: guard)
-    monkeypatch.setattr("nornir_stack.execution.peers.entry_points", lambda group: [point] if "guards" in group else [])
+    monkeypatch.setattr("nornir_stack.execution.guards.entry_points", lambda group: [point] if "guards" in group else [])
     report = Chain("c", Stage("s", [restart(lines)], all_hosts)).run(nr)
     assert [line for line in lines if "db" in line] == ["stop db1", "start db1"]
     assert report.stage("s").host("db2").error == (

@@ -1,0 +1,157 @@
+"""The Nornir runner `stack`, with which `nr.run` keeps the promises of a chain."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from nornir.core import Nornir
+from nornir.core.exceptions import NornirSubTaskError
+from nornir.core.task import Result as NornirResult
+from nornir.core.task import Task
+from nornir.plugins.runners import ThreadedRunner
+
+from nornir_stack.changes import Deadline, RunState, change_log_of, deadline_of, join_diffs
+from nornir_stack.errors import CancelledError, DryRunUnknownError, LockedError
+from nornir_stack.execution import locks
+from nornir_stack.execution.chain_run import ChainRun
+from nornir_stack.execution.events import Emitter
+from nornir_stack.execution.host_tasks import innermost_error, list_results
+from nornir_stack.execution.signals import SignalHandler
+from nornir_stack.execution.threads import MAX_WORKERS, DeadlineRunner, HostRunner
+from nornir_stack.execution.turns import Turns
+from nornir_stack.results import Result
+from nornir_stack.unfiltered import unfiltered
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir.core.inventory import Host
+    from nornir.core.task import AggregatedResult
+
+
+class StackRunner:
+    """A Nornir runner with threads, in which a task behaves as in a chain. `nornir_stack.open` chooses it.
+
+    Peers take turns, and the guards are asked. A host is locked at its first change. A dry run refuses connections that it cannot
+    watch. Hosts with `skip` stay untouched. The first Ctrl-C lets running tasks end, and the second one aborts them.
+
+    A task finds the whole inventory in `task.nornir`, even after `nr.filter`, because the settings of a host depend on the others.
+
+    Args:
+        num_workers: On how many hosts a task runs at the same time.
+    """
+
+    def __init__(self, num_workers: int = MAX_WORKERS) -> None:
+        self.num_workers = num_workers
+
+    def run(self, task: Task, hosts: list[Host]) -> AggregatedResult:
+        """Run a task for `nr.run`.
+
+        Raises:
+            KeyboardInterrupt: The run was interrupted, and its tasks have ended.
+        """
+        if is_closing(task):
+            return ThreadedRunner(self.num_workers).run(task, hosts)
+        whole = unfiltered(task.nornir)
+        state = RunState(dry_run=task.global_dry_run)
+        state.failed_hosts = set(whole.data.failed_hosts)
+        engine = ChainRun(HostRunner(whole, state), Emitter(()), None, locks.lock_owner("nr.run", task.name))
+        calls = _Calls(engine, task.task, [host.name for host in hosts])
+        state.turns = Turns(calls.give_turns)
+
+        watched = task.copy()
+        watched.task = calls.call
+        watched.nornir = Nornir(whole.inventory, whole.config, state, whole.processors, self)
+        start_deadline = partial(Deadline, aborted=state.aborted)
+        runner = DeadlineRunner(self.num_workers, start_deadline, state.aborted, set(calls.hosts), state.turns)
+        with SignalHandler(state, engine.emit):
+            try:
+                results = runner.run(watched, hosts)
+            finally:
+                state.turns = None
+                engine.unlock()
+        if state.stop.is_set():
+            raise KeyboardInterrupt
+        return results
+
+
+def is_closing(task: Task) -> bool:
+    """Return whether a task is that of `nr.close_connections`. Nornir has no other hook for it."""
+    return task.name == "close_connections_task"
+
+
+@dataclass
+class _Calls:
+    """The calls of one task function on the hosts of one `nr.run`."""
+
+    engine: ChainRun
+    function: Callable[..., Any]
+    hosts: list[str]
+    succeeded: set[str] = field(default_factory=set)
+
+    def call(self, task: Task, /, **arguments: Any) -> NornirResult:
+        """Call the function on one host. The result has all changes, even if the function returns a plain value or raises."""
+        if why := self.engine.skip_reason(task.host.name):
+            return Result(task.host, None, skipped=why.removeprefix("skipped: "))
+        if self.engine.state.stop.is_set():
+            raise CancelledError("The run was interrupted before this task.")
+        deadline_of(task).lock = partial(self._lock, task.host)
+        try:
+            result = self._result_of(task, arguments)
+        except BaseException:  # Nornir makes the result of the error, without changes
+            if change_log_of(task).changes:
+                before = NornirResult(task.host, name="changes before the error")
+                _count_changes(task, before)
+                task.results.append(before)
+            raise
+        _count_changes(task, result)
+        if not (result.failed or task.results.failed):
+            self.succeeded.add(task.host.name)
+        return result
+
+    def _result_of(self, task: Task, arguments: dict[str, Any]) -> NornirResult:
+        try:
+            value = self.function(task, **arguments)
+        except (DryRunUnknownError, NornirSubTaskError) as error:
+            cause = innermost_error(error)
+            if not isinstance(cause, DryRunUnknownError):
+                raise
+            _mark_as_unknown(task, cause)
+            return Result(task.host, None, unknown=str(cause))
+        return value if isinstance(value, NornirResult) else NornirResult(task.host, value)
+
+    def _lock(self, host: Host) -> None:
+        """Lock a host before a change. Tasks that only read, and those of plugins, may have no shell to take a lock with."""
+        engine = self.engine
+        if host.name in engine.locked_hosts:
+            return
+        engine.lock_attempts[host.name] = None
+        if holder := locks.lock_host(host, engine.nr.config, engine.owner):
+            raise LockedError(host.name, holder, host=host.name)
+        engine.locked_hosts.add(host.name)
+
+    def give_turns(self, turns: Turns) -> None:
+        failed = [name for name in self.hosts if name in turns.admitted and name not in self.succeeded]
+        self.engine.give_turns(turns, "", self.hosts, failed=failed, is_stopping=self.engine.state.stop.is_set())
+
+
+def _count_changes(task: Task, result: NornirResult) -> None:
+    """Add the changes of the log to a result. If subtasks have diffs, they are not shown twice."""
+    changes = change_log_of(task).changes
+    if not changes:
+        return
+    result.changed = True
+    if not any(subtask.diff for subtask in list_results(task.results)):
+        result.diff = result.diff or join_diffs(changes)
+
+
+def _mark_as_unknown(task: Task, cause: DryRunUnknownError) -> None:
+    """Correct the subtasks that needed the outcome of a pending change. They have not failed."""
+    subtasks = [result for result in list_results(task.results) if innermost_error(result.exception) is cause]
+    for subtask in subtasks:
+        subtask.failed = False
+        subtask.exception = None
+        subtask.result = f"unknown: {cause}"
+        subtask.severity_level = task.severity_level

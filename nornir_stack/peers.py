@@ -1,0 +1,80 @@
+"""Find the hosts that must not be interrupted together.
+
+The members of a cluster, a pair of load balancers or a team's own three proxies replace each other. So hosts that share a group are
+peers, unless the data of that group have `peers: false`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from nornir_stack.errors import RefusedError
+from nornir_stack.text import join_words
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from nornir.core.inventory import Group, Host, Inventory
+
+# The VMs of a hypervisor can have any role. So a hypervisor is the peer of every host.
+HYPERVISOR = "hypervisor"
+# These cannot opt out, because their guards allow only one host at a time.
+ALWAYS_PEERS = frozenset({"db", "loadbalancer", "controller", "compute", "network", "storage", "router", HYPERVISOR})
+# These say where a host runs, not what it does.
+_PLACES = frozenset({"vm", "instance"})
+
+
+def peer_groups(host: Host) -> set[str]:
+    """Return the groups of a host whose members replace each other, including the groups of its groups."""
+    return {group.name for group in host.extended_groups() if _makes_peers(group)}
+
+
+def _makes_peers(group: Group) -> bool:
+    if group.name in ALWAYS_PEERS:
+        return True
+    return bool(group.data.get("peers", group.name not in _PLACES))  # `group.get` would inherit the answer of a parent
+
+
+def _are_peers(groups: set[str], others: set[str]) -> bool:
+    return bool(groups & others) or HYPERVISOR in groups | others
+
+
+def separate_peers(batch: Sequence[str], inventory: Inventory) -> list[tuple[str, ...]]:
+    """Divide a batch into smaller ones without peers. The order of the hosts stays."""
+    parts: list[tuple[list[str], set[str]]] = []
+    for name in batch:
+        groups = peer_groups(inventory.hosts[name])
+        for names, taken in parts:
+            if not _are_peers(groups, taken):
+                names.append(name)
+                taken.update(groups)
+                break
+        else:
+            parts.append(([name], groups))
+    return [tuple(names) for names, _ in parts]
+
+
+def explain_turns(batch: Sequence[str], inventory: Inventory) -> list[str]:
+    """Name each group that makes some of these hosts wait for each other."""
+    members: dict[str, list[str]] = {}
+    for name in batch:
+        for group in peer_groups(inventory.hosts[name]):
+            members.setdefault(group, []).append(name)
+    reasons = []
+    for group, names in sorted(members.items()):
+        if group == HYPERVISOR and len(batch) > 1:
+            reasons.append("Each host of the group 'hypervisor' has its turn alone, because its VMs can have any role.")
+        elif len(names) > 1:
+            reasons.append(f"{join_words(names)} take turns because they are in the group '{group}'.")
+    return reasons
+
+
+def require_no_peers(host: Host, inventory: Inventory) -> None:
+    """Raise RefusedError if a host needs a turn. Only the library's runner can give it."""
+    groups = peer_groups(host)
+    peers = [name for name, other in inventory.hosts.items() if name != host.name and _are_peers(groups, peer_groups(other))]
+    if peers:
+        raise RefusedError(
+            f"{host.name}: this task interrupts the host, so it must take turns with {join_words(peers)}. Nornir's own runners cannot"
+            " do that. Use nornir_stack.open(), or give InitNornir runner={'plugin': 'stack'}."
+        )

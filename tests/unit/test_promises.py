@@ -1,0 +1,412 @@
+"""Each promise of the engine holds on each path: in a chain, under `nr.run`, and as a subtask of either."""
+
+from __future__ import annotations
+
+import os
+import signal
+import threading
+from contextlib import suppress
+from dataclasses import dataclass
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from nornir import InitNornir
+from nornir.core.exceptions import NornirSubTaskError
+from nornir.core.filter import F
+from nornir.core.task import Result as NornirResult
+from nornir.plugins.runners import ThreadedRunner
+from nornir_netmiko import netmiko_send_command  # type: ignore[import-untyped]
+from nornir_utils.plugins.tasks.files import write_file
+
+import nornir_stack
+from nornir_stack import (
+    Chain,
+    Check,
+    MySqlClient,
+    Node,
+    RefusedError,
+    Result,
+    Run,
+    Stage,
+    all_hosts,
+    bind,
+    chain,
+    command,
+    interrupts_host,
+    only_reads,
+    role,
+    survey,
+)
+from nornir_stack.execution.host_tasks import list_results
+from nornir_stack.execution.locks import lock_host, unlock_host
+from nornir_stack.tasks.system.services import restart_service, service
+from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import RUNNING, Systemd
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from nornir.core import Nornir
+    from nornir.core.task import Task
+
+    from nornir_stack import Survey
+    from tests.unit.scripted import Script, Site
+
+HOSTS = ("app1", "app2", "app3")
+APP = role("app")
+
+
+@dataclass
+class Outcome:
+    """What a caller learns from a report, or from the result of `nr.run`."""
+
+    changed: set[str]
+    failed: set[str]
+    text: str
+
+
+@dataclass
+class Route:
+    """One way to run a task."""
+
+    is_chain: bool
+    is_subtask: bool
+
+    def run(self, nr: Nornir, function: Callable[..., Any], *, dry_run: bool = False, **arguments: Any) -> Outcome:
+        def outer(task: Task) -> None:
+            task.run(middle)
+
+        def middle(task: Task) -> None:
+            task.run(function, **arguments)
+
+        work = bind(outer) if self.is_subtask else bind(function, **arguments)  # type: ignore[arg-type]
+        nr.data.dry_run = dry_run
+        if self.is_chain:
+            report = Chain("test", Stage("run", [work], all_hosts)).run(nr)
+            hosts = report.stage("run").hosts
+            diffs = [task.diff for host in hosts for task in host.tasks]
+            return Outcome(
+                changed={host.host for host in hosts if host.changed},
+                failed={host.host for host in hosts if host.status.is_failure},
+                text="\n".join([reasons(report), *diffs]),
+            )
+        results = nr.run(work.function, **work.parameters)
+        return Outcome(
+            changed={host for host, result in results.items() if result.changed},
+            failed=set(results.failed_hosts),
+            text="\n".join(f"{result}\n{result.diff}" for result in list_results(results.values())),
+        )
+
+
+@pytest.fixture(params=["chain", "nr.run", "task.run in a chain", "task.run under nr.run"])
+def route(request: pytest.FixtureRequest) -> Route:
+    return Route(is_chain="chain" in request.param, is_subtask="task.run" in request.param)
+
+
+def write_inventory(folder: Path, group_data: str = "{}") -> Path:
+    (folder / "hosts.yaml").write_text("".join(f"{name}: {{hostname: {name}.test, groups: [app]}}\n" for name in HOSTS))
+    (folder / "groups.yaml").write_text(f"app: {{data: {group_data}}}\n")
+    return folder
+
+
+def running(site: Site) -> Site:
+    for name in HOSTS:
+        Systemd(site[name], app=RUNNING)
+        site[name].answer("health", "ok")
+    return site
+
+
+@pytest.fixture
+def site(scripted: Script, tmp_path: Path) -> Site:
+    """Three hosts in a group of the user, whose service `app` runs."""
+    return running(scripted(nornir_stack.open(write_inventory(tmp_path))))
+
+
+def from_nornir(folder: Path, runner: str) -> Nornir:
+    files = {"host_file": str(folder / "hosts.yaml"), "group_file": str(folder / "groups.yaml")}
+    return InitNornir(inventory={"options": files}, runner={"plugin": runner}, logging={"enabled": False})
+
+
+def health(task: Task) -> Result[str]:
+    node = Node(task)
+    return node.result(node.read("health").text)
+
+
+def health_problems(answers: Survey[str]) -> list[str]:
+    return [*answers.missing_problems(), *(f"{host} is {answer}." for host, answer in answers.items() if answer != "ok")]
+
+
+@pytest.fixture
+def guard(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Declare a guard for the group, as a package would."""
+    point = SimpleNamespace(name="app", load=lambda: lambda _: Check(health, health_problems, APP))
+    monkeypatch.setattr("nornir_stack.execution.guards.entry_points", lambda **_: [point])
+
+
+@interrupts_host
+def reboot(task: Task) -> Result[None]:
+    node = Node(task)
+    node.change("reboot", "SYSTEMCTL_SKIP_SYSV")
+    return node.result()
+
+
+def mark(task: Task) -> None:
+    Node(task).write_file("/root/mark", "marked\n")
+
+
+def changed_hosts(site: Site) -> list[str]:
+    return sorted({change.partition(":")[0] for change in site.changes})
+
+
+INTERRUPTIONS = pytest.mark.parametrize(
+    ("task", "arguments"),
+    [(reboot, {}), (restart_service, {"unit": "app"}), (service, {"unit": "app", "state": "stopped"})],
+    ids=["own task", "restart", "stop"],
+)
+
+
+@INTERRUPTIONS
+def test_peers_take_turns(site: Site, route: Route, task: Any, arguments: dict[str, str]) -> None:
+    """The first host fails. Hosts that had run together with it would have been interrupted too."""
+    site["app1"].answer("SYSTEMCTL_SKIP_SYSV", Reply(exit_code=1))
+    outcome = route.run(site.nr, task, **arguments)
+    assert changed_hosts(site) == ["app1"]
+    assert outcome.failed == set(HOSTS)
+
+
+@INTERRUPTIONS
+@pytest.mark.usefixtures("guard")
+def test_every_peer_has_its_turn(site: Site, route: Route, task: Any, arguments: dict[str, str]) -> None:
+    outcome = route.run(site.nr, task, **arguments)
+    assert (outcome.changed, outcome.failed) == (set(HOSTS), set())
+
+
+@INTERRUPTIONS
+@pytest.mark.usefixtures("guard")
+def test_guards_see_hosts_that_a_filter_left_out(site: Site, route: Route, task: Any, arguments: dict[str, str]) -> None:
+    site["app3"].answer("health", "down")
+    outcome = route.run(site.nr.filter(name="app1"), task, **arguments)
+    assert site.changes == []
+    assert outcome.failed == {"app1"}
+    assert "app3 is down" in outcome.text
+
+
+def test_a_filter_limits_the_changes(site: Site, route: Route) -> None:
+    outcome = route.run(site.nr.filter(~F(name="app2")), mark)
+    assert changed_hosts(site) == ["app1", "app3"]
+    assert (outcome.changed, outcome.failed) == ({"app1", "app3"}, set())
+
+
+def test_a_skipped_host_is_left_alone(site: Site, route: Route) -> None:
+    site.nr.inventory.hosts["app2"].data["skip"] = "in repair"
+    assert route.run(site.nr, mark).failed == set()
+    assert site["app2"].sent == []
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_a_change_counts_even_if_the_task_returns_nothing(site: Site, route: Route, dry_run: bool) -> None:
+    outcome = route.run(site.nr, mark, dry_run=dry_run)
+    assert (outcome.changed, outcome.failed) == (set(HOSTS), set())
+    assert "+marked" in outcome.text
+    assert ("/root/mark" in site["app1"].files) != dry_run
+
+
+def test_a_change_counts_even_if_the_task_fails_later(site: Site, route: Route) -> None:
+    def mark_and_fail(task: Task) -> None:
+        mark(task)
+        raise ValueError("a later step fails")
+
+    outcome = route.run(site.nr, mark_and_fail)
+    assert outcome.changed == outcome.failed == set(HOSTS)
+    assert "a later step fails" in outcome.text
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_the_change_of_a_plugin_counts(site: Site, route: Route, tmp_path: Path, dry_run: bool) -> None:
+    nr = site.nr.filter(name="app1")
+    outcome = route.run(nr, write_file, filename=str(tmp_path / "out"), content="text\n", dry_run=dry_run)
+    assert outcome.changed == {"app1"}
+    assert "+text" in outcome.text
+    assert (tmp_path / "out").exists() != dry_run
+
+
+def test_a_failed_result_counts_even_if_its_error_is_caught(site: Site, route: Route) -> None:
+    """That is Nornir's rule."""
+
+    def rejected(task: Task) -> NornirResult:
+        return NornirResult(task.host, "the device says no", failed=True)
+
+    def careless(task: Task) -> None:
+        with suppress(NornirSubTaskError):
+            task.run(rejected)
+
+    outcome = route.run(site.nr, careless)
+    assert outcome.failed == set(HOSTS)
+    assert "the device says no" in outcome.text
+
+
+def test_a_read_after_a_pending_change_is_not_a_failure(site: Site, route: Route) -> None:
+    def start_and_ask(task: Task) -> None:
+        Node(task).change("start")
+        task.run(health)
+
+    outcome = route.run(site.nr, start_and_ask, dry_run=True)
+    assert (outcome.changed, outcome.failed) == (set(HOSTS), set())
+    assert site["app1"].sent == []
+
+
+def by_nornir(task: Task) -> None:
+    task.host.get_connection("ssh", task.nornir.config).run(command("health"))
+
+
+def by_shell(task: Task) -> None:
+    Node(task).connection.run(command("health"))
+
+
+def by_socket(task: Task) -> None:
+    Node(task).connection.open_socket("/run/app")
+
+
+def by_client(task: Task) -> None:
+    MySqlClient(Node(task)).connection.change("DROP DATABASE app")
+
+
+def by_netmiko(task: Task) -> None:
+    task.run(netmiko_send_command, command_string="reload")
+
+
+BYPASSES = pytest.mark.parametrize("task", [by_nornir, by_shell, by_socket, by_client, by_netmiko])
+
+
+@BYPASSES
+def test_a_dry_run_refuses_what_it_cannot_watch(site: Site, route: Route, task: Any) -> None:
+    """This also holds for a connection that is open already."""
+    survey(site.nr, bind(service, unit="app"), APP)
+    outcome = route.run(site.nr, task, dry_run=True)
+    assert outcome.failed == set(HOSTS)
+    assert "only_reads" in outcome.text
+    assert site["app1"].commands("health") == site["app1"].statements == []
+
+
+@BYPASSES
+def test_a_survey_refuses_what_it_cannot_watch(site: Site, task: Any) -> None:
+    assert "only_reads" in survey(site.nr, task, APP).missing["app1"]
+
+
+@pytest.mark.parametrize("task", [by_nornir, by_shell])
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_the_caller_can_allow_a_connection(site: Site, route: Route, task: Any, dry_run: bool) -> None:
+    """A real run needs no permission."""
+    survey(site.nr, bind(service, unit="app"), APP)
+    assert route.run(site.nr, only_reads(task) if dry_run else task, dry_run=dry_run).failed == set()
+    assert len(site["app1"].commands("health")) == 1
+
+
+def test_a_host_of_another_run_is_not_changed(route: Route, tmp_path: Path) -> None:
+    (tmp_path / "hosts.yaml").write_text("one: {data: {connection: local}}\n")
+
+    def touch(task: Task) -> None:
+        Node(task).change("touch", str(tmp_path / "touched"))
+
+    with nornir_stack.open(tmp_path) as nr:
+        with nornir_stack.open(tmp_path) as other, pytest.MonkeyPatch.context() as patch:
+            patch.setitem(Chain.run.__kwdefaults__ or {}, "wait", 0.0)
+            assert lock_host(other.inventory.hosts["one"], other.config, "a colleague") == ""
+            with suppress(nornir_stack.LockedError):
+                assert "locked by a colleague" in route.run(nr, touch).text
+            assert not (tmp_path / "touched").exists()
+            unlock_host(other.inventory.hosts["one"], "a colleague")
+        nr.data.reset_failed_hosts()
+        for _ in range(2):  # the first run must release its lock
+            assert route.run(nr, touch).changed == {"one"}
+
+
+def test_ctrl_c_lets_the_running_task_end_and_starts_no_other(site: Site, route: Route) -> None:
+    def interrupted(task: Task) -> None:
+        os.kill(os.getpid(), signal.SIGINT)
+        assert threading.Event.wait(task.nornir.data.stop, 30)  # type: ignore[attr-defined]
+        mark(task)
+
+    site.nr.config.runner.options["num_workers"] = 1
+    site.nr.runner.num_workers = 1  # type: ignore[attr-defined]
+    with pytest.raises(KeyboardInterrupt):
+        route.run(site.nr, interrupted)
+    assert changed_hosts(site) == ["app1"]
+
+
+def test_the_report_names_the_group_that_made_hosts_wait(site: Site) -> None:
+    for task in (bind(restart_service, unit="app"), bind(service, unit="app", state="stopped")):
+        decided = site.run(task).stage("run").decided
+        assert decided == ("app1, app2 and app3 take turns because they are in the group 'app'.",)
+
+
+def test_a_group_can_opt_out(scripted: Script, tmp_path: Path, route: Route) -> None:
+    site = running(scripted(from_nornir(write_inventory(tmp_path, "{peers: false}"), "stack")))
+    site["app1"].answer("SYSTEMCTL_SKIP_SYSV", Reply(exit_code=1))
+    assert route.run(site.nr, restart_service, unit="app").failed == {"app1"}
+    assert changed_hosts(site) == list(HOSTS)
+
+
+@pytest.mark.usefixtures("guard")
+def test_guards_see_the_hosts_of_any_inventory_plugin(scripted: Script, tmp_path: Path, route: Route) -> None:
+    site = running(scripted(from_nornir(write_inventory(tmp_path), "stack")))
+    site["app3"].answer("health", "down")
+    assert "app3 is down" in route.run(site.nr.filter(name="app1"), reboot).text
+    assert site.changes == []
+
+
+@INTERRUPTIONS
+def test_nornirs_own_runner_refuses_to_interrupt_peers(site: Site, task: Any, arguments: dict[str, str]) -> None:
+    results = site.nr.filter(name="app1").with_runner(ThreadedRunner()).run(task, **arguments)
+    assert "must take turns with app2 and app3" in str(results["app1"].exception)
+    assert site.changes == []
+
+
+def test_nornirs_own_runner_keeps_a_dry_run_dry(site: Site) -> None:
+    site.nr.data.dry_run = True
+    nr = site.nr.with_runner(ThreadedRunner())
+    assert not nr.run(restart_service, unit="app").failed
+    assert nr.run(by_shell).failed
+    assert site.changes == site["app1"].commands("health") == []
+
+
+def test_a_survey_reads_only_the_hosts_of_a_filter(site: Site) -> None:
+    assert survey(site.nr.filter(name="app2"), health, APP).hosts == ("app2",)
+
+
+def divide(task: Task) -> Result[float]:
+    return Node(task).result(1 / 0)
+
+
+def refuse(_: Task) -> Result[float]:
+    raise RefusedError("The service is not installed.")
+
+
+def later_steps(task: Any) -> dict[str, Stage | Chain]:
+    """Return each kind of step in which a task can fail."""
+
+    @chain(hosts=APP)
+    def decide(run: Run) -> None:
+        run.read(task, APP).require_all()
+
+    return {
+        "stage": Stage("later", [task], APP),
+        "read of a check": Stage("later", [], APP, before=Check(task, health_problems, APP)),
+        "read of a decision": decide(),
+    }
+
+
+@pytest.mark.parametrize("step", later_steps(divide))
+@pytest.mark.parametrize(("task", "exit_code"), [(divide, 1), (by_shell, 1), (refuse, 3)])
+def test_only_the_librarys_errors_become_unknown(site: Site, step: str, task: Any, exit_code: int) -> None:
+    """Otherwise cron would take a bug for drift."""
+    work = Chain("test", Stage("mark", [mark], APP), later_steps(task)[step])  # type: ignore[list-item]
+    assert site.run(work, dry_run=True).exit_code == exit_code
+
+
+def test_a_bug_in_a_check_is_not_solved_by_pending_changes(site: Site) -> None:
+    broken = Check(health, lambda answers: [answers["app9"]], APP)
+    work = Chain("test", Stage("mark", [mark], APP), Stage("later", [], APP, before=broken))  # type: ignore[list-item]
+    assert site.run(work, dry_run=True).exit_code == 1
