@@ -1,0 +1,167 @@
+"""Bootstrap and join for any cluster: the user says how to observe, bootstrap and join a member, and this keeps the order safe."""
+
+from __future__ import annotations
+
+from dataclasses import KW_ONLY, dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from nornir_stack.chain import BoundTask, Chain, Check, FunctionChain, bind
+from nornir_stack.errors import UsageError
+from nornir_stack.selection import hosts, require_selector
+from nornir_stack.text import join_words
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Sequence
+
+    from nornir_stack.execution.run import Run
+    from nornir_stack.results import Result, Survey
+    from nornir_stack.selection import Selector
+
+
+@dataclass(frozen=True, kw_only=True)
+class MemberState:
+    """The state of one host of a cluster. A subclass may add fields.
+
+    Attributes:
+        has_data: The host has been a member, even if its service is stopped now. If in doubt, say True.
+        healthy: A client can work with this member.
+        members: The inventory names of the members that it sees, including itself.
+    """
+
+    has_data: bool
+    healthy: bool
+    members: Collection[str] = ()
+
+    @property
+    def has_started(self) -> bool:
+        return self.has_data or self.healthy
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """A service whose first member bootstraps, and whose other members join one after the other.
+
+        etcd = Cluster("etcd", role("etcd"), observe=member_state, bootstrap=start_first, join=add_member)
+        etcd.form().run(nr)
+
+    Attributes:
+        name: For reports and messages.
+        hosts: All members, present and future.
+        observe: A read-only task that returns a `MemberState`. It must also work before the service is installed.
+        bootstrap: A task that starts a new cluster on its host.
+        join: A task that adds its host to the cluster. Its parameter `seed` gets the inventory name of a healthy member.
+        timeout: Seconds for the members to become healthy and to agree, after each step.
+    """
+
+    name: str
+    hosts: Selector
+    _: KW_ONLY
+    observe: Callable[..., Result[Any]]
+    bootstrap: Callable[..., Result[Any]]
+    join: Callable[..., Result[Any]]
+    timeout: float = 120.0
+
+    def __post_init__(self) -> None:
+        require_selector(f"Cluster '{self.name}'", self.hosts)
+        # Wrong parameters are an error now, not after the bootstrap.
+        bind(self.observe)
+        bind(self.bootstrap)
+        bind(self.join, seed="")
+
+    def form(self) -> Chain:
+        """Create the cluster, or add the hosts that are not members yet. A second run changes nothing.
+
+        The first host of the inventory bootstraps, and only if every host answers and none has data. After each step, all started
+        members must be healthy and see exactly each other. The chain does not recover a cluster whose members are all down.
+        """
+        return FunctionChain(f"{self.name}.form", self._form, self.hosts)
+
+    def rolling(self, *tasks: Callable[..., Result[Any]] | BoundTask) -> Chain:
+        """Run tasks on one member after the other. The whole cluster must be healthy before and after each member."""
+        if not tasks:
+            raise UsageError(f"{self.name}: a rolling operation needs at least one task.")
+        return FunctionChain(f"{self.name}.rolling", partial(self._roll, tasks=tasks), self.hosts)
+
+    def guard(self, names: Sequence[str] = ()) -> Check[MemberState]:
+        """Return the check that all hosts are healthy members and see each other. Then any one of them may be interrupted.
+
+        Args:
+            names: Ignored. With this parameter, the method can be an entry point of the group `nornir_stack.guards`.
+        """
+        del names
+        return Check(self.observe, completion_problems, self.hosts, timeout=self.timeout)
+
+    def _form(self, run: Run) -> None:
+        states = self._read_members(run)
+        run.refuse(forming_blockers(states, self.name))
+        new = [host for host, state in states.items() if not state.has_started]
+        healthy = [host for host, state in states.items() if state.healthy]
+        if not new:
+            run.stage("verify", [], self.hosts, after=self.guard())
+            return
+
+        if healthy:
+            seed = healthy[0]
+            run.explain([f"{seed} is a healthy member. Joining: {join_words(new)}."])
+        else:
+            seed = new.pop(0)
+            run.explain([f"No host has data. Bootstrapping a new cluster on {seed}."])
+            run.stage(f"bootstrap {seed}", [self.bootstrap], hosts(seed), after=self._barrier(seed))
+        for host in new:
+            run.stage(
+                f"join {host}",
+                [bind(self.join, seed=seed)],
+                hosts(host),
+                before=self._barrier(seed, joining=host),
+                after=self._barrier(host),
+            )
+
+    def _roll(self, run: Run, *, tasks: Sequence[Callable[..., Result[Any]] | BoundTask]) -> None:
+        run.refuse(completion_problems(self._read_members(run)))
+        run.stage("each member", tasks, self.hosts, serial=1, before=self.guard(), after=self.guard())
+
+    def _read_members(self, run: Run) -> Survey[MemberState]:
+        if not self.hosts.resolve(run.inventory):
+            raise UsageError(f"{self.name}: the inventory does not have a host of '{self.hosts}'. Add the members.")
+        return run.read(self.observe, self.hosts, name="members")
+
+    def _barrier(self, member: str, *, joining: str = "") -> Check[MemberState]:
+        find_problems = partial(barrier_problems, required=(member,), joining=joining)
+        return Check(self.observe, find_problems, self.hosts, timeout=self.timeout)
+
+
+def forming_blockers(states: Survey[MemberState], cluster: str) -> list[str]:
+    """List why no host may bootstrap or join. A second cluster next to old data would split the clients between the two."""
+    if states.missing:
+        return [*states.missing_problems(), f"A host without an answer may have data of {cluster}. Repair it first."]
+    started = [host for host, state in states.items() if state.has_started]
+    if started and not any(state.healthy for state in states.values()):
+        return [f"{cluster} has data on {join_words(started)}, but no member is healthy. Start or recover these members first."]
+    return []
+
+
+def barrier_problems(states: Survey[MemberState], *, required: Collection[str], joining: str = "") -> list[str]:
+    """Check that all started members are healthy and see exactly each other.
+
+    Args:
+        states: Of all hosts.
+        required: Hosts that must have started.
+        joining: The host that joins next. The members may list it already, after an interrupted attempt.
+    """
+    problems = states.missing_problems()
+    started = [host for host, state in states.items() if state.has_started]
+    problems += [f"{host} is not a member yet." for host in required if host in states and host not in started]
+    for host in started:
+        state = states[host]
+        if not state.healthy:
+            problems.append(f"{host} is not healthy.")
+        elif {*state.members, joining} != {*started, joining}:
+            seen = join_words(sorted(state.members)) or "no member"
+            problems.append(f"{host} sees {seen}, but should see {join_words(started)}.")
+    return problems
+
+
+def completion_problems(states: Survey[MemberState]) -> list[str]:
+    """Check that all hosts are healthy members and see exactly each other."""
+    return barrier_problems(states, required=states.hosts)

@@ -1,0 +1,189 @@
+"""Bootstrap and join for any cluster, on hosts whose service is a small model."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import Cluster, MemberState, Node, Result, UsageError, role
+from tests.unit.fleets import fleet
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from nornir.core.task import Task
+
+    from nornir_stack import Command
+    from tests.unit.scripted import Script, Site
+
+NAMES = ("kv1", "kv2", "kv3")
+
+
+def observe(task: Task) -> Result[MemberState]:
+    node = Node(task)
+    return node.result(MemberState(**json.loads(node.read("kv", "status").text)))
+
+
+def bootstrap(task: Task) -> Result[None]:
+    node = Node(task)
+    node.change("kv", "bootstrap")
+    return node.result()
+
+
+def join(task: Task, *, seed: str) -> Result[None]:
+    node = Node(task)
+    node.change("kv", "join", seed)
+    return node.result()
+
+
+def restart(task: Task) -> Result[None]:
+    node = Node(task)
+    node.change("kv", "restart")
+    return node.result()
+
+
+KV = Cluster("kv", role("kv"), observe=observe, bootstrap=bootstrap, join=join, timeout=100)
+
+
+@dataclass
+class Model:
+    """The service. A member that starts is healthy only after it was asked twice.
+
+    Attributes:
+        views: Each host with data, and the members that it sees. Members of one cluster share the list.
+        broken: Hosts that are not healthy.
+        breaking: Hosts that do not become healthy after a start.
+        overlaps: Starts while another member was still starting.
+    """
+
+    site: Site
+    views: dict[str, list[str]] = field(default_factory=dict)
+    broken: set[str] = field(default_factory=set)
+    breaking: set[str] = field(default_factory=set)
+    overlaps: int = 0
+    _starting: dict[str, int] = field(default_factory=dict)
+
+    def form(self, *names: str) -> None:
+        self.views |= dict.fromkeys(names, list(names))
+
+    def answer(self, host: str, command: Command) -> str:
+        verb = command.argv[1]
+        if verb == "status":
+            self._starting[host] = max(self._starting.get(host, 0) - 1, 0)
+            healthy = host in self.views and host not in self.broken and not self._starting[host]
+            return json.dumps({"has_data": host in self.views, "healthy": healthy, "members": self.views.get(host, [])})
+        self.overlaps += sum(map(bool, self._starting.values()))
+        self._starting[host] = 3
+        self.broken |= self.breaking & {host}
+        if verb == "bootstrap":
+            self.form(host)
+        elif verb == "join":
+            self.views[host] = self.views[command.argv[2]]
+            self.views[host].append(host)
+        return ""
+
+
+@pytest.fixture
+def kv(scripted: Script) -> Model:
+    model = Model(scripted(fleet({"kv": list(NAMES)})))
+    for name in NAMES:
+        model.site[name].answer("kv ", partial(model.answer, name))
+    return model
+
+
+def test_one_host_bootstraps_and_the_others_join_in_turn(kv: Model) -> None:
+    assert kv.site.run(KV.form()).exit_code == 0
+    assert kv.site.changes == ["kv1: kv bootstrap", "kv2: kv join kv1", "kv3: kv join kv1"]
+    assert kv.overlaps == 0
+    again = kv.site.run(KV.form())
+    assert (again.exit_code, again.changed) == (0, ())
+
+
+def test_a_dry_run_shows_all_steps(kv: Model) -> None:
+    report = kv.site.run(KV.form(), dry_run=True)
+    assert (report.exit_code, len(report.changed), kv.site.changes) == (3, 3, [])
+
+
+def test_an_empty_first_host_joins_the_existing_members(kv: Model) -> None:
+    kv.form("kv2", "kv3")
+    assert kv.site.run(KV.form()).exit_code == 0
+    assert kv.site.changes == ["kv1: kv join kv2"]
+
+
+def test_a_host_that_an_interrupted_run_announced_joins(kv: Model) -> None:
+    kv.form("kv1", "kv2")
+    kv.views["kv1"].append("kv3")
+    assert kv.site.run(KV.form()).exit_code == 0
+    assert kv.site.changes == ["kv3: kv join kv1"]
+
+
+def test_no_bootstrap_next_to_existing_data(kv: Model) -> None:
+    kv.form("kv3")
+    kv.broken.add("kv3")
+    assert "kv has data on kv3, but no member is healthy" in kv.site.refusal(KV.form(), limit="kv1")
+
+
+@pytest.mark.parametrize("is_skipped", [False, True])
+def test_no_bootstrap_next_to_a_silent_host(kv: Model, is_skipped: bool) -> None:
+    kv.site["kv3"].reachable = False
+    kv.site.nr.inventory.hosts["kv3"].data["skip"] = "in repair" if is_skipped else None
+    assert "may have data of kv" in kv.site.refusal(KV.form())
+
+
+def test_no_join_while_a_member_is_down(kv: Model) -> None:
+    """One more member would raise the quorum."""
+    kv.form("kv1", "kv2")
+    kv.broken.add("kv2")
+    assert "kv2 is not healthy" in kv.site.refusal(KV.form())
+
+
+@pytest.mark.parametrize("second", [("kv2",), ("kv2", "kv3")])
+def test_two_clusters_are_not_taken_for_one(kv: Model, second: tuple[str, ...]) -> None:
+    kv.form("kv1")
+    kv.form(*second)
+    assert "kv1 sees kv1, but should see" in kv.site.refusal(KV.form())
+
+
+@pytest.mark.parametrize("host", NAMES)
+def test_the_chain_ends_at_a_member_that_does_not_become_healthy(kv: Model, host: str) -> None:
+    kv.breaking.add(host)
+    assert f"{host} is not healthy" in reasons(kv.site.run(KV.form()))
+    assert kv.site.changes[-1].startswith(host)
+
+
+def test_no_join_if_the_limit_left_out_the_bootstrap(kv: Model) -> None:
+    assert "kv1 is not a member yet" in kv.site.refusal(KV.form(), limit="kv2")
+
+
+def test_a_rolling_operation_waits_for_each_member(kv: Model) -> None:
+    kv.form(*NAMES)
+    assert kv.site.run(KV.rolling(restart)).exit_code == 0
+    assert kv.site.changes == [f"{name}: kv restart" for name in NAMES]
+    assert kv.overlaps == 0
+
+
+@pytest.mark.parametrize("host", NAMES)
+def test_a_rolling_operation_ends_at_a_member_that_does_not_return(kv: Model, host: str) -> None:
+    kv.form(*NAMES)
+    kv.breaking.add(host)
+    assert kv.site.run(KV.rolling(restart)).exit_code == 1
+    assert kv.site.changes[-1] == f"{host}: kv restart"
+
+
+def test_a_rolling_operation_needs_the_whole_cluster(kv: Model) -> None:
+    kv.form("kv1", "kv2")
+    report = kv.site.run(KV.rolling(restart), limit="kv1")
+    assert report.stage("members").problems == ("kv3 is not a member yet.",)
+    assert kv.site.changes == []
+
+
+def test_mistakes_are_usage_errors(scripted: Script) -> None:
+    with pytest.raises(UsageError, match="seed"):
+        Cluster("kv", role("kv"), observe=observe, bootstrap=bootstrap, join=restart)
+    with pytest.raises(UsageError, match="at least one task"):
+        KV.rolling()
+    with pytest.raises(UsageError, match="does not have a host of 'kv'"):
+        scripted(fleet({"kv": [], "web": ["web1"]})).run(KV.form())
