@@ -34,6 +34,7 @@ from .errors import ConnectError as ConnectError
 from .errors import ConnectionLostError as ConnectionLostError
 from .errors import ConnectReason as ConnectReason
 from .errors import DatabaseError as DatabaseError
+from .errors import DeviceError as DeviceError
 from .errors import DryRunUnknownError as DryRunUnknownError
 from .errors import HostKeyError as HostKeyError
 from .errors import Interrupted as Interrupted

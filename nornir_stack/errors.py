@@ -156,6 +156,15 @@ class ApiError(NornirStackError):
         self.message = redact(message)
 
 
+class DeviceError(NornirStackError):
+    """A network device rejected a line. The lines before it were sent, and those after it were not."""
+
+    def __init__(self, where: str, line: str, answer: str) -> None:
+        super().__init__(f"{where}: the device rejected '{line}': {answer}")
+        self.line = redact(line)
+        self.answer = redact(answer)
+
+
 class LibvirtError(NornirStackError):
     """libvirt answered with an error. `code` is its number (VIR_ERR_*)."""
 

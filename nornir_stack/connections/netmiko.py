@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
@@ -10,7 +11,16 @@ from nornir.core.exceptions import PluginNotRegistered
 
 from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
-from nornir_stack.errors import AuthenticationError, ConnectError, ConnectionLostError, HostKeyError, TimedOutError, UsageError
+from nornir_stack.connections.device_answers import change_error, read_error
+from nornir_stack.errors import (
+    AuthenticationError,
+    ConnectError,
+    ConnectionLostError,
+    DeviceError,
+    HostKeyError,
+    TimedOutError,
+    UsageError,
+)
 from nornir_stack.secret import Secret
 
 if TYPE_CHECKING:
@@ -61,16 +71,44 @@ class DeviceConnection:
     def read(self, command: str, *, timeout: float | None = None) -> str:
         """Return the output of a show command. The maximum and the default of `timeout` are 60 seconds."""
         seconds = _limit(timeout)
-        return str(self._call(command, lambda: self._link.send_command(command, read_timeout=seconds), seconds))
+        output = str(self._call(command, lambda: self._link.send_command(command, read_timeout=seconds), seconds))
+        if error := read_error(output):
+            raise DeviceError(self._name, command, error)
+        return output
 
     def change(self, lines: Sequence[str], *, timeout: float | None = None) -> str:
         """Send lines in configuration mode and return the output. Call `save` to keep them after a reboot."""
         description, seconds = f"configure: {lines[0] if lines else 'nothing'}...", _limit(timeout)
-        return str(self._call(description, lambda: self._link.send_config_set(list(lines), read_timeout=seconds), seconds))
+        return str(self._call(description, lambda: self._configure(lines, seconds), seconds))
+
+    def _configure(self, lines: Sequence[str], seconds: float) -> str:
+        """Send one line at a time, so that an answer belongs to its line."""
+        has_prompts = not any(line.startswith("banner ") for line in lines)  # the text of a banner gets no prompt
+        send = partial(self._link.send_config_set, read_timeout=seconds, cmd_verify=has_prompts)
+        output = ""
+        for number, line in enumerate(lines):
+            answer = send([line], enter_config_mode=number == 0, exit_config_mode=False)
+            output += answer
+            if error := change_error(answer.replace(line.strip(), "", 1)):  # without the echo
+                self._leave_configuration_mode()
+                raise DeviceError(self._name, line, error)
+        # Drivers of devices with `commit` stay in configuration mode here, and the others leave it.
+        return output + str(send([], enter_config_mode=False, cmd_verify=True))
+
+    def _leave_configuration_mode(self) -> None:
+        try:
+            self._link.clear_buffer()
+            self._link.exit_config_mode()
+        except Exception:  # noqa: BLE001  the rejected line is the error to report. The next command opens a new session
+            with suppress(Exception):
+                self._link.disconnect()
 
     def save(self, command: str) -> str:
         """Save the configuration by the device's own command (`write memory`)."""
-        return str(self._call(command, lambda: self._link.save_config(cmd=command)))
+        output = str(self._call(command, lambda: self._link.save_config(cmd=command)))
+        if error := change_error(output):
+            raise DeviceError(self._name, command, error)
+        return output
 
     def _call(self, description: str, function: Callable[[], Any], timeout: float = _ANSWER_SECONDS) -> Any:
         from netmiko.exceptions import NetmikoBaseException, ReadTimeout  # noqa: PLC0415  an extra
@@ -117,7 +155,8 @@ def _first_line(error: BaseException) -> str:
 class DeviceClient(Client["DeviceConnection"]):
     """Reads and changes a network device with a prompt. Raises ConnectionLostError, TimedOutError.
 
-    A device has no exit codes. Read what you changed again, to verify it.
+    A device has no exit codes. If its answer looks like an error, such as `% Invalid input`, the client raises DeviceError. It does
+    not know the errors of every device, so read what you changed again, to verify it.
     """
 
     modules = ("netmiko", "nornir_netmiko")
@@ -132,7 +171,12 @@ class DeviceClient(Client["DeviceConnection"]):
         return self._read(command, lambda device, timeout: device.read(command, timeout=timeout), ignore_pending=ignore_pending)
 
     def change(self, lines: Sequence[str], *, description: str = "", idempotent: bool = False) -> str | None:
-        """Send lines in configuration mode and return the output. In a dry run, only record them and return None."""
+        """Send lines in configuration mode and return the output. In a dry run, only record them and return None.
+
+        Raises:
+            DeviceError: The device rejected a line. The later lines are not sent, and the session leaves configuration mode.
+                The earlier lines stay in effect, or in the candidate configuration if the device keeps one without a commit.
+        """
         shown = "\n".join(f"+{line}" for line in lines)
         return self._change(
             description or "; ".join(lines),

@@ -15,7 +15,6 @@ if TYPE_CHECKING:
 
 _ADDRESS = r"\d+\.\d+\.\d+\.\d+"
 _ACTIVE = re.compile(rf"^S\S*\s+({_ADDRESS})(?:/\d+)?\s.*?\bvia ({_ADDRESS})", re.MULTILINE)
-_ERROR = re.compile(r"^\s*(%.*|.*(?:Commit failed|Invalid command|Configuration path.*not valid).*)$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -100,11 +99,6 @@ def parse_active_routes(text: str) -> set[tuple[IPv4Address, IPv4Address]]:
     """
     direct = "\n".join(line for line in text.splitlines() if "(recursive)" not in line)
     return {(IPv4Address(first), IPv4Address(via)) for first, via in _ACTIVE.findall(direct)}
-
-
-def cli_errors(text: str) -> list[str]:
-    """Return the error messages of a router."""
-    return [line.strip() for line in _ERROR.findall(text)]
 
 
 def plan_static_routes(

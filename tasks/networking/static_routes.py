@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Literal
 
-from nornir_stack import DeviceClient, Node, RefusedError, RollbackError, RolledBackError, settings_of
+from nornir_stack import DeviceClient, DeviceError, Node, RefusedError, RollbackError, RolledBackError, settings_of
 from nornir_stack.tasks.networking.links import links
-from nornir_stack.tasks.networking.router_dialects import DIALECTS, cli_errors, parse_active_routes, plan_static_routes
+from nornir_stack.tasks.networking.router_dialects import DIALECTS, parse_active_routes, plan_static_routes
 from nornir_stack.tasks.networking.uplink_routes import upstream_routes
 
 if TYPE_CHECKING:
@@ -56,17 +57,27 @@ def static_routes(task: Task) -> Result[tuple[str, ...]]:
 def _apply(node: Node, router: RouterCli, desired: Sequence[StaticRoute]) -> None:
     former = router.routes()
     is_saved = router.is_saved(desired)
-    output = router.apply(desired)
-    if output is not None and (problem := router.difference(desired) or router.inactive_route(desired)):
-        reason = "; ".join([f"{node.name}: {problem}", *cli_errors(output)])
+    if problem := _change_routes(router, desired):
+        reason = f"{node.name}: {problem}"
         if not node.gate.changes:
             raise RefusedError(reason)
-        router.apply(former)
+        with suppress(DeviceError):  # the next line finds out what is left
+            router.apply(former)
         if remaining := router.difference(former):
             raise RollbackError(f"{reason}. The change is not saved, but not all former routes came back: {remaining}.")
         raise RolledBackError(f"{reason}. The router has its former routes again, and nothing was saved.")
     if node.gate.changes or not is_saved:
         router.save()
+
+
+def _change_routes(router: RouterCli, desired: Sequence[StaticRoute]) -> str:
+    """Configure the routes. Return why the router does not use them; '' if it does, and in a dry run."""
+    try:
+        if router.apply(desired) is None:
+            return ""
+        return router.difference(desired) or router.inactive_route(desired)
+    except DeviceError as error:
+        return f"the router rejected '{error.line}': {error.answer}"
 
 
 class RouterCli:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import role
+from nornir_stack import DeviceError, role
 from nornir_stack.tasks.networking.static_routes import static_routes
 from tests.unit.fleets import fleet
 from tests.unit.scripted import _CLOCK, reasons
@@ -31,6 +31,7 @@ class Cisco:
     saved: list[str] = field(default_factory=list)
     delay: int = 0
     asked_at: float = 0.0
+    rejects: tuple[str, ...] = ()
 
     def read(self, command: str, **_: object) -> str:
         if command.startswith("show ip route"):
@@ -43,6 +44,8 @@ class Cisco:
 
     def change(self, lines: Sequence[str], **_: object) -> str:
         for line in lines:
+            if line in self.rejects:
+                raise DeviceError("r1", line, "% Invalid input")
             if line.startswith("no "):
                 self.running.remove(line.removeprefix("no "))
             else:
@@ -94,3 +97,18 @@ def test_an_unused_route_of_an_earlier_run_is_not_saved(site: Site, router: Cisc
     refusal = site.refusal(static_routes, on=ROUTER)
     assert "is configured, but not in use" in refusal
     assert "former routes" not in refusal
+
+
+def test_a_rejected_line_is_rolled_back(site: Site, router: Cisco) -> None:
+    """The router has taken the new route before it rejects the next line."""
+    router.rejects = (f"no {STALE}",)
+    assert f"rejected 'no {STALE}': % Invalid input. The router has its former" in reasons(site.run(static_routes, on=ROUTER))
+    assert (router.running, router.saved) == ([DEFAULT, STALE], [])
+
+
+def test_a_rejected_rollback_names_what_is_left(site: Site, router: Cisco) -> None:
+    """The error has the first cause, and the route that stays."""
+    router.rejects = (f"no {STALE}", f"no {DECLARED}")
+    reason = reasons(site.run(static_routes, on=ROUTER))
+    assert f"rejected 'no {STALE}'" in reason
+    assert "not all former routes came back: the route 111.0.0.0/28 via 203.0.113.10 was not removed" in reason

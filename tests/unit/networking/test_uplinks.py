@@ -15,7 +15,6 @@ from nornir_stack.tasks.networking.observe import LinkState, NetworkState, Route
 from nornir_stack.tasks.networking.router_dialects import (
     DIALECTS,
     StaticRoute,
-    cli_errors,
     parse_active_routes,
     plan_static_routes,
 )
@@ -194,11 +193,3 @@ def test_routes_to_other_networks_stay() -> None:
     assert plan_static_routes([old, foreign], [new], [ours]) == ([new], [old])
     assert plan_static_routes([new, foreign], [new], [ours]) == ([], [])
     assert plan_static_routes([new, foreign], [], [ours]) == ([], [new])
-
-
-def test_errors_of_routers_are_found() -> None:
-    """IOS and FRR begin errors with a percent sign. VyOS prints sentences."""
-    assert cli_errors("r(config)# ip route x\n% Unknown command: ip route x\nr(config)# end") == [
-        "% Unknown command: ip route x"
-    ]
-    assert cli_errors("[edit]\nSet failed\nCommit failed\n") == ["Commit failed"]
