@@ -58,6 +58,7 @@ from .reports.progress import show_progress as show_progress
 from .reports.terminal import print_report as print_report
 from .results import Report as Report
 from .results import Result as Result
+from .results import RunFailedError as RunFailedError
 from .results import Status as Status
 from .results import Survey as Survey
 from .rollback.apply import Rollback as Rollback

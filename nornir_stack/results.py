@@ -7,16 +7,19 @@ them before they are shown or written.
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
+from nornir.core.exceptions import NornirExecutionError
+from nornir.core.task import AggregatedResult, MultiResult
 from nornir.core.task import Result as NornirResult
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
-from nornir_stack.errors import ConnectReason, RefusedError, UsageError
+from nornir_stack.errors import ConnectReason, NornirStackError, RefusedError, UsageError
 from nornir_stack.redaction import redact, redact_data, redact_fields
 
 if TYPE_CHECKING:
@@ -24,6 +27,7 @@ if TYPE_CHECKING:
 
     from nornir.core.inventory import Host
     from pandas import DataFrame
+    from rich.text import Text
 
 
 T = TypeVar("T")
@@ -73,25 +77,42 @@ def worst_status(statuses: Iterable[Status]) -> Status:
 
 
 class Result(NornirResult, Generic[T]):
-    """The result of a task on one host: Nornir's Result, with a typed `value`."""
+    """The result of a task on one host: Nornir's Result, with a typed `value`.
+
+    Attributes:
+        value: What the task returned. Use it in code.
+    """
+
+    value: T
 
     def __init__(
         self, host: Host, value: T, *, changed: bool = False, diff: str = "", skipped: str = "", unknown: str = ""
     ) -> None:
-        super().__init__(host=host, result=value, changed=changed, diff=diff)
+        super().__init__(host=host, result=value, changed=changed, diff=redact(diff))
         self.skipped = skipped
         self.unknown = unknown
+        # `print_result` shows this attribute. Without it, both cases would look like a task that had nothing to change.
+        if skipped:
+            self.stdout = redact(f"skipped: {skipped}")
+        elif unknown:
+            self.stdout = redact(f"unknown: {unknown}")
 
     @property
-    def value(self) -> T:
-        return cast("T", self.result)
+    def result(self) -> Any:
+        """The value as Nornir's tools print it. If its text has a secret or a control character, this is redacted plain data."""
+        text = self.value if isinstance(self.value, str) else _safe_repr(self.value)
+        return self.value if redact(text) == text else to_plain_data(self.value)
+
+    @result.setter
+    def result(self, value: T) -> None:
+        self.value = value
 
     def __str__(self) -> str:
         if self.exception:
             return redact(str(self.exception))
         if self.skipped:
             return redact(f"skipped: {self.skipped}")
-        return "" if self.result is None else redact(str(self.result))
+        return "" if self.value is None else redact(str(self.value))
 
 
 @dataclass(frozen=True)
@@ -202,12 +223,49 @@ class StageReport:
         return any(host.changed for host in self.hosts)
 
 
+class _PlainText(str):
+    """A text in which rich does not look for markup. A diff of an ini file has `[mysqld]`."""
+
+    __slots__ = ()
+
+    def __rich__(self) -> Text:
+        from rich.text import Text  # noqa: PLC0415  slow
+
+        return Text(self)
+
+
+if TYPE_CHECKING:
+    _Printable = object  # type checkers would offer all attributes of a Result for a Report
+else:
+
+    class _Printable(NornirResult):
+        """Makes a report a Result. `print_result` of nornir-utils and nornir-rich silently prints nothing for other types."""
+
+        host = exception = stdout = stderr = None
+        diff = ""
+        __str__ = object.__str__
+
+        @property
+        def name(self) -> str:
+            return self.chain
+
+        @property
+        def severity_level(self) -> int:
+            return logging.ERROR if self.failed else logging.INFO
+
+        @property
+        def result(self) -> str:
+            return _PlainText(_text_of(self))
+
+
 @dataclass(frozen=True)
-class Report:
+class Report(_Printable):
     """The report of a run.
 
         report.stage("prepare").host("db1").status
         report.value(member_status, "db1")
+
+    As for the result of `nr.run`, there are `failed`, `failed_hosts` and `raise_on_error`, and `print_result` prints it.
 
     Attributes:
         unfinished: What an interruption or a failure left unfinished: first parts that must not be interrupted (such as a
@@ -284,6 +342,34 @@ class Report:
         return not self.error and not self.interrupted and not failed
 
     @property
+    def failed(self) -> bool:
+        """The opposite of `ok`. A run can fail without a failed host, for example if it refuses to act."""
+        return not self.ok
+
+    @property
+    def failed_hosts(self) -> dict[str, MultiResult]:
+        """The hosts that failed in a stage or were not reached, as in Nornir. Each has a result for each such stage."""
+        found: dict[str, MultiResult] = {}
+        for stage in self.stages:
+            for host in stage.hosts:
+                if stage.kind == "stage" and host.status.is_failure:
+                    text = _PlainText(host.error or host.reason or host.status)
+                    result = NornirResult(
+                        None, text, changed=host.changed, failed=True, severity_level=logging.ERROR, name=stage.name
+                    )
+                    found.setdefault(host.host, MultiResult(self.chain)).append(result)
+        return found
+
+    def raise_on_error(self) -> None:
+        """Raise RunFailedError, which is also Nornir's NornirExecutionError, unless the run is `ok`."""
+        if self.failed:
+            raise RunFailedError(self)
+
+    def __bool__(self) -> bool:
+        """Refuse `if report:`, which would be true after a failed run."""
+        raise TypeError("A report is neither true nor false. Use report.ok, report.failed or report.changed.")
+
+    @property
     def exit_code(self) -> int:
         """0: success. 1: something failed. 3: warnings, or a dry run with pending changes. 130: interrupted."""
         if self.interrupted:
@@ -308,9 +394,7 @@ class Report:
 
     def _repr_pretty_(self, printer: Any, _cycle: bool) -> None:
         """Show the text of the report in IPython, and in the text version that a notebook file keeps."""
-        from nornir_stack.reports.terminal import report_text  # noqa: PLC0415  it imports this module
-
-        printer.text(report_text(self))
+        printer.text(_text_of(self))
 
     def to_json(self, *, indent: int | None = 1) -> str:
         """Write the report as JSON, without secrets and with values as plain data. `indent=None` is one line, and much faster."""
@@ -345,6 +429,32 @@ class Report:
         if version != REPORT_VERSION:
             raise UsageError(f"The report has version {version}, but only version {REPORT_VERSION} can be read.")
         return report
+
+
+class RunFailedError(NornirStackError, NornirExecutionError):
+    """A run failed, and the caller asked for an error. The message is the text of the report.
+
+    Attributes:
+        report: The report of the run.
+    """
+
+    def __init__(self, report: Report) -> None:
+        Exception.__init__(self, _text_of(report))  # the two base classes have different parameters
+        self.report = report
+
+    @property
+    def result(self) -> AggregatedResult:  # not stored, since a MultiResult cannot be unpickled
+        """The failed hosts, as Nornir's error has them."""
+        return AggregatedResult(self.report.chain, **self.report.failed_hosts)
+
+    def __str__(self) -> str:
+        return str(self.args[0])
+
+
+def _text_of(report: Report) -> str:
+    from nornir_stack.reports.terminal import report_text  # noqa: PLC0415  it imports this module
+
+    return report_text(report)
 
 
 def to_plain_data(value: Any, *, strict: bool = False) -> Any:

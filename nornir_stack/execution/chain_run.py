@@ -23,8 +23,8 @@ from nornir_stack.execution.host_tasks import (
     remedy_of,
 )
 from nornir_stack.execution.placement import placement_of
-from nornir_stack.execution.processors import isolate_errors
 from nornir_stack.execution.run import Run
+from nornir_stack.execution.processors import BatchProcessors, isolate_errors
 from nornir_stack.execution.threads import HostRunner
 from nornir_stack.execution.turns import Turns
 from nornir_stack.peers import explain_turns, separate_peers
@@ -446,7 +446,7 @@ class ChainRun:
         turns = Turns(partial(self._give_stage_turns, stage, path, progress))
         self.state.turns = None if stage.interrupts_hosts else turns
         try:
-            answers = self.runner.run(work.run, batch, start_deadline, self.processors)
+            answers = self.runner.run(work.run, batch, start_deadline, BatchProcessors(self.processors, path, batch))
         finally:
             self.state.turns = None
         reasons += explain_turns([name for name in batch if name in turns.asked], self.nr.inventory)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from nornir.core.processor import Processors
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection
 
     from nornir.core.inventory import Host
     from nornir.core.processor import Processor
@@ -53,3 +53,22 @@ class _IsolatedProcessor:
 def isolate_errors(processors: Processors, warn: Callable[[str], None]) -> Processors:
     """Wrap processors so that none of them can lose a result."""
     return Processors([_IsolatedProcessor(processor, warn) for processor in processors])
+
+
+class BatchProcessors(Processors):
+    """Shows a batch to processors as a task with the name of its stage, on the hosts of the batch.
+
+    A progress bar counts the hosts of the task's inventory, but tasks of a chain have the whole inventory.
+    """
+
+    def __init__(self, processors: Processors, stage: str, hosts: Collection[str]) -> None:
+        super().__init__(processors)
+        self._stage, self._hosts = stage, frozenset(hosts)
+
+    def task_started(self, task: Task) -> None:
+        if not self:
+            return
+        task.name = self._stage  # each host gets a copy of this task
+        shown = task.copy()
+        shown.nornir = task.nornir.filter(filter_func=lambda host: host.name in self._hosts)
+        super().task_started(shown)

@@ -77,7 +77,7 @@ class _Display:
         if not self._handle:
             return
         self._thread.join()
-        if not report:
+        if report is None:
             self._show({"text/plain": ""})
             return
         with suppress(Exception):  # the report is more important than its display
