@@ -35,7 +35,8 @@ def _redact_record(record: logging.LogRecord) -> bool:
     return True
 
 
-# If the user adds a handler (Nornir's own writes nornir.log), the traceback of any task can contain a secret.
+# If the user adds a handler (Nornir's own writes nornir.log), the arguments and the traceback of any task can contain a secret.
+logging.getLogger("nornir.core").addFilter(_redact_record)
 logging.getLogger("nornir.core.task").addFilter(_redact_record)
 
 # asyncssh 2.24 imports the DSA classes, for which cryptography 51 warns (pyca/cryptography #15597), whatever keys are used.
@@ -44,7 +45,7 @@ warnings.filterwarnings("ignore", "DSA is deprecated", module=r"asyncssh\.")
 
 
 def open(path: str | Path = "inventory") -> Nornir:  # noqa: A001  `nr = nornir_stack.open("inventory")`; not in __all__
-    """Open an inventory folder as a Nornir object.
+    """Open an inventory folder, or a config.yaml of Nornir, as a Nornir object.
 
     Raises:
         InventoryError: The files have errors. The exception lists all of them.

@@ -156,6 +156,11 @@ def _run_command(line: str) -> str:
 _RESOLVERS = {"env": _from_env, "file": _from_file, "cmd": _from_command}
 
 
+def is_reference(text: str) -> bool:
+    """Tell whether a text begins like the reference of a secret."""
+    return text.startswith(tuple(f"{kind}:" for kind in _RESOLVERS))
+
+
 def resolve_reference(reference: str) -> str:
     """Read the value of a reference on this machine."""
     kind, _, rest = reference.partition(":")

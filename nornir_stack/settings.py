@@ -169,7 +169,8 @@ def settings_of(host: Host, cls: type[S]) -> S:
     """
     value, problems = validate(cls, raw_settings(host, cls))
     if value is None:
-        raise InventoryError([f"{host.name}: {join_path(cls.key, *problem.path)}: {problem.text}" for problem in problems])
+        errors = [problem for problem in problems if not problem.is_warning]
+        raise InventoryError([f"{host.name}: {join_path(cls.key, *error.path)}: {error.text}" for error in errors])
     return value
 
 

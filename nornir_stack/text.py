@@ -18,6 +18,8 @@ _DATE = re.compile(r"(\d{4})-(\d{2})-(\d{2})(?:[T ](\d{2}):(\d{2})(?::(\d{2})(?:
 _AGE = re.compile(r"(\d+)d")
 _MONTHS = 12
 
+_SLIP = 0.8  # difflib's ratio for one wrong letter of five
+
 
 def parse_cutoff(text: str, now: datetime) -> datetime:
     """Parse a date in UTC (`2016-03-18` or `2016-03-18T19:30:07Z`) or an age (`90d`).
@@ -72,6 +74,17 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
     same_letters = [one for one in names if sorted(one.lower()) == sorted(name.lower())]
     found = same_letters or difflib.get_close_matches(name, names, n=1)
     return f". Did you mean {found[0]!r}?" if found else ""
+
+
+def near_miss(name: str, known: Iterable[str]) -> str:
+    """Like `did_you_mean`, but only for a slip of the pen. For places where a name may also be the user's own.
+
+    >>> near_miss("galerra", ["galera"]), near_miss("role", ["router"])
+    (". Did you mean 'galera'?", '')
+    """
+    names = list(known)
+    same_letters = [one for one in names if sorted(one) == sorted(name.lower())]
+    return did_you_mean(name.lower(), same_letters or difflib.get_close_matches(name.lower(), names, cutoff=_SLIP))
 
 
 def parse_lists(text: str) -> defaultdict[str, list[str]]:

@@ -10,13 +10,15 @@ from typing import Any, NamedTuple, TypeVar, Union, cast, get_args, get_type_hin
 
 from pydantic import BaseModel, ConfigDict, ValidationError, create_model
 
-from nornir_stack.secret import Secret
+from nornir_stack.redaction import MIN_LENGTH
+from nornir_stack.secret import Secret, is_reference
 from nornir_stack.text import did_you_mean
 
 S = TypeVar("S")
 DataPath = tuple[Union[str, int], ...]  # noqa: UP007  evaluated when the module is read, on 3.10 too
 _MAX_LISTED_KEYS = 12
 _REFERENCE_SYNTAX = "Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`."
+PLAIN_SECRET = f"a password in plain text. {_REFERENCE_SYNTAX}"
 _EXPECTED = {
     "int_type": "expected a whole number",
     "int_parsing": "expected a whole number",
@@ -49,6 +51,11 @@ class ValidationProblem(NamedTuple):
     path: DataPath
     text: str
 
+    @property
+    def is_warning(self) -> bool:
+        """True if the data can be used nevertheless."""
+        return self.text == PLAIN_SECRET
+
     def below(self, *above: str | int) -> ValidationProblem:
         return ValidationProblem((*above, *self.path), self.text)
 
@@ -56,8 +63,31 @@ class ValidationProblem(NamedTuple):
 def validate(cls: type[S], data: Any) -> tuple[S | None, list[ValidationProblem]]:
     """Convert data to a dataclass, which may contain others. Return None and all problems if the data are wrong.
 
-    An unknown key is a problem. So is a ValueError from a `__post_init__`.
+    An unknown key is a problem. So is a ValueError from a `__post_init__`. Text in the place of a secret becomes a secret, and
+    is redacted from now on. The list has such a place with the text `PLAIN_SECRET`, even if the data are correct.
     """
+    value, problems = _validate(cls, data)
+    plain = [problem for problem in problems if problem.is_warning]
+    if not plain:
+        return value, problems
+    for problem in plain:
+        data = _with_secret(data, problem.path)
+    value, problems = _validate(cls, data)
+    return value, [*plain, *problems]
+
+
+def _with_secret(data: Any, path: DataPath) -> Any:
+    """Return a copy of the data, with a secret instead of the text at `path`."""
+    if not path:
+        secret = Secret(literal=data)
+        secret.reveal()
+        return secret
+    copy: Any = dict(data) if isinstance(data, Mapping) else list(data)
+    copy[path[0]] = _with_secret(data[path[0]], path[1:])
+    return copy
+
+
+def _validate(cls: type[S], data: Any) -> tuple[S | None, list[ValidationProblem]]:
     model = _model(cast("Any", cls))
     try:
         value: S = getattr(model.model_validate({"it": data}), "it")  # noqa: B009  the model is made at run time
@@ -117,11 +147,21 @@ def _describe_error(cls: type, path: DataPath, kind: str, error: Any) -> str:
         all_keys = f". The keys are: {', '.join(known)}" if len(known) <= _MAX_LISTED_KEYS else ""
         return f"unknown key{did_you_mean(str(path[-1]), known) or all_keys}"
     if kind == "is_instance_of" and context.get("class") == "Secret":
-        problem = "a secret must not be in plain text" if isinstance(value, str) else "expected a secret"
-        return f"{problem}. {_REFERENCE_SYNTAX}"
+        return describe_secret(value)
     if kind == "value_error":
         return str(context["error"])
     return _COMPLETE_SENTENCES.get(kind) or f"{_describe_expected(kind, error, context)}{_describe_found(value)}"
+
+
+def describe_secret(value: Any) -> str:
+    """Describe the problem of a value in the place of a secret, without the value."""
+    if not isinstance(value, str):
+        return f"expected a secret. {_REFERENCE_SYNTAX}"
+    if is_reference(value):
+        return "this reference would become the password. Write `!secret` before it."
+    if len(value) < MIN_LENGTH:
+        return f"a secret with less than {MIN_LENGTH} characters cannot be hidden in texts. Use a longer one."
+    return PLAIN_SECRET
 
 
 def _describe_expected(kind: str, error: Any, context: Mapping[str, Any]) -> str:

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack.cli.output import print_error
 from nornir_stack.errors import UsageError
 
 if TYPE_CHECKING:
@@ -19,20 +20,36 @@ if TYPE_CHECKING:
 SHOW_COMMANDS = 2  # -vv
 
 
+def require_inventory(path: str) -> None:
+    """Raise UsageError if the folder or the config.yaml does not exist."""
+    if not Path(path).exists():
+        raise UsageError(
+            f"The inventory '{path}' does not exist. Name a folder or Nornir's config.yaml with -i or $NORNIR_STACK_INVENTORY."
+        )
+
+
 @contextmanager
-def open_inventory(folder: str, forks: int | None = None) -> Iterator[Nornir]:
-    """Open an inventory folder, and close all connections at the end. `forks` limits the hosts that work at the same time.
+def open_inventory(path: str, forks: int | None = None, *, quiet: bool = False) -> Iterator[Nornir]:
+    """Open an inventory, and close all connections at the end.
+
+    Args:
+        path: The folder, or Nornir's config.yaml.
+        forks: Limits the hosts that work at the same time.
+        quiet: Do not warn about keys that are probably misspelled.
 
     Raises:
-        UsageError: The folder does not exist.
+        UsageError: The path does not exist.
         InventoryError: The files have errors.
     """
-    if not Path(folder).exists():
-        raise UsageError(f"Inventory folder '{folder}' does not exist. Name a folder with -i DIR or $NORNIR_STACK_INVENTORY.")
+    require_inventory(path)
     from nornir_stack.inventory import load  # noqa: PLC0415  slow
 
-    loaded = load(folder)
-    nr = loaded.nornir(workers=forks) if forks else loaded.nornir()
+    loaded = load(path)
+    if not quiet:
+        for warning in loaded.near_misses:  # with `skpi:`, the run changes a host that the operator wants to spare
+            print_error(f"warning: {warning}")
+    nr = loaded.nornir(workers=forks)
+    nr.config.core.raise_on_error = False  # the command has its report and its exit code for this
     try:
         yield nr
     finally:

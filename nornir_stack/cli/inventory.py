@@ -59,7 +59,7 @@ def _write_schema(folder: Path) -> int:
     from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text  # noqa: PLC0415  slow
 
     if not folder.is_dir():
-        raise UsageError(f"Inventory folder '{folder}' does not exist. Name a folder with -i DIR.")
+        raise UsageError(f"'{folder}' is not a folder. Name the folder with hosts.yaml: -i DIR.")
     (folder / SCHEMA_FILE).write_text(schema_text(), encoding="utf-8")
     print_line(f"Wrote {folder / SCHEMA_FILE}. Editors use it if the first line of the file is:")
     for name in ("hosts", "groups", "defaults"):

@@ -124,10 +124,10 @@ def _add_inventory(parser: argparse.ArgumentParser) -> None:
     folder = parser.add_argument(
         "-i",
         "--inventory",
-        metavar="DIR",
+        metavar="PATH",
         type=os.path.expanduser,  # no shell does this for `--inventory=~/a`, or for a variable of a crontab
         default=os.environ.get("NORNIR_STACK_INVENTORY", "inventory"),
-        help="inventory folder (default: $NORNIR_STACK_INVENTORY or ./inventory)",
+        help="inventory folder, or Nornir's config.yaml (default: $NORNIR_STACK_INVENTORY or ./inventory)",
     )
     _complete(folder, complete_folders)
 

@@ -64,7 +64,7 @@ def run_once(args: Namespace, job: str, *, solution: str = "") -> Outcome:
     try:
         entry = find(args.name)
         given = arguments(entry.load(), args.words, name=entry.name)
-        with open_inventory(args.inventory, args.forks) as nr:
+        with open_inventory(args.inventory, args.forks, quiet=True) as nr:
             chain = build_chain(entry, given, args.limit, nr)
             check_limit(chain, args.limit, nr)
             report = chain.run(nr, dry_run=args.dry_run, limit=args.limit, wait=args.wait, timeout=args.timeout, job=job)

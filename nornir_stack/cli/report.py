@@ -51,7 +51,7 @@ def command(args: Namespace) -> int:
 
 def list_known_runs(inventory: str, name: str | None) -> list[str]:
     """List the runs of the inventory. Without an inventory, or if `name` is a run of another one, list all runs."""
-    known = history.list_runs(inventory if Path(inventory).is_dir() else "")
+    known = history.list_runs(inventory if Path(inventory).exists() else "")
     is_known = name is None or any(name in run for run in known)
     return known if is_known else history.list_runs()
 

@@ -15,6 +15,7 @@ from signal import SIGKILL, SIGTERM
 from typing import TYPE_CHECKING
 
 from nornir_stack.alerts import Problems, alert, deliver, job_lock, open_incidents
+from nornir_stack.cli.common import require_inventory
 from nornir_stack.cli.jobs import fitting_jobs
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.quiet import program_path, run_once
@@ -54,8 +55,7 @@ _PENDING, _INTERRUPTED = 3, 130
 def command(args: Namespace) -> int:
     """Run a verb of `schedule`."""
     site = site_of(Path(args.inventory))
-    if not site.inventory.is_dir():
-        raise UsageError(f"Inventory folder '{args.inventory}' does not exist. Name a folder with -i DIR.")
+    require_inventory(args.inventory)
     if args.verb == "run":
         return _run(site, args)
     if args.verb == "show":

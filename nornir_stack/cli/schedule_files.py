@@ -34,7 +34,7 @@ class Site:
     """How the jobs of an inventory run.
 
     Attributes:
-        inventory: The folder, as an absolute path. Its parent is the current folder of the jobs.
+        inventory: The folder or Nornir's config.yaml, as an absolute path. Its parent is the current folder of the jobs.
         user: Who runs the jobs. His SSH keys and his history are used.
         program: The path of `nornir-stack`.
     """
@@ -45,8 +45,8 @@ class Site:
 
     @property
     def name(self) -> str:
-        """The name in units and job histories: `cloud` for /srv/cloud/inventory and for /srv/cloud."""
-        folder = self.inventory.parent if self.inventory.name == "inventory" else self.inventory
+        """The name in units and job histories: `cloud` for /srv/cloud/inventory, /srv/cloud/config.yaml and /srv/cloud."""
+        folder = self.inventory.parent if self.inventory.name in {"inventory", "config.yaml"} else self.inventory
         return re.sub(r"[^a-z0-9]+", "-", folder.name.lower()).strip("-") or "site"
 
     @property

@@ -12,6 +12,7 @@ from nornir.core.exceptions import ConnectionNotOpen
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.changes import PLACE
+from nornir_stack.connections.passwords import hide_passwords
 from nornir_stack.connections.routes import find_jump_host
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError
 from nornir_stack.selection import has_shell
@@ -106,6 +107,7 @@ def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], l
     kind = "ssh" if name == _JUMP else name
     plugin = ConnectionPluginRegister.get_plugin(kind)()
     login = login_parameters(host, kind)
+    hide_passwords(login)
     if kind == "ssh":
         extras = {**extras, "open_shell": lambda: open_jump_shell(login["hostname"], host, config)}
     plugin.open(**{**login, "extras": {**(login["extras"] or {}), **extras}}, configuration=config)

@@ -20,6 +20,7 @@ from nornir_stack.errors import (
     TimedOutError,
     UsageError,
 )
+from nornir_stack.secret import Secret
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -30,7 +31,6 @@ if TYPE_CHECKING:
     from pymongo.errors import PyMongoError
 
     from nornir_stack.node import Node
-    from nornir_stack.secret import Secret
 
 _CONNECT_SECONDS = 10
 _ANSWER_SECONDS = 3600
@@ -62,7 +62,7 @@ class MongoConnection:
         port: int = 27017,
         *,
         username: str | None = None,
-        password: Secret | None = None,
+        password: str | Secret | None = None,
         auth_source: str = "admin",
         connect_timeout: float = _CONNECT_SECONDS,
     ) -> None:
@@ -78,7 +78,7 @@ class MongoConnection:
             "retryWrites": False,
         }
         if username:
-            plain = password.reveal() if password else ""
+            plain = password.reveal() if isinstance(password, Secret) else password or ""
             self._options |= {"username": username, "password": plain, "authSource": auth_source}
         self._client = self._create_client(_ANSWER_SECONDS)
 
@@ -175,7 +175,7 @@ class MongoPlugin(Plugin[MongoConnection]):
         server: str | None = None,
         port: int = 27017,
         username: str | None = None,
-        password: Secret | None = None,
+        password: str | Secret | None = None,
         auth_source: str = "admin",
         connect_timeout: float = _CONNECT_SECONDS,
     ) -> MongoConnection:

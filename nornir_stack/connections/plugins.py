@@ -61,14 +61,19 @@ class Plugin(Generic[C]):
         configuration: Config | None = None,
     ) -> None:
         """Open the connection. Raise UsageError if it does not have one of the options."""
-        del platform, configuration
-        extras = extras or {}
+        del platform
+        extras = {**self.default_extras(configuration), **(extras or {})}
         options = list(inspect.signature(self.connect).parameters)[1:]
         if unknown := sorted(set(extras) - set(options)):
             raise UsageError(
                 f"Unknown option '{unknown[0]}' of the connection '{self.name}'. Valid options: {', '.join(options)}."
             )
         self.connection = self.connect(Login(hostname, username, password, port), **extras)
+
+    def default_extras(self, configuration: Config | None) -> dict[str, Any]:
+        """Return the options that Nornir's configuration has for this connection. Those of the inventory win."""
+        del configuration
+        return {}
 
     def close(self) -> None:
         """Close the connection."""

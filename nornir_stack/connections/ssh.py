@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import asyncssh
+from nornir.core.configuration import DEFAULT_SSH_CONFIG, Config
 
 from nornir_stack.caching import shared_cache
 from nornir_stack.changes import PLACE
@@ -40,6 +41,12 @@ class SshPlugin(Plugin[ShellConnection]):
     """Nornir's connection plugin `ssh`. Agents, certificates, ProxyJump and the other options of ~/.ssh/config work."""
 
     name = "ssh"
+
+    def default_extras(self, configuration: Config | None) -> dict[str, Any]:
+        """Use `ssh: config_file` of Nornir's configuration."""
+        if configuration is None or configuration.ssh.config_file == DEFAULT_SSH_CONFIG:
+            return {}
+        return {"config": [str(Path(configuration.ssh.config_file).expanduser())]}
 
     def connect(
         self,

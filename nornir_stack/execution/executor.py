@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.chain import Chain, FunctionChain, Stage, batches
 from nornir_stack.changes import Answers, RunState
+from nornir_stack.connections.passwords import hide_inventory_passwords
 from nornir_stack.errors import Interrupted, LockedError, NornirStackError, UsageError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_run import ChainRun
@@ -49,6 +50,7 @@ def execute(
     nr = unfiltered(nr)
     wanted = selected_hosts(chain, nr)
     require_installed(chain, nr.inventory)
+    hide_inventory_passwords(nr.inventory)  # InitNornir may have loaded it
     only = parse_selection(limit, nr.inventory) if isinstance(limit, str) else limit
     if filtered:
         only = only & filtered if only else filtered
@@ -97,6 +99,8 @@ def execute(
         raise Interrupted(replace(report, interrupted=True))
     if early_error:
         raise early_error
+    if nr.config.core.raise_on_error:
+        report.raise_on_error()
     return report
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import TYPE_CHECKING
 
+from nornir_stack.inventory.roles import has_role
 from nornir_stack.selection import role
 from nornir_stack.settings import AddressClaim, join_path
 from nornir_stack.text import did_you_mean
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from nornir_stack.inventory.checks import SettingsByHost
     from nornir_stack.inventory.networks import Network
     from nornir_stack.inventory.problems import ProblemList
+    from nornir_stack.inventory.roles import Roles
 
 _GATEWAYS = role("router") | role("network") | role("hypervisor")  # hosts that can be the gateway of a network
 _HOSTNAME = ("hostname",)
@@ -35,8 +37,11 @@ class _Taken:
         return join_path(*self.path)
 
 
-def check_addresses(problems: ProblemList, settings: SettingsByHost, networks: Mapping[str, Network]) -> None:
-    """Report addresses outside their network, used twice, or equal to a gateway. Host names are not resolved."""
+def check_addresses(problems: ProblemList, settings: SettingsByHost, networks: Mapping[str, Network], roles: Roles) -> None:
+    """Report addresses outside their network, used twice, or equal to a gateway. Host names are not resolved.
+
+    Two hosts without a role may have the same hostname, with a warning: Nornir's users list a device twice to try two logins.
+    """
     literals = {host: _literal(host.hostname) for host in problems.inventory.hosts.values()}
     claims = [*_hostnames(literals), *_claims(problems, settings)]
     for taken in claims:
@@ -44,9 +49,9 @@ def check_addresses(problems: ProblemList, settings: SettingsByHost, networks: M
             _check_hostname(problems, taken, networks)
         elif taken.claim.network:
             _check_network(problems, taken, networks)
-    _check_twice(problems, claims)
+    _check_twice(problems, claims, roles)
     _check_static(problems, claims, networks)
-    _check_names(problems, [host for host, address in literals.items() if address is None])
+    _check_names(problems, [host for host, address in literals.items() if address is None], roles)
 
 
 def _hostnames(literals: Mapping[Host, IPv4Address | IPv6Address | None]) -> Iterator[_Taken]:
@@ -107,7 +112,7 @@ def _check_network(problems: ProblemList, taken: _Taken, networks: Mapping[str, 
         )
 
 
-def _check_twice(problems: ProblemList, claims: list[_Taken]) -> None:
+def _check_twice(problems: ProblemList, claims: list[_Taken], roles: Roles) -> None:
     first: dict[IPv4Address | IPv6Address, _Taken] = {}
     reported: set[tuple[str, object]] = set()
     for taken in claims:
@@ -116,7 +121,8 @@ def _check_twice(problems: ProblemList, claims: list[_Taken]) -> None:
         if not _clash(taken, other) or (taken.host.name, address) in reported:
             continue
         reported.add((taken.host.name, address))
-        _report(problems, taken, f"is already used: {other.name} of {other.host.name}")
+        is_harmless = taken.path == other.path == _HOSTNAME and not (has_role(taken.host, roles) or has_role(other.host, roles))
+        _report(problems, taken, f"is already used: {other.name} of {other.host.name}", warning=is_harmless)
 
 
 def _check_static(problems: ProblemList, claims: list[_Taken], networks: Mapping[str, Network]) -> None:
@@ -129,7 +135,7 @@ def _check_static(problems: ProblemList, claims: list[_Taken], networks: Mapping
                 problems.add_at(problems.sources.defaults, ("data", "networks", name, "static", who), text)
 
 
-def _check_names(problems: ProblemList, hosts: list[Host]) -> None:
+def _check_names(problems: ProblemList, hosts: list[Host], roles: Roles) -> None:
     """Compare hostnames that are names. They are not resolved."""
     first: dict[tuple[str, int | None], str] = {}
     for host in hosts:
@@ -138,7 +144,8 @@ def _check_names(problems: ProblemList, hosts: list[Host]) -> None:
             other = first.setdefault((name, host.port), host.name)
             if other != host.name:
                 text = f"{host.hostname} is taken already: hostname of {other}"
-                problems.add_at(problems.sources.hosts, (host.name, "hostname"), text, host.name)
+                is_harmless = not (has_role(host, roles) or has_role(problems.inventory.hosts[other], roles))
+                problems.add_at(problems.sources.hosts, (host.name, "hostname"), text, host.name, warning=is_harmless)
 
 
 def _clash(one: _Taken, other: _Taken) -> bool:

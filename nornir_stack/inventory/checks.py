@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import validation as schema
 from nornir_stack.connections import login_parameters
-from nornir_stack.inventory.roles import EVERYONE, classes_of
+from nornir_stack.inventory.roles import EVERYONE, classes_of, has_role
 from nornir_stack.settings import raw_settings
 
 if TYPE_CHECKING:
@@ -24,20 +24,23 @@ if TYPE_CHECKING:
 
 _LABEL = "[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?"
 _HOST = re.compile(rf"{_LABEL}(\.{_LABEL})*")  # RFC 1123, section 2.1: the name becomes the host's hostname
-_GROUP = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]*")
+# Other names must still be safe in paths, in configuration files and after --limit.
+_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
 
 
-def check_names(problems: ProblemList) -> None:
+def check_names(problems: ProblemList, roles: Roles) -> None:
     """Report names that cannot be typed, resolved or distinguished."""
     hosts, groups = problems.sources.hosts, problems.sources.groups
-    for name in hosts.data:
-        if not _HOST.fullmatch(name):
+    for name, host in problems.inventory.hosts.items():
+        if not _HOST.fullmatch(name) and has_role(host, roles):
             problems.add_at(hosts, (name,), f"host name {name!r}: letters, digits, hyphens and dots only (RFC 1123)")
+        elif not _NAME.fullmatch(name):
+            problems.add_at(hosts, (name,), f"host name {name!r}: letters, digits, hyphens, dots and underscores only")
         if name in groups.data or name == EVERYONE:
             problems.add_at(hosts, (name,), f"host name {name!r} is also the name of a group")
     for name in groups.data:
-        if not _GROUP.fullmatch(name):
-            problems.add_at(groups, (name,), f"group name {name!r}: letters, digits, hyphens and underscores only")
+        if not _NAME.fullmatch(name):
+            problems.add_at(groups, (name,), f"group name {name!r}: letters, digits, hyphens, dots and underscores only")
         if name == EVERYONE:
             problems.add_at(groups, (name,), f"group name {name!r} is reserved: it means all hosts")
     _case(problems, hosts, hosts.data)
@@ -72,7 +75,7 @@ def check_settings(problems: ProblemList, roles: Roles) -> SettingsByHost:
     bad: set[type[Settings]] = set()
     for host, cls, value, found in _validate_all(problems.inventory.hosts.values(), roles):
         for problem in found:
-            problems.add_for(host, (cls.key, *problem.path), problem.text)
+            problems.add_for(host, (cls.key, *problem.path), problem.text, warning=problem.is_warning)
         if value is None:
             bad.add(cls)
         else:

@@ -1,7 +1,8 @@
-"""Define the keys under `data:` that every inventory has, and find unknown keys."""
+"""Define the keys under `data:` that every inventory has, and find misspelled keys. All others belong to the user."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Annotated, Any, Literal
 
 from nornir.core.inventory import Inventory
@@ -9,12 +10,12 @@ from pydantic import AfterValidator
 
 from nornir_stack import validation as schema
 from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.roles import EVERYONE, Roles
 from nornir_stack.inventory.yaml_source import Source
 from nornir_stack.secret import Secret
 from nornir_stack.settings import AbsolutePath, NonNegativeInt, PositiveInt, Text, matching
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import did_you_mean, near_miss
 
-FREE_KEY = "vars"
 InterfaceName = Annotated[
     str,
     matching(
@@ -42,8 +43,14 @@ class CommonData:
     skip: Reason | None = None  # the reason why no run changes or reads this host
     # `local` is this machine. `openstack` and `netmiko` hosts cannot run commands.
     connection: Literal["ssh", "local", "openstack", "netmiko"] | None = None
-    site: SiteName | None = None  # with `dask:`, the workers of this site run the tasks of the host
-    vars: dict[str, Any] | None = None
+    site: Any = None  # with `dask:`, the workers of this site run the tasks of the host
+
+
+@dataclass(frozen=True, kw_only=True)
+class _DaskSite:
+    """`site` in an inventory with `dask:`. Without it, the key belongs to the user. NetBox, for example, has a mapping there."""
+
+    site: SiteName | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -130,14 +137,22 @@ def schedule_settings(inventory: Inventory) -> ScheduleData:
     return settings or ScheduleData()
 
 
-def check_data(problems: ProblemList, settings: Collection[str]) -> None:
-    """Report unknown keys under `data:`, and wrong values of common keys. `settings` are the keys of settings classes."""
+def check_data(problems: ProblemList, roles: Roles) -> None:
+    """Report wrong values of common keys under `data:`, and warn about keys that are nearly ours."""
     inventory, sources = problems.inventory, problems.sources
+    settings = {cls.key for classes in roles.values() for cls in classes}
+    # `routes` is not a misspelled `router` in an inventory without that role.
+    used = {cls.key for role in (EVERYONE, *inventory.groups) for cls in roles.get(role, ())}
+
+    @cache  # many hosts have the same keys
+    def hint_for(key: str) -> str:
+        return "" if key in settings or key in OWN_KEYS else near_miss(key, sorted(used | OWN_KEYS))
+
     for name, host in inventory.hosts.items():
-        _check(problems, sources.hosts, (name, "data"), host.data, (HostData, settings))
+        _check(problems, sources.hosts, (name, "data"), host.data, (HostData, hint_for))
     for name, group in inventory.groups.items():
-        _check(problems, sources.groups, (name, "data"), group.data, (CommonData, settings))
-    _check(problems, sources.defaults, ("data",), inventory.defaults.data, (DefaultsData, settings))
+        _check(problems, sources.groups, (name, "data"), group.data, (CommonData, hint_for))
+    _check(problems, sources.defaults, ("data",), inventory.defaults.data, (DefaultsData, hint_for))
     lab = inventory.defaults.data.get("lab")
     networks = inventory.defaults.data.get("networks")
     own = lab.get("network") if isinstance(lab, Mapping) else None
@@ -147,19 +162,25 @@ def check_data(problems: ProblemList, settings: Collection[str]) -> None:
 
 
 def _check(
-    problems: ProblemList, source: Source, path: schema.DataPath, data: Mapping[str, Any], known: tuple[type, Collection[str]]
+    problems: ProblemList,
+    source: Source,
+    path: schema.DataPath,
+    data: Mapping[str, Any],
+    known: tuple[type, Callable[[str], str]],
 ) -> None:
     if not data:
         return
-    cls, settings = known
+    cls, hint_for = known
     host = str(path[0]) if len(path) > 1 else ""
     own = schema.list_keys(cls, ())
-    site = schema.list_keys(DefaultsData, ()) - own
     for key in data:
-        if key in site:
-            problems.add_at(source, (*path, key), "belongs in defaults.yaml, because it applies to the whole inventory", host)
-        elif key not in own and key not in settings:
-            hint = did_you_mean(key, [*own, *settings]) or f". Put your own data under '{FREE_KEY}:'."
-            problems.add_at(source, (*path, key), f"unknown key{hint}", host)
-    for problem in schema.validate(cls, {key: value for key, value in data.items() if key in own})[1]:
-        problems.add_at(source, (*path, *problem.path), problem.text, host)
+        if key in OWN_KEYS and key not in own:
+            text = "the library reads this key only in the defaults, because it applies to the whole inventory"
+            problems.add_at(source, (*path, key), text, host, warning=True)
+        elif hint := hint_for(str(key)):
+            problems.add_near_miss(source, (*path, key), f"the library does not read this key{hint}", host)
+    _, found = schema.validate(cls, {key: value for key, value in data.items() if key in own})
+    if problems.inventory.defaults.data.get("dask"):
+        found += schema.validate(_DaskSite, {"site": data.get("site")})[1]
+    for problem in found:
+        problems.add_at(source, (*path, *problem.path), problem.text, host, warning=problem.is_warning)

@@ -11,7 +11,7 @@ from nornir_stack import validation as schema
 from nornir_stack.entry_points import entry_points
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Port, Text
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import near_miss
 
 Seconds = Annotated[float, Field(gt=0)]
 
@@ -73,30 +73,14 @@ EXTRAS: Mapping[str, type] = {
 }
 
 
-@dataclass(frozen=True, kw_only=True)
-class _Passwords:
-    """Secrets among the `extras` of netmiko. All other keys belong to netmiko."""
-
-    password: Secret | None = None
-    secret: Secret | None = None
-    passphrase: Secret | None = None
-
-
 def option_problems(options: Mapping[str, Any]) -> Iterator[schema.ValidationProblem]:
-    """Check the connection options by plugin. The `extras` of foreign plugins are not checked."""
+    """List the errors of the connection options by plugin. The `extras` of foreign plugins are not checked."""
     for name, option in options.items():
-        extras = option.extras or {}
         if name in EXTRAS:
-            found = schema.validate(EXTRAS[name], extras)[1]
-        elif name == "netmiko":
-            passwords = {key: value for key, value in extras.items() if key in schema.list_keys(_Passwords, ())}
-            found = schema.validate(_Passwords, passwords)[1]
-        else:
-            found = []
-            if name not in (known := _plugins()) and (hint := did_you_mean(name, known)):
-                yield schema.ValidationProblem((name,), f"unknown plugin{hint}")
-        for problem in found:
-            yield problem.below(name, "extras")
+            _, problems = schema.validate(EXTRAS[name], option.extras or {})
+            yield from (problem.below(name, "extras") for problem in problems if not problem.is_warning)
+        elif name not in (known := _plugins()) and (hint := near_miss(name, known)):
+            yield schema.ValidationProblem((name,), f"unknown plugin{hint}")
 
 
 def _plugins() -> set[str]:

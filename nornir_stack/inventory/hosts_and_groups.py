@@ -1,23 +1,27 @@
 """Read the entries of hosts.yaml, groups.yaml and defaults.yaml, and build Nornir's inventory."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
-from nornir.core.inventory import ConnectionOptions, Group, Groups, Host, Hosts, Inventory, ParentGroups
-from pydantic import AfterValidator
+from nornir.core.inventory import ConnectionOptions, Group, Groups, Hosts, Inventory, ParentGroups
+from pydantic import AfterValidator, BeforeValidator
 
 from nornir_stack import validation as schema
+from nornir_stack.connections.passwords import StackHost, plain_passwords
 from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.inventory.connection_options import option_problems
-from nornir_stack.inventory.yaml_source import Source
-from nornir_stack.secret import Secret
+from nornir_stack.inventory.yaml_source import Source, read_source
+from nornir_stack.redaction import MIN_LENGTH
+from nornir_stack.secret import Secret, is_reference
 from nornir_stack.selection import DeclaredGroups
-from nornir_stack.settings import Port, Text
-from nornir_stack.text import did_you_mean
+from nornir_stack.settings import Port, Text, join_path
+from nornir_stack.text import did_you_mean, near_miss
 
 E = TypeVar("E", bound="DefaultsEntry")
+FILE_NAMES = ("hosts.yaml", "groups.yaml", "defaults.yaml")
 
 
 def _unmistakable(value: str) -> str:
@@ -29,7 +33,14 @@ def _unmistakable(value: str) -> str:
     return value
 
 
+def _check_password(value: Any) -> Any:
+    if isinstance(value, Secret) or (isinstance(value, str) and not is_reference(value)):
+        return value
+    raise ValueError(schema.describe_secret(value))  # pydantic's own error would show the value
+
+
 Hostname = Annotated[Text, AfterValidator(_unmistakable)]
+Password = Annotated[Secret | str, BeforeValidator(_check_password)]  # text stays text, as scripts for Nornir expect it
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,7 +50,7 @@ class Login:
     hostname: Hostname | None = None
     port: Port | None = None
     username: Text | None = None
-    password: Secret | None = None
+    password: Password | None = None
     platform: Text | None = None
 
 
@@ -74,6 +85,23 @@ class Sources:
     defaults: Source
 
 
+def read_sources(files: Sequence[Path], own_keys: Collection[str]) -> Sources:
+    """Read the files of hosts, groups and defaults. Keys in `data` that are not among `own_keys` belong to the user."""
+
+    def is_foreign(path: schema.DataPath) -> bool:
+        return path[:1] == ("data",) and len(path) > 1 and path[1] not in own_keys
+
+    def is_foreign_in_entry(path: schema.DataPath) -> bool:
+        return is_foreign(path[1:])
+
+    host_file, group_file, defaults_file = files
+    hosts = read_source(host_file, is_foreign_in_entry)
+    if not host_file.exists():
+        hosts = Source(str(host_file.parent), problems=hosts.problems)
+        hosts.add_problem((), f"the folder has no {host_file.name}")
+    return Sources(hosts, read_source(group_file, is_foreign_in_entry), read_source(defaults_file, is_foreign))
+
+
 def read_entries(source: Source, data_keys: Iterable[str]) -> dict[str, Entry]:
     """Read the entries of hosts.yaml or groups.yaml by name. Report invalid parts and leave them out."""
     return {name: read_entry(source, (name,), Entry, raw, data_keys) for name, raw in source.data.items()}
@@ -85,6 +113,10 @@ def read_entry(source: Source, path: schema.DataPath, cls: type[E], raw: Any, da
         source.add_problem(path, "expected a mapping", _name(path))
         raw = None
     parts = {key: value for key, value in (raw or {}).items() if value is not None}
+    for key in _ignored_keys(parts, cls, data_keys):
+        del parts[key]
+        source.add_problem((*path, key), f"{key}: Nornir ignores this key. Put it under 'data:'.", _name(path), warning=True)
+    _warn_about_passwords(source, path, parts)
     entry, found = schema.validate(cls, parts)
     while entry is None:
         for problem in found:
@@ -97,6 +129,25 @@ def read_entry(source: Source, path: schema.DataPath, cls: type[E], raw: Any, da
         reported = problem.below("connection_options")
         source.add_problem((*path, *reported.path), _hint(reported, data_keys), _name(path))
     return entry
+
+
+def _ignored_keys(parts: Mapping[str, Any], cls: type, data_keys: Iterable[str]) -> list[str]:
+    """List the keys of an entry that mean nothing to Nornir or to us, and are not misspelled keys either."""
+    unknown = parts.keys() - {one.name for one in fields(cls)}
+    if not unknown:
+        return []
+    meaningful = [*(one.name for one in fields(Entry)), *data_keys]
+    return [key for key in parts if key in unknown and not near_miss(key, meaningful)]
+
+
+def _warn_about_passwords(source: Source, path: schema.DataPath, parts: Mapping[str, Any]) -> None:
+    for inner, password in plain_passwords(parts):
+        if (*path, *inner) not in source.lines or is_reference(password):  # from a plugin without `!secret`, or an error
+            continue
+        text = f"{join_path(*inner)}: {schema.PLAIN_SECRET}"
+        if len(password) < MIN_LENGTH:
+            text += " It is also too short to be hidden in reports."
+        source.add_problem((*path, *inner), text, _name(path), warning=True)
 
 
 def _name(path: schema.DataPath) -> str:
@@ -114,7 +165,7 @@ def build(sources: Sources, hosts: Mapping[str, Entry], groups: Mapping[str, Ent
     """Build Nornir's inventory. Report unknown groups and cycles of groups, and leave them out."""
     made_defaults = RoutedDefaults(**_attributes(defaults))
     made_groups = DeclaredGroups({n: Group(name=n, defaults=made_defaults, **_attributes(e)) for n, e in groups.items()})
-    made_hosts = Hosts({name: Host(name=name, defaults=made_defaults, **_attributes(e)) for name, e in hosts.items()})
+    made_hosts = Hosts({name: StackHost(name=name, defaults=made_defaults, **_attributes(e)) for name, e in hosts.items()})
     for name, entry in groups.items():
         made_groups[name].groups = _parents(sources.groups, name, entry, made_groups, child=name)
     for name, entry in hosts.items():

@@ -62,6 +62,8 @@ def inventory_schema() -> dict[str, Any]:
     roots["defaults"] = entries["defaults"]
     for node in definitions.values():
         node.pop("title", None)
+    for name in ("HostSettings", "GroupSettings", "DefaultSettings"):
+        definitions[name]["additionalProperties"] = True  # the user's own keys
     definitions["ConnectionEntry"]["additionalProperties"] = False  # the setting of _AnyPlugin also applies inside of it
     names = {"anyOf": [{"enum": sorted({*roles} - {EVERYONE})}, {"type": "string"}]}  # editors offer the roles
     for entry in ("HostEntry", "GroupEntry"):

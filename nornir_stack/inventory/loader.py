@@ -1,4 +1,4 @@
-"""Load an inventory folder: hosts.yaml, groups.yaml and defaults.yaml. Report all errors together."""
+"""Load an inventory from a folder with Nornir's three files, or by Nornir's config.yaml. Report all errors together."""
 
 from __future__ import annotations
 
@@ -9,34 +9,44 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir.core import Nornir
-from nornir.core.configuration import Config
+from nornir.core.configuration import Config, InventoryConfig, LoggingConfig, RunnerConfig
 from nornir.core.inventory import Defaults, Groups, Hosts, Inventory
 from nornir.core.state import GlobalState
 
+from nornir_stack.connections.passwords import hide_inventory_passwords
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import InventoryError
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.inventory.address_checks import check_addresses
 from nornir_stack.inventory.checks import check_hostnames, check_names, check_settings
 from nornir_stack.inventory.common_keys import OWN_KEYS, check_data
-from nornir_stack.inventory.hosts_and_groups import DefaultsEntry, Sources, build, read_entries, read_entry
+from nornir_stack.inventory.hosts_and_groups import (
+    FILE_NAMES,
+    DefaultsEntry,
+    Sources,
+    build,
+    read_entries,
+    read_entry,
+    read_sources,
+)
 from nornir_stack.inventory.networks import Network, read_networks
+from nornir_stack.inventory.nornir_config import ConfigError, ConfigFile
 from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import ExtraSettings, Roles, add_hostnames, known_roles
 from nornir_stack.inventory.routes import add_routes
-from nornir_stack.inventory.yaml_source import Problem, read_source
+from nornir_stack.inventory.yaml_source import Problem
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from nornir_stack.inventory.roles import Roles
+    from nornir.core.plugins.runners import RunnerPlugin
 
 
 def load(path: str | Path = "inventory", *, roles: ExtraSettings | None = None) -> LoadedInventory:
-    """Load an inventory folder. Errors of the files are in the result, not raised.
+    """Load an inventory. Errors of the files are in the result, not raised.
 
     Args:
-        path: The folder.
+        path: The folder, or a config.yaml of Nornir with any inventory plugin.
         roles: Settings classes by role, in addition to the entry points `nornir_stack.roles`.
     """
     with _paused_garbage_collector():
@@ -56,54 +66,75 @@ def _paused_garbage_collector() -> Iterator[None]:
 
 
 def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
-    folder = Path(path).expanduser()
+    place = Path(path).expanduser()
     known, broken = known_roles(roles)
-    early = [Problem(str(folder), 0, text) for text in broken]
-    sources = Sources(*(read_source(folder / f"{name}.yaml") for name in ("hosts", "groups", "defaults")))
-    files = (sources.hosts, sources.groups, sources.defaults)
-    if folder.is_file():
-        early.append(Problem(str(folder), 0, f"this is a file. Name the folder of the inventory: {folder.parent}"))
-    elif not (folder / "hosts.yaml").exists():
-        early.append(Problem(str(folder), 0, "the folder has no hosts.yaml"))
-    elif not sources.hosts.data and not sources.hosts.unreadable:
-        early.append(Problem(sources.hosts.file, 0, "the file has no hosts"))
-    problems, networks = ProblemList(sources, Inventory(Hosts(), Groups(), Defaults())), dict[str, Network]()
-    if not any(source.unreadable for source in files):  # otherwise the checks would only report consequences
-        problems, networks = _checked(sources, known)
-    all_problems = [*early, *(problem for source in files for problem in source.problems), *problems.problems]
+    errors = [Problem(str(place), 0, text) for text in broken]
+    keys = OWN_KEYS | {cls.key for classes in known.values() for cls in classes}
+    empty = Inventory(Hosts(), Groups(), Defaults())
+    try:
+        config_file = ConfigFile(place) if place.is_file() else None
+        sources = config_file.read_sources(keys) if config_file else read_sources([place / name for name in FILE_NAMES], keys)
+        files = (sources.hosts, sources.groups, sources.defaults)
+        if not sources.hosts.data and not sources.hosts.problems:
+            errors.append(Problem(sources.hosts.file, 0, "the file has no hosts"))
+        problems, networks = ProblemList(sources, empty), dict[str, Network]()
+        if not any(source.unreadable for source in files):  # otherwise the checks would only report consequences
+            problems = ProblemList(sources, _build(sources, keys, config_file))
+            networks = _check(problems, known)
+    except ConfigError as error:
+        return LoadedInventory(str(path), empty, (*errors, *error.found), (), {}, known)
+    errors += [problem for source in files for problem in source.problems]
+    warnings = [warning for source in files for warning in source.warnings]
     return LoadedInventory(
-        str(path), problems.inventory, merge_duplicates(all_problems), merge_duplicates(problems.warnings), networks, known
+        path=str(path),
+        inventory=problems.inventory,
+        problems=merge_duplicates([*errors, *problems.problems]),
+        warnings=merge_duplicates([*warnings, *problems.warnings]),
+        networks=networks,
+        roles=known,
+        near_misses=merge_duplicates(problems.near_misses),
+        config_file=config_file,
     )
 
 
-def _checked(sources: Sources, roles: Roles) -> tuple[ProblemList, dict[str, Network]]:
-    """Build the inventory and run all checks."""
-    settings = {cls.key for classes in roles.values() for cls in classes}
-    keys = settings | OWN_KEYS
+def _build(sources: Sources, keys: set[str], config_file: ConfigFile | None) -> Inventory:
     hosts, groups = read_entries(sources.hosts, keys), read_entries(sources.groups, keys)
     defaults = read_entry(sources.defaults, (), DefaultsEntry, sources.defaults.data, keys)
-    problems = ProblemList(sources, build(sources, hosts, groups, defaults))
-    check_names(problems)
-    check_data(problems, settings)
+    inventory = build(sources, hosts, groups, defaults)
+    hide_inventory_passwords(inventory)
+    if config_file:
+        config_file.transform(inventory)
+    return inventory
+
+
+def _check(problems: ProblemList, roles: Roles) -> dict[str, Network]:
+    """Run all checks, and return the declared networks."""
+    check_names(problems, roles)
+    check_data(problems, roles)
     add_hostnames(problems.inventory, roles)
-    networks, found = read_networks(defaults.data)
+    networks, found = read_networks(problems.inventory.defaults.data)
     for problem in found:
-        problems.add_at(sources.defaults, ("data", *problem.path), problem.text)
+        problems.add_at(problems.sources.defaults, ("data", *problem.path), problem.text)
     settings_by_host = check_settings(problems, roles)
-    check_addresses(problems, settings_by_host, networks)
+    check_addresses(problems, settings_by_host, networks, roles)
     check_hostnames(problems)
     add_routes(problems, settings_by_host)
-    return problems, networks
+    return networks
 
 
 WORKERS = 50
 _NAMES = 3
-_ORDER = {"hosts.yaml": 1, "groups.yaml": 2, "defaults.yaml": 3}
+_ORDER = {name: place for place, name in enumerate(FILE_NAMES, start=1)}
 
 
 @dataclass(frozen=True)
 class LoadedInventory:
-    """A loaded inventory folder. If it has `problems`, its inventory is incomplete and `require` raises them."""
+    """A loaded inventory. If it has `problems`, its inventory is incomplete and `require` raises them.
+
+    Attributes:
+        near_misses: The warnings about keys that are probably misspelled.
+        config_file: Nornir's config.yaml, if `path` is one.
+    """
 
     path: str
     inventory: Inventory
@@ -111,6 +142,8 @@ class LoadedInventory:
     warnings: tuple[Problem, ...]
     networks: Mapping[str, Network]
     roles: Roles
+    near_misses: tuple[Problem, ...] = ()
+    config_file: ConfigFile | None = None
 
     def require(self) -> LoadedInventory:
         """Return the object itself.
@@ -122,27 +155,43 @@ class LoadedInventory:
             raise InventoryError([str(problem) for problem in self.problems])
         return self
 
-    def nornir(self, *, workers: int = WORKERS) -> Nornir:
-        """Create a Nornir object, as InitNornir does, without a log file.
+    def nornir(self, *, workers: int | None = None) -> Nornir:
+        """Create a Nornir object, as InitNornir does, without a log file: Nornir would write the arguments of tasks there.
 
         Args:
-            workers: On how many hosts a task runs at the same time.
+            workers: On how many hosts a task runs at the same time. By default `num_workers` of config.yaml, or 50.
 
         Raises:
             InventoryError: The files have errors.
         """
         self.require()
         register_connections()
-        config = Config.from_dict(
-            inventory={"plugin": "StackInventory", "options": {"path": self.path}},
-            runner={"plugin": "threaded", "options": {"num_workers": workers}},
-            logging={"enabled": False},
+        given = self.config_file.config if self.config_file else Config(runner=RunnerConfig("threaded", {}))
+        plugin, options = given.runner.plugin, dict(given.runner.options)
+        if workers and plugin == "serial":
+            plugin = "threaded"
+        if workers or plugin == "threaded":
+            options["num_workers"] = workers or options.get("num_workers", WORKERS)
+        config = Config(
+            # The history of runs and the alerts tell inventories apart by this path.
+            inventory=InventoryConfig("StackInventory", {"path": self.path}),
+            runner=RunnerConfig(plugin, options),
+            logging=LoggingConfig(enabled=False),
+            core=given.core,
+            ssh=given.ssh,
+            user_defined=given.user_defined,
         )
+        return Nornir(self.inventory, config, GlobalState(), runner=self._runner(config.runner))
+
+    def _runner(self, runner: RunnerConfig) -> RunnerPlugin:
+        if self.config_file and runner.plugin != "threaded":
+            return self.config_file.create_runner(runner.options)
+        workers = runner.options["num_workers"]
         if dask := self.inventory.defaults.data.get("dask"):
             from nornir_stack.execution.dask.runner import DaskRunner  # noqa: PLC0415  few inventories need it
 
-            return Nornir(self.inventory, config, GlobalState(), runner=DaskRunner(**dask, num_workers=workers))
-        return Nornir(self.inventory, config, GlobalState(), runner=StackRunner(workers))
+            return DaskRunner(**dask, num_workers=workers)
+        return StackRunner(workers)
 
 
 def merge_duplicates(problems: Iterable[Problem]) -> tuple[Problem, ...]:
@@ -155,7 +204,7 @@ def merge_duplicates(problems: Iterable[Problem]) -> tuple[Problem, ...]:
         if problem.host and problem.host not in hosts.setdefault(key, []):
             hosts[key].append(problem.host)
     merged = [_of(problem, hosts.get(key, [])) for key, problem in found.items()]
-    return tuple(sorted(merged, key=lambda problem: (_ORDER.get(Path(problem.file).name, 0), problem.line)))
+    return tuple(sorted(merged, key=lambda problem: (_ORDER.get(Path(problem.file).name, 0), problem.file, problem.line)))
 
 
 def _of(problem: Problem, hosts: list[str]) -> Problem:

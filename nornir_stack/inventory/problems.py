@@ -19,12 +19,18 @@ if TYPE_CHECKING:
 
 @dataclass
 class ProblemList:
-    """The errors and warnings of an inventory."""
+    """The errors and warnings of an inventory. `near_misses` are the warnings about keys that look like ours."""
 
     sources: Sources
     inventory: Inventory
     problems: list[Problem] = field(default_factory=list)
     warnings: list[Problem] = field(default_factory=list)
+    near_misses: list[Problem] = field(default_factory=list)
+
+    def add_near_miss(self, source: Source, path: DataPath, text: str, host: str) -> None:
+        """Warn about a key that is probably misspelled."""
+        self.add_at(source, path, text, host, warning=True)
+        self.near_misses.append(self.warnings[-1])
 
     def add_at(self, source: Source, path: DataPath, text: str, host: str = "", *, warning: bool = False) -> None:
         """Report a problem at a path of one file. The message begins with the key."""

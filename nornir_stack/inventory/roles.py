@@ -55,6 +55,11 @@ def classes_of(host: Host, roles: Roles) -> list[tuple[str, type[Settings]]]:
     return [(role, cls) for role, classes in roles.items() if role in mine for cls in classes]
 
 
+def has_role(host: Host, roles: Roles) -> bool:
+    """Tell whether a host has a role with settings. Then the library builds it, and the rules for it are stricter."""
+    return any(group.name in roles for group in host.extended_groups())
+
+
 def add_hostnames(inventory: Inventory, roles: Roles) -> None:
     """Set the hostname of hosts without one whose settings have an address. Errors in the settings are reported elsewhere."""
     for host in (host for host in inventory.hosts.values() if not host.hostname):

@@ -20,7 +20,7 @@ from nornir_stack.errors import SecretError
 from nornir_stack.secret import Secret
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
     from ruamel.yaml.nodes import Node
@@ -60,6 +60,7 @@ class Source:
     data: dict[str, Any] = field(default_factory=dict)
     lines: dict[DataPath, int] = field(default_factory=dict)
     problems: list[Problem] = field(default_factory=list)
+    warnings: list[Problem] = field(default_factory=list)
     unreadable: bool = False
 
     def line(self, path: DataPath) -> int:
@@ -68,12 +69,18 @@ class Source:
             path = path[:-1]
         return self.lines.get(path, 0)
 
-    def add_problem(self, path: DataPath, text: str, host: str = "") -> None:
-        self.problems.append(Problem(self.file, self.line(path), text, host))
+    def add_problem(self, path: DataPath, text: str, host: str = "", *, warning: bool = False) -> None:
+        (self.warnings if warning else self.problems).append(Problem(self.file, self.line(path), text, host))
 
 
-def read_source(path: Path) -> Source:
-    """Read a file. A missing file is empty. Errors of the file are reported in the result, not raised."""
+def read_source(path: Path, is_foreign: Callable[[DataPath], bool] = lambda _: False) -> Source:
+    """Read a file. A missing file is empty. Errors of the file are reported in the result, not raised.
+
+    Args:
+        path: The file.
+        is_foreign: Tells whether a value belongs to the user. It is then read as Nornir reads it: `100` as a key and `010` as a
+            value are numbers, not text.
+    """
     source = Source(str(path))
     if not path.exists() and not path.is_symlink():  # a link without a target is an error
         if (other := path.with_suffix(".yml")).exists():
@@ -91,7 +98,7 @@ def read_source(path: Path) -> Source:
         return source
     if not isinstance(root, MappingNode):
         return _unreadable(source, root.start_mark.line + 1, "expected a mapping")
-    source.data = _Reader(source).value(root, ())
+    source.data = _Reader(source, is_foreign).value(root, ())
     return source
 
 
@@ -144,8 +151,9 @@ def _unreadable(source: Source, line: int, text: str) -> Source:
 class _Reader:
     """Convert nodes into plain data. Collect lines and errors."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: Source, is_foreign: Callable[[DataPath], bool]) -> None:
         self.source = source
+        self.is_foreign = is_foreign
         self.constructor = YAML(typ="safe", pure=True).constructor
         self.open: list[int] = []  # the parent nodes: an alias can point to one of them
 
@@ -171,7 +179,9 @@ class _Reader:
             return self._mapping(node, path)
         if isinstance(node, SequenceNode):
             return [self.value(item, (*path, index)) for index, item in enumerate(node.value)]
-        return node.value if tag == _TEXT or _LEADING_ZERO.fullmatch(node.value) else self._scalar(node)
+        if tag == _TEXT or (_LEADING_ZERO.fullmatch(node.value) and not self.is_foreign(path)):
+            return node.value
+        return self._scalar(node)
 
     def _mapping(self, node: MappingNode, path: DataPath) -> dict[str, Any]:
         result: dict[str, Any] = {}
@@ -181,7 +191,7 @@ class _Reader:
                 for part in self._merged(value_node, path):
                     merged = {**part, **merged}
                 continue
-            key = self._key(key_node)
+            key = self._key(key_node, path)
             if key in result:
                 first = self.source.lines[(*path, key)]
                 self.add_problem(key_node, f"duplicate key {key!r}, first in line {first}")
@@ -199,10 +209,12 @@ class _Reader:
             else:
                 self.add_problem(part, "'<<' needs a mapping or a list of mappings")
 
-    def _key(self, node: Node) -> str:
+    def _key(self, node: Node, path: DataPath) -> Any:
         if not isinstance(node, ScalarNode):
             self.add_problem(node, "a key must be plain text")
             return "?"
+        if str(node.tag) != _TEXT and self.is_foreign(path):
+            return self._scalar(node)
         return str(node.value)
 
     def _scalar(self, node: Node) -> Any:

@@ -169,6 +169,12 @@ def test_a_test_compares_each_output() -> None:
 def test_yaml_snippets_match_the_schema(tmp_path: Path) -> None:
     """Each key of a snippet is a valid host, group, entry of the defaults, or setting."""
     schema, file = inventory_schema(), tmp_path / "snippet.yaml"
+    for name in (
+        "HostSettings",
+        "GroupSettings",
+        "DefaultSettings",
+    ):  # a misspelled setting must not pass as the user's own key
+        schema["$defs"][name]["additionalProperties"] = False
     hosts, defaults = (Draft202012Validator({**schema, "$ref": f"#/$defs/{name}"}) for name in ("hosts", "defaults"))
     wrong = []
     for page in PAGES:

@@ -99,8 +99,12 @@ def test_frozen() -> None:
         ),
         ({"where": "10.0.0.9", "how": "some"}, ("db1: backup.how: expected 'full' or 'incremental', found 'some'",)),
         (
-            {"where": "10.0.0.9", "key_phrase": "hunter2hunter2"},
-            (f"db1: backup.key_phrase: a secret must not be in plain text. {HOW}",),
+            {"where": "10.0.0.9", "key_phrase": 12345678},
+            (f"db1: backup.key_phrase: expected a secret. {HOW}",),
+        ),
+        (
+            {"where": "10.0.0.9", "key_phrase": "abc"},
+            ("db1: backup.key_phrase: a secret with less than 4 characters cannot be hidden in texts. Use a longer one.",),
         ),
     ],
 )

@@ -90,5 +90,4 @@ loadbalancer:
 
 #rack-a:
 #  data:
-#    vars: # your own data
-#      rack: A
+#    rack: A # your own data

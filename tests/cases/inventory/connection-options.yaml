@@ -33,10 +33,11 @@ problems:
   - 'hosts.yaml:8: db1: connection_options.ssh.extras.client_keys: expected a list, found ''~/.ssh/id_ed25519'''
   - 'hosts.yaml:9: db1: connection_options.ssh.extras.connect_timeout: expected more than 0, found 0'
   - 'hosts.yaml:10: db1: connection_options.sssh: unknown plugin. Did you mean ''ssh''?'
-  - 'hosts.yaml:12: db2: connection_options.mysql.extras.password: a secret must not be in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'
   - 'hosts.yaml:12: db2: connection_options.mysql.extras.user: unknown key. Did you mean ''username''?'
   - 'hosts.yaml:13: db3: connection_options.local.extras.sudo: expected true or false, found ''perhaps'''
-  - 'hosts.yaml:18: lb1: connection_options.netmiko.extras.secret: a secret must not be in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'
   - 'hosts.yaml:19: lb1: connection_options.libvirt.extras.url: unknown key. Did you mean ''uri''?'
   - 'defaults.yaml:3: connection_options.openstack.extras.clouds: unknown key. Did you mean ''cloud''?'
   - 'defaults.yaml:5: connection_options.mongodb.extras.auth_sourc: unknown key. Did you mean ''auth_source''?'
+warnings:
+  - 'hosts.yaml:12: db2: connection_options.mysql.extras.password: a password in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'
+  - 'hosts.yaml:18: lb1: connection_options.netmiko.extras.secret: a password in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'

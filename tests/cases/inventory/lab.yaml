@@ -13,7 +13,6 @@ defaults: |
       name: demo-lab
       network: dat
 problems:
-  - 'hosts.yaml:3: db3: networks: belongs in defaults.yaml, because it applies to the whole inventory'
   - 'hosts.yaml:4: lb1: lab.disk_mib: expected a whole number, found ''big'''
   - 'hosts.yaml:4: lb1: lab.nics.host0: wrong key: expected an interface name: a letter, then up to 14 letters, digits, ''-'' or ''_'', and not host0, found ''host0'''
   - 'hosts.yaml:4: lb1: lab.nics.a b: wrong key: expected an interface name: a letter, then up to 14 letters, digits, ''-'' or ''_'', and not host0, found ''a b'''
@@ -21,3 +20,5 @@ problems:
   - 'defaults.yaml:1: hostname: expected text, found 7'
   - 'defaults.yaml:6: lab.name: expected a lab name: a lowercase letter, then up to 7 lowercase letters or digits, found ''demo-lab'''
   - 'defaults.yaml:7: lab.network: ''dat'' is not declared under ''networks''. Did you mean ''data''?'
+warnings:
+  - 'hosts.yaml:3: db3: networks: the library reads this key only in the defaults, because it applies to the whole inventory'

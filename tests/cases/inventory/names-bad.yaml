@@ -5,6 +5,8 @@ hosts: |
   web: {hostname: 10.77.0.13}
   lb1: {hostname: 10.77.0.21, groups: [loadbalancer]}
   db5.: {hostname: 10.77.0.15, groups: [db]}
+  core_sw1: {hostname: 10.77.0.16}
+  ../sw2: {hostname: 10.77.0.17}
 groups: |
   db: {data: {galera: {cluster_name: shop}}}
   web: {data: {vars: {colour: blue}}}
@@ -20,5 +22,6 @@ problems:
   - 'hosts.yaml:2: host name ''-db2'': letters, digits, hyphens and dots only (RFC 1123)'
   - 'hosts.yaml:3: host name ''web'' is also the name of a group'
   - 'hosts.yaml:5: host name ''db5.'': letters, digits, hyphens and dots only (RFC 1123)'
-  - 'groups.yaml:3: group name ''all,of them'': letters, digits, hyphens and underscores only'
+  - 'hosts.yaml:7: host name ''../sw2'': letters, digits, hyphens, dots and underscores only'
+  - 'groups.yaml:3: group name ''all,of them'': letters, digits, hyphens, dots and underscores only'
   - 'groups.yaml:4: group name ''everyone'' is reserved: it means all hosts'

@@ -1,4 +1,4 @@
-fact: an unknown key under data is told with the nearest known one, or with the place for what is free in form
+fact: keys under data belong to the user, and only a near miss of a key that the library reads is a warning
 groups: |
   db:
     data:
@@ -7,11 +7,16 @@ groups: |
       galera:
         cluster_name: shop
       rack: 7
+      routes: [10.0.0.0/8]
+      Skip: later
+      networks: [10.1.0.0/16]
+      site: {name: New York}
   loadbalancer:
     data:
       loadbalancer:
         virtual_address: 10.77.0.20
         listeners: {reads: {port: 3306}}
-problems:
-  - 'groups.yaml:3: db: galerra: unknown key. Did you mean ''galera''?'
-  - 'groups.yaml:7: db: rack: unknown key. Put your own data under ''vars:''.'
+warnings:
+  - 'groups.yaml:3: db: galerra: the library does not read this key. Did you mean ''galera''?'
+  - 'groups.yaml:9: db: Skip: the library does not read this key. Did you mean ''skip''?'
+  - 'groups.yaml:10: db: networks: the library reads this key only in the defaults, because it applies to the whole inventory'

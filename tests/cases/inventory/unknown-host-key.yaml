@@ -12,5 +12,6 @@ hosts: |
 problems:
   - 'hosts.yaml:2: db1: hostnam: unknown key. Did you mean ''hostname''?'
   - 'hosts.yaml:7: db2: ''skip'' belongs under ''data:'''
-  - 'hosts.yaml:9: lb1: colour: unknown key. The keys are: connection_options, data, groups, hostname, password, platform, port, username'
   - 'groups.yaml:3: db1: galera.address: missing'
+warnings:
+  - 'hosts.yaml:9: lb1: colour: Nornir ignores this key. Put it under ''data:''.'

@@ -164,7 +164,7 @@ def test_a_secret_is_never_shown(place: Path, monkeypatch: pytest.MonkeyPatch, c
         (["run", FORM, "bda=db1"], "unknown parameter 'bda'. Did you mean 'bad'?"),
         (["run", FORM, "changes=perhaps"], "changes=perhaps: input should be a valid boolean"),
         (["run", FORM, "--limit", "db9"], "Unknown host or role 'db9'. Did you mean"),
-        (["run", FORM, "-i", "/nowhere"], "Inventory folder '/nowhere' does not exist"),
+        (["run", FORM, "-i", "/nowhere"], "The inventory '/nowhere' does not exist"),
         (["run", FORM, "--json", "/nowhere/r.json"], "Cannot write /nowhere/r.json: No such file or directory"),
         (["run", "tests.unit.made_up:no_chain"], "returned str, not a Chain"),
         (["run", "tests.unit.made_up:login"], "parameter 'password' is required: password=... (secret)"),
@@ -709,7 +709,7 @@ def test_a_tilde_in_the_path_of_the_inventory(place: Path, monkeypatch: pytest.M
 def test_a_file_as_the_inventory(place: Path, capsys: pytest.CaptureFixture[str], words: tuple[str, ...]) -> None:
     """Ansible takes a file after `-i`. The error names the folder to use."""
     assert main([*words, "-i", str(place / "inventory" / "hosts.yaml")]) == 2
-    assert f"this is a file. Name the folder of the inventory: {place}/inventory" in capsys.readouterr().err
+    assert f"not a config.yaml of Nornir. Name the folder of the inventory: {place}/inventory" in capsys.readouterr().err
 
 
 def test_a_parent_that_ignores_sigchld(place: Path) -> None:

@@ -39,7 +39,7 @@ def test_nothing_is_printed_if_all_is_well(capsys: pytest.CaptureFixture[str]) -
 
 def test_an_error_before_the_run_is_also_printed_once(capsys: pytest.CaptureFixture[str], place: Path) -> None:
     """A broken inventory does not send a mail every five minutes."""
-    (place / "inventory" / "hosts.yaml").write_text("db1: {adress: x}\n")
+    (place / "inventory" / "hosts.yaml").write_text("db1: {hostnam: x}\n")
     assert main(["check", FORM, "--quiet"]) == 2
     assert "  The inventory has errors:" in capsys.readouterr().out
     assert main(["check", FORM, "--quiet"]) == 2

@@ -307,7 +307,7 @@ def test_an_inventory_with_errors_is_reported_once(
     made_up_job(Step("check", FORM, ("changes=no",)))
     hosts = place / "inventory" / "hosts.yaml"
     good = hosts.read_text()
-    hosts.write_text("db1: {adress: x}\n")
+    hosts.write_text("db1: {hostnam: x}\n")
     assert main(["schedule", "run", "status"]) == 0
     assert "inventory check --inventory" in capsys.readouterr().out
     assert main(["schedule", "run", "status"]) == 0

@@ -148,7 +148,7 @@ def test_roles_of_a_program(tmp_path: Path) -> None:
     files = {"hosts": case("base")["hosts"] + "nas1: {hostname: 10.77.0.40, groups: [storage], data: {backup: {kep: 1}}}\n"}
     files["groups"] = case("base")["groups"] + "storage: {}\n"
     folder = write(tmp_path, files)
-    assert [one.text for one in load(folder).problems] == ["backup: unknown key. Put your own data under 'vars:'."]
+    assert [one.text for one in load(folder).problems] == []
     known = load(folder, roles={"storage": Backup})
     assert [one.text for one in known.problems] == ["backup.kep: unknown key. Did you mean 'keep'?"]
 

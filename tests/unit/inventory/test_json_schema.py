@@ -92,12 +92,13 @@ def with_wrong_key(data: Any, path: DataPath) -> Any:
 
 
 def test_schema_and_check_refuse_the_same_keys(schema: dict[str, Any], example: dict[str, Any], tmp_path: Path) -> None:
-    """A wrong key at any place of the example inventories is an error for both, or for neither, such as below `vars`."""
+    """A wrong key at any place of the example inventories is reported by both, or by neither, such as in `data`."""
     original = {file: plain(data) for file, data in example.items()}
 
     def problems(file: str, data: Any) -> set[str]:
         (tmp_path / f"{file}.yaml").write_text(json.dumps(data))
-        return {problem.text for problem in load(tmp_path).problems}
+        loaded = load(tmp_path)
+        return {problem.text for problem in (*loaded.problems, *loaded.warnings)}
 
     known = [problems(file, data) for file, data in original.items()][-1]  # the secrets, which are plain text in JSON
     differences = []

@@ -1,0 +1,3 @@
+---
+username: student
+password: class-password

@@ -1,0 +1,3 @@
+---
+data:
+    domain: example.org
