@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Check, Plan, RefusedError, Stage, Survey, bind, hosts, role, shell_hosts
+from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, bind, chain, hosts, role, shell_hosts
 from nornir_stack.tasks.galera.checks import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
@@ -43,9 +43,11 @@ if TYPE_CHECKING:
 CLOUD = role("cloud")
 _REJOIN_SECONDS = 3600.0  # systemd may start the member at boot, and then an SST can follow
 _SETTLE_SECONDS = 120.0
+_REFRESH_LISTS = Stage("package lists", [refresh_package_lists], shell_hosts)
 
 
-def patch(*, nodes: Sequence[str] = (), reboot: bool = True) -> Chain:
+@chain("maintenance.patch", hosts=shell_hosts)
+def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True) -> None:
     """Install updates on all hosts, one host after the other, and reboot where it is required.
 
     - A database member is drained, stopped, upgraded, and Synced again before the next host. The rules of galera.rolling_restart
@@ -61,8 +63,27 @@ def patch(*, nodes: Sequence[str] = (), reboot: bool = True) -> Chain:
         nodes: Patch only these hosts.
         reboot: Reboot hosts where a newer kernel or a package requires it.
     """
-    decide = partial(plan_patch, nodes=tuple(nodes), reboot=reboot)
-    return Chain("maintenance.patch", *refresh_lists().parts, Plan("updates", pending_updates, decide, shell_hosts))
+    run.include(_REFRESH_LISTS)
+    survey = run.read(pending_updates, shell_hosts, name="updates")
+    _refuse_all(run, patch_blockers(survey, nodes))
+    pending = select_pending(survey, nodes, reboot=reboot)
+    order = patch_order(pending, reboot=reboot)
+    _refuse_all(run, virtual_ip_blockers(survey, order))
+    run.explain([f"{host}: {pending[host]}." for host in order] or ["No host has pending updates."])
+    run.warn(manual_work_warnings(pending, reboot=reboot))
+
+    # A reboot stops instances. So compute nodes reboot at the end, after Nova listed their instances.
+    compute_nodes = []
+    for host in order:
+        updates = pending[host]
+        if reboot and updates.is_compute and not updates.is_this_machine:
+            compute_nodes.append(host)
+            if _has_work(updates, reboot=False):
+                run.include(patch_host(host, updates, reboot=False))
+        else:
+            run.include(patch_host(host, updates, reboot=reboot))
+    if compute_nodes:
+        _reboot_compute_nodes(run, compute_nodes)
 
 
 def refresh_lists() -> Chain:
@@ -70,44 +91,71 @@ def refresh_lists() -> Chain:
 
     Nothing is installed. A dry run of maintenance.patch then shows the newest updates.
     """
-    return Chain("maintenance.refresh_lists", Stage("package lists", [refresh_package_lists], shell_hosts))
+    return Chain("maintenance.refresh_lists", _REFRESH_LISTS)
 
 
-def plan_patch(survey: Survey[PendingUpdates], *, nodes: Sequence[str], reboot: bool) -> Chain:
-    """Plan a chain for each host with updates.
+def _refuse_all(run: Run, blockers: Sequence[str]) -> None:
+    if blockers:
+        run.refuse([f"Nothing is patched: {'; '.join(blockers)}."])
 
-    Raises:
-        RefusedError: A host did not answer or has failed units, or an update is another release of the database.
-    """
-    if blockers := patch_blockers(survey, nodes):
-        raise RefusedError(f"Nothing is patched: {'; '.join(blockers)}.")
-    pending = {host: one for host, one in survey.items() if (not nodes or host in nodes) and _has_work(one, reboot=reboot)}
-    manual = [host for host, one in pending.items() if one.is_this_machine and one.reboot_reason and reboot]
-    hypervisors = [host for host, one in pending.items() if one.role == "hypervisor"]
-    order = sorted(
-        (host for host, one in pending.items() if host not in hypervisors and (host not in manual or one.packages)),
-        key=lambda host: _patch_order(pending[host]),
-    )
-    if blockers := _failover_blockers(survey, order):
-        raise RefusedError(f"Nothing is patched: {'; '.join(blockers)}.")
-    # A reboot stops instances. So compute nodes reboot at the end, after Nova listed their instances.
-    compute = [host for host in order if pending[host].is_compute and reboot and not pending[host].is_this_machine]
-    parts: list[Chain | Plan[ComputeNodes]] = [
-        patch_host(host, pending[host], reboot=reboot and host not in compute)
-        for host in order
-        if host not in compute or _has_work(pending[host], reboot=False)
-    ]
-    if compute:
-        parts.append(Plan("compute nodes", list_compute_nodes, partial(plan_compute_nodes, nodes=tuple(compute)), CLOUD))
-    return Chain(
-        "patch",
-        *parts,
-        reasons=[f"{host}: {pending[host]}." for host in order] or ["No host has pending updates."],
-        warnings=[
-            *(f"{host} is a hypervisor ({pending[host]}). Move its VMs, then patch it by hand." for host in hypervisors),
-            *(f"{host}: reboot by hand, because this command runs there ({survey[host].reboot_reason})." for host in manual),
-        ],
-    )
+
+def _reboot_compute_nodes(run: Run, names: Sequence[str]) -> None:
+    """Reboot the compute nodes that need it, are disabled and have no instances. Warn about the others."""
+    clouds = run.read(list_compute_nodes, CLOUD, name="compute nodes")
+    survey = run.read(pending_updates, hosts(*names), name="reboots")
+    survey.require_all()
+    waiting = {host: updates for host, updates in survey.items() if updates.reboot_reason}
+    if not waiting:
+        return
+    try:
+        compute_nodes = require_compute_nodes(clouds)
+    except RefusedError as error:
+        compute_nodes = None
+        run.warn([str(error)])
+
+    free = []
+    for host, updates in waiting.items():
+        if blocker := reboot_blocker(compute_nodes, host):
+            remedy = f"Run nova.drain_node node={host}, maintenance.patch nodes={host} and nova.add_node node={host}."
+            run.warn([f"{host}: reboot required ({updates.reboot_reason}), but {blocker}. {remedy}"])
+        else:
+            free.append(host)
+    free.sort(key=lambda host: _rank(waiting[host]))
+    run.explain([f"{host} has no instances and reboots. Run nova.add_node node={host} afterwards." for host in free])
+    for host in free:
+        run.include(patch_host(host, waiting[host], reboot=True))
+
+
+def select_pending(survey: Survey[PendingUpdates], nodes: Sequence[str], *, reboot: bool) -> dict[str, PendingUpdates]:
+    """Select the hosts that have something to do. If `nodes` has names, only these hosts count."""
+    wanted = [host for host in survey if not nodes or host in nodes]
+    return {host: survey[host] for host in wanted if _has_work(survey[host], reboot=reboot)}
+
+
+def patch_order(pending: Mapping[str, PendingUpdates], *, reboot: bool) -> list[str]:
+    """List the hosts that the chain patches, in order."""
+    order = []
+    for host, updates in pending.items():
+        if updates.role == "hypervisor":
+            continue
+        if updates.packages or not _needs_manual_reboot(updates, reboot=reboot):
+            order.append(host)
+    return sorted(order, key=lambda host: _rank(pending[host]))
+
+
+def manual_work_warnings(pending: Mapping[str, PendingUpdates], *, reboot: bool) -> list[str]:
+    """List what the operator must patch or reboot by hand."""
+    warnings = []
+    for host, updates in pending.items():
+        if updates.role == "hypervisor":
+            warnings.append(f"{host} is a hypervisor ({updates}). Move its VMs, then patch it by hand.")
+        if _needs_manual_reboot(updates, reboot=reboot):
+            warnings.append(f"{host}: reboot by hand, because this command runs there ({updates.reboot_reason}).")
+    return warnings
+
+
+def _needs_manual_reboot(pending: PendingUpdates, *, reboot: bool) -> bool:
+    return reboot and pending.is_this_machine and bool(pending.reboot_reason)
 
 
 def _has_work(pending: PendingUpdates, *, reboot: bool) -> bool:
@@ -130,7 +178,7 @@ def patch_blockers(survey: Survey[PendingUpdates], nodes: Sequence[str]) -> list
     ]
 
 
-def _failover_blockers(survey: Survey[PendingUpdates], order: Sequence[str]) -> list[str]:
+def virtual_ip_blockers(survey: Survey[PendingUpdates], order: Sequence[str]) -> list[str]:
     """List why no load balancer could take the virtual IP. keepalived runs again on those that are patched before."""
     found = {host: one.virtual_ip for host, one in survey.items() if one.virtual_ip}
     balancers = Survey({host: replace(ip, keepalived=ip.keepalived or host in order) for host, ip in found.items()})
@@ -138,55 +186,16 @@ def _failover_blockers(survey: Survey[PendingUpdates], order: Sequence[str]) -> 
     return [why for host in owners for why in failover_blockers(balancers, host)]
 
 
-def _patch_order(pending: PendingUpdates) -> tuple[int, bool]:
+def _rank(pending: PendingUpdates) -> tuple[int, bool]:
     """Sort by role. The load balancer that has the shared virtual IP is the last one."""
     has_address = bool(pending.virtual_ip and pending.virtual_ip.has_address)
     return ROLE_ORDER.index(pending.role) if pending.role in ROLE_ORDER else 0, pending.shares_virtual_ip and has_address
 
 
-def plan_compute_nodes(survey: Survey[ComputeNodes], *, nodes: Sequence[str]) -> Chain:
-    """Read the pending reboots of compute nodes again, now with Nova's list of instances."""
-    compute_nodes, why = None, ""
-    try:
-        compute_nodes = require_compute_nodes(survey)
-    except RefusedError as error:
-        why = str(error)
-    decide = partial(plan_reboots, compute_nodes=compute_nodes, why=why)
-    return Chain("compute nodes", Plan("reboots", pending_updates, decide, hosts(*nodes)))
-
-
-def plan_reboots(survey: Survey[PendingUpdates], *, compute_nodes: ComputeNodes | None, why: str = "") -> Chain:
-    """Plan the reboot of compute nodes that are disabled and have no instances. The others become warnings.
-
-    Args:
-        survey: The pending updates of the compute nodes.
-        compute_nodes: What Nova knows of its nodes. None if Nova did not answer.
-        why: Why Nova did not answer.
-    """
-    survey.require_all()
-    waiting = {host: one for host, one in survey.items() if one.reboot_reason}
-    blockers: Mapping[str, str] = {
-        host: reboot_blocker(compute_nodes, host) if compute_nodes else "its instances are unknown" for host in waiting
-    }
-    free = sorted((host for host in waiting if not blockers[host]), key=lambda host: _patch_order(waiting[host]))
-    return Chain(
-        "reboots",
-        *(patch_host(host, waiting[host], reboot=True) for host in free),
-        reasons=[f"{host} has no instances and reboots. Run nova.add_node node={host} afterwards." for host in free],
-        warnings=[
-            *([why] if why and waiting else []),
-            *(
-                f"{host}: reboot required ({one.reboot_reason}), but {blockers[host]}. Run nova.drain_node node={host},"
-                f" maintenance.patch nodes={host} and nova.add_node node={host}."
-                for host, one in waiting.items()
-                if blockers[host]
-            ),
-        ],
-    )
-
-
-def reboot_blocker(compute_nodes: ComputeNodes, node: str) -> str:
-    """Tell why a compute node must not reboot. Empty if it can."""
+def reboot_blocker(compute_nodes: ComputeNodes | None, node: str) -> str:
+    """Tell why a compute node must not reboot. Empty if it can. `compute_nodes` is None if Nova did not answer."""
+    if compute_nodes is None:
+        return "its instances are unknown"
     found = compute_nodes.find(node)
     if found is None:
         return "Nova does not have a compute node of that name"
@@ -196,7 +205,7 @@ def reboot_blocker(compute_nodes: ComputeNodes, node: str) -> str:
 
 
 def patch_host(name: str, pending: PendingUpdates, *, reboot: bool) -> Chain:
-    """Plan the stages for one host: leave service, upgrade, reboot, return to service."""
+    """Build the stages for one host: leave service, upgrade, reboot, return to service."""
     decide = partial(service_problems, name=name, active_before=pending.active_services)
     healthy = Check(pending_updates, decide, hosts(name), timeout=_SETTLE_SECONDS)
     upgrading = [upgrade_packages, *([reboot_host] if reboot and not pending.is_this_machine else [])]
@@ -222,7 +231,7 @@ def patch_host(name: str, pending: PendingUpdates, *, reboot: bool) -> Chain:
 
 
 def _upgrade_member(name: str, upgrading: list[Any]) -> list[Stage]:
-    """Plan the stages for a database member. Before each of them the other members must be able to serve."""
+    """Build the stages for a database member. Before each of them the other members must be able to serve."""
     joined = Check(member_status, partial(join_problems, name=name), DB, timeout=AGREE_SECONDS)
     settled = Check(member_status, partial(rejoin_problems, name=name), DB, timeout=_REJOIN_SECONDS)
     return [

@@ -76,7 +76,7 @@ def test_failed_service_stops_the_chain(lab: Lab) -> None:
     inside(lab, "look1", DIES)
     report = run(lab)
     assert report.exit_code == 1
-    assert "look1: dies.service failed" in report.stage("updates/look1/upgrade").problems[0]
+    assert "look1: dies.service failed" in report.stage("look1/upgrade").problems[0]
     assert versions(lab) == [f"{before[0]}.1", before[1]]
     refused = run(lab)
     assert "Nothing is patched: look1: dies.service failed" in refused.stage("updates").problems[0]

@@ -106,7 +106,7 @@ def test_a_member_is_patched(lab: Lab) -> None:
     with fleet(lab) as nr:
         done = patch().run(nr)
         assert done.ok, done
-        stages = [stage.name.rpartition("/")[2] for stage in done.stages if "/db2/" in stage.name]
+        stages = [stage.name.rpartition("/")[2] for stage in done.stages if stage.name.startswith("db2/")]
         assert stages == ["drain", "stop", "upgrade", "start", "undrain", "check services"]
         assert inside(lab, "db2", "dpkg-query -W -f '${Version}' iputils-ping").endswith(".1")
         assert survey(nr, member_status, DB_ROLE)["db2"].synced

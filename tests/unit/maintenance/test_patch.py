@@ -7,22 +7,23 @@ from types import SimpleNamespace
 
 import pytest
 
-from nornir_stack.chain import Chain, Plan, Stage
+from nornir_stack.chain import Chain, Stage
 from nornir_stack.errors import ConnectError, RefusedError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
 from nornir_stack.tasks.maintenance import upgrade_host
 from nornir_stack.tasks.maintenance.patch import (
+    manual_work_warnings,
+    patch_blockers,
     patch_host,
-    plan_compute_nodes,
-    plan_patch,
-    plan_reboots,
+    patch_order,
     rejoin_problems,
+    select_pending,
     service_problems,
+    virtual_ip_blockers,
 )
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, parse_pending_updates
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance
 
 NEWER = ("openssl 3.0.15",)
 SHOWN = """\
@@ -99,8 +100,8 @@ def names(chain: Chain) -> list[str]:
     return [part.name for part in chain.parts]
 
 
-def decided(seen: Survey[PendingUpdates], *nodes: str, reboot: bool = True) -> Chain:
-    return plan_patch(seen, nodes=nodes, reboot=reboot)
+def order(seen: Survey[PendingUpdates], *nodes: str, reboot: bool = True) -> list[str]:
+    return patch_order(select_pending(seen, nodes, reboot=reboot), reboot=reboot)
 
 
 def test_what_the_look_prints() -> None:
@@ -135,19 +136,16 @@ def test_order_of_hosts() -> None:
             "hv1": PendingUpdates(NEWER, role="hypervisor"),
         }
     )
-    chain = decided(seen)
-    assert names(chain) == ["any", "db1", "lb1", "ctl1"]
-    assert all(isinstance(part, Chain) and part.uninterruptible for part in chain.parts)
-    assert chain.reasons[1] == "db1: reboot required (libc6)."
-    assert chain.warnings == ("hv1 is a hypervisor (1 update). Move its VMs, then patch it by hand.",)
-    assert names(decided(seen, reboot=False)) == ["any", "lb1", "ctl1"]
-    assert names(decided(seen, "ctl1")) == ["ctl1"]
-    assert decided(Survey({"a": PendingUpdates()})).reasons == ("No host has pending updates.",)
+    assert order(seen) == ["any", "db1", "lb1", "ctl1"]
+    assert all(patch_host(host, seen[host], reboot=True).uninterruptible for host in order(seen))
+    assert manual_work_warnings(seen, reboot=True) == ["hv1 is a hypervisor (1 update). Move its VMs, then patch it by hand."]
+    assert order(seen, reboot=False) == ["any", "lb1", "ctl1"]
+    assert order(seen, "ctl1") == ["ctl1"]
 
 
 def test_a_drained_member_returns_to_service() -> None:
     """The member has no pending updates, but an interrupted run left it drained."""
-    assert names(decided(Survey({"db1": PendingUpdates(role="db", drained=True)}))) == ["db1"]
+    assert order(Survey({"db1": PendingUpdates(role="db", drained=True)})) == ["db1"]
 
 
 @pytest.mark.parametrize(
@@ -163,10 +161,9 @@ def test_a_drained_member_returns_to_service() -> None:
 )
 def test_nothing_is_patched(seen: Survey[PendingUpdates], words: str) -> None:
     """An unreachable host, a failed unit, a new release of the database and an unknown host name are refused."""
-    with pytest.raises(RefusedError, match=words):
-        decided(seen)
-    with pytest.raises(RefusedError, match="unknown host 'z'"):
-        decided(Survey({"a": PendingUpdates()}), "z")
+    (blocker,) = patch_blockers(seen, ())
+    assert words in blocker
+    assert patch_blockers(Survey({"a": PendingUpdates()}), ["z"]) == ["unknown host 'z'"]
 
 
 def held(*peers: str, **words: bool) -> VirtualIpStatus:
@@ -198,7 +195,7 @@ def test_how_each_role_leaves_service() -> None:
     assert names(patch_host("lb1", PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held()), reboot=True)) == ["upgrade"]
     idle = held("lb2", keepalived=False, haproxy=False)  # declared, but not deployed yet
     assert names(patch_host("lb1", PendingUpdates(NEWER, role="loadbalancer", virtual_ip=idle), reboot=True)) == ["upgrade"]
-    assert decided(Survey({"lb1": PendingUpdates(role="loadbalancer", virtual_ip=idle)})).parts == ()
+    assert order(Survey({"lb1": PendingUpdates(role="loadbalancer", virtual_ip=idle)})) == []
     (upgrade,) = patch_host("any", PendingUpdates(NEWER), reboot=False).parts
     assert isinstance(upgrade, Stage)
     assert [bound.name for bound in upgrade.bound] == ["upgrade_packages"]
@@ -208,92 +205,35 @@ def test_the_owner_of_the_virtual_ip_is_patched_last() -> None:
     """The other load balancers are patched before the virtual IP moves to them. If none can take it, the run is refused."""
     has = PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held("lb2", has_address=True))
     waits = PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held("lb1"))
-    assert names(decided(Survey({"lb1": has, "lb2": waits}))) == ["lb2", "lb1"]
+    assert order(Survey({"lb1": has, "lb2": waits})) == ["lb2", "lb1"]
     ill = replace(waits, virtual_ip=held("lb1", haproxy=False))
     words = "no load balancer would take the virtual IP 10.0.0.9 from lb1: lb2 does not run both HAProxy and keepalived"
-    with pytest.raises(RefusedError, match=words):
-        decided(Survey({"lb1": has, "lb2": ill}))
-    with pytest.raises(RefusedError, match="lb2 does not answer"):
-        decided(Survey({"lb1": has}, {"lb2": "skipped: disk"}, skipped=frozenset({"lb2"})))
+    assert virtual_ip_blockers(Survey({"lb1": has, "lb2": waits}), ["lb2", "lb1"]) == []
+    assert words in virtual_ip_blockers(Survey({"lb1": has, "lb2": ill}), ["lb2", "lb1"])[0]
+    skipped = Survey({"lb1": has}, {"lb2": "skipped: disk"}, skipped=frozenset({"lb2"}))
+    assert "lb2 does not answer" in virtual_ip_blockers(skipped, ["lb1"])[0]
 
 
 def test_this_machine_is_not_rebooted() -> None:
     """A reboot would end the run. The packages are upgraded, and a warning names the pending reboot."""
     here = PendingUpdates(NEWER, "libc6", is_this_machine=True)
-    chain = decided(Survey({"here": here, "a": PendingUpdates(reboot_reason="libc6")}))
-    assert (names(chain), chain.warnings) == (
-        ["here", "a"],
-        ("here: reboot by hand, because this command runs there (libc6).",),
-    )
-    (unit, _) = chain.parts
-    assert isinstance(unit, Chain)
-    (upgrade,) = unit.parts
+    seen = Survey({"here": here, "a": PendingUpdates(reboot_reason="libc6")})
+    assert order(seen) == ["here", "a"]
+    assert manual_work_warnings(seen, reboot=True) == ["here: reboot by hand, because this command runs there (libc6)."]
+    assert manual_work_warnings(seen, reboot=False) == []
+    (upgrade,) = patch_host("here", here, reboot=True).parts
     assert isinstance(upgrade, Stage)
     assert [bound.name for bound in upgrade.bound] == ["upgrade_packages"]
-    assert names(decided(Survey({"here": replace(here, packages=())}))) == []
+    assert order(Survey({"here": replace(here, packages=())})) == []
 
 
 def test_a_load_balancer_with_a_stopped_keepalived() -> None:
     """The load balancer has no pending updates, but an interrupted run left its keepalived stopped."""
     aside = PendingUpdates(role="loadbalancer", virtual_ip=held("lb1", keepalived=False))
     has = PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held("lb2", has_address=True))
-    assert names(decided(Survey({"lb1": has, "lb2": aside}))) == ["lb2", "lb1"]
-    with pytest.raises(RefusedError, match="no load balancer would take"):
-        decided(Survey({"lb1": has, "lb2": aside}), "lb1")
-
-
-COMPUTE = PendingUpdates(NEWER, reboot_reason="libc6", is_compute=True)
-
-
-def test_compute_nodes_reboot_last() -> None:
-    """The packages are upgraded first. The state of the cloud decides later whether the compute node reboots."""
-    chain = decided(
-        Survey({"n1": COMPUTE, "n2": replace(COMPUTE, packages=()), "ctl": PendingUpdates(NEWER, role="controller")})
-    )
-    assert names(chain) == ["n1", "ctl", "compute nodes"]
-    (unit, *_, plan) = chain.parts
-    assert isinstance(unit, Chain)
-    (upgrade,) = unit.parts
-    assert isinstance(upgrade, Stage)
-    assert [bound.name for bound in upgrade.bound] == ["upgrade_packages"]
-    assert isinstance(plan, Plan)
-    assert names(decided(Survey({"n1": COMPUTE}), reboot=False)) == ["n1"]
-
-
-@pytest.mark.parametrize(
-    ("computes", "words"),
-    [
-        ((ComputeNode("n1", "s", instances=(NodeInstance("i", "web", "ACTIVE"),)),), "it has instances (web)"),
-        ((ComputeNode("n1", "s"),), "it is enabled"),
-        ((), "Nova does not have a compute node of that name"),
-        (None, "its instances are unknown. Run"),
-    ],
-)
-def test_a_compute_node_in_use_is_not_rebooted(computes: tuple[ComputeNode, ...] | None, words: str) -> None:
-    """A reboot would stop its instances. The warning names the commands that empty the compute node."""
-    seen = Survey({} if computes is None else {"cloud1": ComputeNodes(computes)})
-    (plan,) = plan_compute_nodes(seen, nodes=("n1",)).parts
-    assert isinstance(plan, Plan)
-    chain = plan.decide(Survey({"n1": COMPUTE}))
-    assert chain.parts == ()
-    *reasons, said = chain.warnings
-    assert reasons == (["The inventory has 0 hosts with the role cloud. Declare exactly one."] if computes is None else [])
-    assert said.startswith(f"n1: reboot required (libc6), but {words}")
-    assert "nova.drain_node node=n1, maintenance.patch nodes=n1 and nova.add_node node=n1" in said
-
-
-def test_an_empty_compute_node_is_rebooted() -> None:
-    """A disabled compute node without instances is rebooted, but only if a reboot is pending."""
-    fleet = ComputeNodes((ComputeNode("n1", "s", enabled=False), ComputeNode("n2", "s")))
-    chain = plan_reboots(Survey({"n1": COMPUTE, "n2": PendingUpdates(is_compute=True)}), compute_nodes=fleet)
-    assert (names(chain), chain.warnings) == (["n1"], ())
-    (unit,) = chain.parts
-    assert isinstance(unit, Chain)
-    (upgrade,) = unit.parts
-    assert isinstance(upgrade, Stage)
-    assert [bound.name for bound in upgrade.bound] == ["upgrade_packages", "reboot_host"]
-    with pytest.raises(RefusedError, match="No answer from n1: gone"):
-        plan_reboots(Survey({}, {"n1": "gone"}), compute_nodes=fleet)
+    assert order(Survey({"lb1": has, "lb2": aside})) == ["lb2", "lb1"]
+    assert virtual_ip_blockers(Survey({"lb1": has, "lb2": aside}), ["lb2", "lb1"]) == []
+    assert "no load balancer would take" in virtual_ip_blockers(Survey({"lb1": has, "lb2": aside}), ["lb1"])[0]
 
 
 def test_services_after_the_upgrade() -> None:

@@ -16,6 +16,9 @@ from tests.unit.maintenance.models import Systemd, stand_in
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
+    from nornir.core.task import Task
+
+    from nornir_stack import Result
     from nornir_stack.commands import Command
     from tests.unit.scripted import Script, ScriptedHost, Site
 
@@ -57,8 +60,9 @@ def test_hosts_are_patched_one_after_the_other(scripted: Script) -> None:
     """Only a host that asks for a reboot gets one. A second run changes nothing."""
     site, _, second = two_hosts(scripted)
     second.after_upgrade = {"updates": ""}
-    assert site.run(patch()).ok
-    assert site.run(patch()).ok
+    assert site.run(patch()).stage("updates").decided == ("web1: 1 update.", "web2: 1 update.")
+    again = site.run(patch())
+    assert (again.exit_code, again.stage("updates").decided) == (0, ("No host has pending updates.",))
     assert site.changes == [*on("web1", UPGRADE, REBOOT), *on("web2", UPGRADE)]
 
 
@@ -82,7 +86,8 @@ def test_old_package_lists_are_refreshed_and_a_pending_reboot_needs_no_upgrade(s
     site, first, _ = two_hosts(scripted)
     first.sections |= first.after_upgrade
     site["web1"].answer("age of the package lists", "")
-    assert site.run(patch(nodes=["web1"])).ok
+    report = site.run(patch(nodes=["web1"]))
+    assert (report.ok, report.stage("updates").decided) == (True, ("web1: reboot required (requested by openssl).",))
     assert site.changes == on("web1", "refresh the package lists", REBOOT)
 
 
@@ -124,24 +129,85 @@ def test_a_host_that_does_not_come_back_stops_the_run(scripted: Script) -> None:
     assert site.changes == on("web1", UPGRADE, REBOOT)
 
 
+# Compute nodes
+
+EMPTY_NODE = ComputeNode("n1", "s", enabled=False)
+
+
+def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, *nodes: ComputeNode) -> tuple[Site, dict[str, Updates]]:
+    roles = {"controller": ["ctl"], "compute": ["n1", "n2"], "cloud": ["cloud1"]}
+    site = scripted(fleet(roles, {"cloud1": {"connection": "openstack"}}))
+    stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes(nodes)))
+    return site, {name: Updates(site[name]) for name in ("ctl", "n1", "n2")}
+
+
+def test_compute_nodes_reboot_last(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Their packages are upgraded first. A node that only waits for its reboot has no turn before."""
+    site, updates = cloud(scripted, monkeypatch, EMPTY_NODE, ComputeNode("n2", "s", enabled=False))
+    updates["n2"].sections |= updates["n2"].after_upgrade
+    report = site.run(patch())
+    assert site.changes == [*on("n1", UPGRADE), *on("ctl", UPGRADE, REBOOT), *on("n1", REBOOT), *on("n2", REBOOT)]
+    assert [stage.name for stage in report.stages if stage.name.startswith("n2")] == ["n2/upgrade"]
+    assert report.exit_code == 0
+
+
+def test_a_compute_node_reboots_only_if_that_is_required_and_allowed(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise there is no warning either, even if the node is in use."""
+    site, updates = cloud(scripted, monkeypatch, EMPTY_NODE, ComputeNode("n2", "s"))
+    updates["n2"].after_upgrade = {"updates": ""}
+    assert site.run(patch(nodes=["n1"], reboot=False)).exit_code == 0
+    assert site.run(patch(nodes=["n2"])).exit_code == 0
+    assert site.changes == [*on("n1", UPGRADE), *on("n2", UPGRADE)]
+    assert site.run(patch(nodes=["n1"])).exit_code == 0
+    assert site.changes[2:] == on("n1", REBOOT)
+
+
 @pytest.mark.parametrize(
-    ("node", "changes"),
+    ("node", "words"),
     [
-        (ComputeNode("n1", "s", enabled=False), [UPGRADE, REBOOT]),
-        (ComputeNode("n1", "s", enabled=False, instances=(NodeInstance("i", "web", "ACTIVE"),)), [UPGRADE]),
-        (ComputeNode("n1", "s"), [UPGRADE]),
-        (ComputeNode("n2", "s", enabled=False), [UPGRADE]),
+        (ComputeNode("n1", "s", enabled=False, instances=(NodeInstance("i", "web", "ACTIVE"),)), "it has instances (web)"),
+        (ComputeNode("n1", "s"), "it is enabled"),
+        (ComputeNode("n2", "s", enabled=False), "Nova does not have a compute node of that name"),
     ],
 )
-def test_only_an_empty_and_disabled_compute_node_reboots(
-    scripted: Script, monkeypatch: pytest.MonkeyPatch, node: ComputeNode, changes: list[str]
+def test_a_compute_node_in_use_is_not_rebooted(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, node: ComputeNode, words: str
 ) -> None:
-    """A reboot would stop the instances."""
-    site = scripted(fleet({"compute": ["n1"], "cloud": ["cloud1"]}, {"cloud1": {"connection": "openstack"}}))
+    """A reboot would stop its instances. The warning names the commands that empty the compute node."""
+    site, _ = cloud(scripted, monkeypatch, node)
+    (warning,) = site.run(patch(nodes=["n1"])).stage("reboots").warnings
+    assert site.changes == on("n1", UPGRADE)
+    assert warning.startswith(f"n1: reboot required (requested by openssl), but {words}")
+    assert "nova.drain_node node=n1, maintenance.patch nodes=n1 and nova.add_node node=n1" in warning
+
+
+@pytest.mark.parametrize("needs_reboot", [True, False])
+def test_no_compute_node_reboots_without_an_answer_of_nova(scripted: Script, needs_reboot: bool) -> None:
+    """The warning says why Nova did not answer, but only if a reboot depends on that."""
+    site = scripted(fleet({"compute": ["n1"]}))
+    Updates(site["n1"]).after_upgrade["reboot-packages"] = "openssl" if needs_reboot else ""
+    warnings = site.run(patch()).stage("reboots").warnings
+    assert site.changes == on("n1", UPGRADE)
+    if needs_reboot:
+        assert warnings[0] == "The inventory has 0 hosts with the role cloud. Declare exactly one."
+        assert warnings[1].startswith("n1: reboot required (requested by openssl), but its instances are unknown. Run")
+    else:
+        assert warnings == ()
+
+
+def test_no_compute_node_reboots_after_another_one_has_failed(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """n2 answered during its upgrade, but not when the reboots begin."""
+    site = scripted(fleet({"compute": ["n1", "n2"], "cloud": ["cloud1"]}, {"cloud1": {"connection": "openstack"}}))
     Updates(site["n1"])
-    stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes((node,))))
-    site.run(patch())
-    assert site.changes == on("n1", *changes)
+    Updates(site["n2"])
+
+    def lose_n2(task: Task) -> Result[ComputeNodes]:
+        site["n2"].reachable = False
+        return Node(task).result(ComputeNodes((EMPTY_NODE,)))
+
+    stand_in(monkeypatch, list_compute_nodes, lose_n2)
+    assert "No answer from n2" in reasons(site.run(patch(nodes=["n1", "n2"])))
+    assert site.changes == [*on("n1", UPGRADE), *on("n2", UPGRADE)]
 
 
 # Database members
