@@ -1,7 +1,7 @@
 """Find the hosts that must not be interrupted together.
 
 The members of a cluster, a pair of load balancers or a team's own three proxies replace each other. So hosts that share a group are
-peers, unless the data of that group have `peers: false`.
+peers, unless the data of that group have `take_turns: false`.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ def peer_groups(host: Host) -> set[str]:
 def _makes_peers(group: Group) -> bool:
     if group.name in ALWAYS_PEERS:
         return True
-    return bool(group.data.get("peers", group.name not in _PLACES))  # `group.get` would inherit the answer of a parent
+    take_turns = group.data.get("take_turns")  # `group.get` would inherit the answer of a parent
+    return group.name not in _PLACES if take_turns is None else bool(take_turns)
 
 
 def _are_peers(groups: set[str], others: set[str]) -> bool:

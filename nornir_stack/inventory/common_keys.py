@@ -12,6 +12,7 @@ from nornir_stack import validation as schema
 from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import EVERYONE, Roles
 from nornir_stack.inventory.yaml_source import Source
+from nornir_stack.peers import ALWAYS_PEERS
 from nornir_stack.secret import Secret
 from nornir_stack.settings import AbsolutePath, NonNegativeInt, PositiveInt, Text, matching
 from nornir_stack.text import did_you_mean, near_miss
@@ -68,6 +69,13 @@ class HostData(CommonData):
     """Keys of hosts."""
 
     lab: LabHostData | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class GroupData(CommonData):
+    """Keys of groups."""
+
+    take_turns: bool | None = None  # false: the hosts of the group may be interrupted together
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -128,7 +136,7 @@ class DefaultsData(CommonData):
     dask: DaskData | None = None
 
 
-OWN_KEYS = schema.list_keys(DefaultsData, ()) | schema.list_keys(HostData, ())
+OWN_KEYS = schema.list_keys(DefaultsData, ()) | schema.list_keys(HostData, ()) | schema.list_keys(GroupData, ())
 
 
 def schedule_settings(inventory: Inventory) -> ScheduleData:
@@ -151,7 +159,10 @@ def check_data(problems: ProblemList, roles: Roles) -> None:
     for name, host in inventory.hosts.items():
         _check(problems, sources.hosts, (name, "data"), host.data, (HostData, hint_for))
     for name, group in inventory.groups.items():
-        _check(problems, sources.groups, (name, "data"), group.data, (CommonData, hint_for))
+        _check(problems, sources.groups, (name, "data"), group.data, (GroupData, hint_for))
+        if name in ALWAYS_PEERS and group.data.get("take_turns") is False:
+            text = f"the hosts of the role '{name}' always take turns, because they replace each other. Remove the key"
+            problems.add_at(sources.groups, (name, "data", "take_turns"), text)
     _check(problems, sources.defaults, ("data",), inventory.defaults.data, (DefaultsData, hint_for))
     lab = inventory.defaults.data.get("lab")
     networks = inventory.defaults.data.get("networks")
@@ -175,8 +186,8 @@ def _check(
     own = schema.list_keys(cls, ())
     for key in data:
         if key in OWN_KEYS and key not in own:
-            text = "the library reads this key only in the defaults, because it applies to the whole inventory"
-            problems.add_at(source, (*path, key), text, host, warning=True)
+            place = "in a group" if key == "take_turns" else "in the defaults, because it applies to the whole inventory"
+            problems.add_at(source, (*path, key), f"the library reads this key only {place}", host, warning=True)
         elif hint := hint_for(str(key)):
             problems.add_near_miss(source, (*path, key), f"the library does not read this key{hint}", host)
     _, found = schema.validate(cls, {key: value for key, value in data.items() if key in own})

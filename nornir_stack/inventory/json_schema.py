@@ -12,7 +12,7 @@ from docstring_parser import DocstringStyle, parse
 from pydantic import BaseModel, ConfigDict, create_model
 from pydantic.json_schema import GenerateJsonSchema
 
-from nornir_stack.inventory.common_keys import CommonData, DefaultsData, HostData
+from nornir_stack.inventory.common_keys import DefaultsData, GroupData, HostData
 from nornir_stack.inventory.connection_options import EXTRAS
 from nornir_stack.inventory.hosts_and_groups import ConnectionEntry, DefaultsEntry, Entry
 from nornir_stack.inventory.networks import Network
@@ -50,7 +50,7 @@ def inventory_schema() -> dict[str, Any]:
     files = _create_model(
         "Files",
         hosts=(_entry("HostEntry", Entry, _model("HostSettings", HostData, settings)), None),
-        groups=(_entry("GroupEntry", Entry, _model("GroupSettings", CommonData, settings)), None),
+        groups=(_entry("GroupEntry", Entry, _model("GroupSettings", GroupData, settings)), None),
         defaults=(_entry("Defaults", DefaultsEntry, _model("DefaultSettings", DefaultsData, settings | networks)), None),
     )
     schema = files.model_json_schema(schema_generator=_Generator)

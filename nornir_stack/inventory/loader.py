@@ -168,7 +168,7 @@ class LoadedInventory:
         register_connections()
         given = self.config_file.config if self.config_file else Config(runner=RunnerConfig("threaded", {}))
         plugin, options = given.runner.plugin, dict(given.runner.options)
-        if workers and plugin == "serial":
+        if plugin == "stack" or (workers and plugin == "serial"):
             plugin = "threaded"
         if workers or plugin == "threaded":
             options["num_workers"] = workers or options.get("num_workers", WORKERS)
