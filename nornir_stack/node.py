@@ -10,7 +10,7 @@ from nornir_stack.changes import ChangeGate, RunState, join_diffs, overlay_of
 from nornir_stack.command_log import send_logged
 from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
-from nornir_stack.errors import DryRunUnknownError, RefusedError, UsageError
+from nornir_stack.errors import DryRunUnknownError, RefusedError, TimedOutError, UsageError
 from nornir_stack.peers import require_no_peers
 from nornir_stack.remote_files import files, ini
 from nornir_stack.results import Result
@@ -182,6 +182,43 @@ class Node:
             wanted = replace(wanted, label=description)
         output = self._change(wanted, timeout, description=description, diff=diff, idempotent=idempotent)
         return PendingOutput(wanted, 0, b"", b"", 0.0) if output is None else _checked(output, exit_codes)
+
+    def wait_until(
+        self,
+        what: str,
+        read: Callable[[], T],
+        is_done: Callable[[T], object] = bool,
+        *,
+        timeout: float,
+        pause: float = 1.0,
+        check: bool = True,
+    ) -> T:
+        """Call `read` until its answer is good, and return the last answer. A dry run calls it once, since nothing would happen.
+
+            node.wait_until("the port is open", lambda: node.read("ss", "-Hltn", "sport = :80").text, timeout=30)
+
+        Args:
+            what: The condition, for errors.
+            read: Reads the host, and returns the answer.
+            is_done: Says whether an answer is good. By default, any true value is.
+            timeout: Seconds.
+            pause: Seconds between two reads.
+            check: Raise an error after `timeout`. With False, the caller must look at the answer.
+
+        Raises:
+            TimedOutError: The answer is still not good, or the time limit of the task has passed.
+            CancelledError: The run was aborted.
+        """
+        end = time.monotonic() + timeout
+        answer = read()
+        while not (is_done(answer) or self.dry_run):
+            if time.monotonic() > end:
+                if check:
+                    raise TimedOutError(f"{self.name}: waited {timeout:.0f} s in vain until {what}.")
+                break
+            self.gate.wait(pause, f"wait until {what}")
+            answer = read()
+        return answer
 
     def wait_for_turn(self, *, active_since: float = 0.0) -> None:
         """Wait until this host may stop or restart a running service. Call this before the change.

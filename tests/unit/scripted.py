@@ -283,6 +283,7 @@ class _Clock(threading.local):
 
 
 _CLOCK = _Clock()
+_WAITING_MODULES = ("nornir_stack.tasks.", "nornir_stack.execution.chain_run", "nornir_stack.node")
 
 
 def _skip_waits(patch: pytest.MonkeyPatch) -> None:
@@ -292,7 +293,7 @@ def _skip_waits(patch: pytest.MonkeyPatch) -> None:
 
     patch.setattr(SignalEvent, "wait", wait)
     for name, module in list(sys.modules.items()):
-        if name.startswith(("nornir_stack.tasks.", "nornir_stack.execution.chain_run")) and vars(module).get("time") is time:
+        if name.startswith(_WAITING_MODULES) and vars(module).get("time") is time:
             patch.setattr(module, "time", _CLOCK)
 
 

@@ -343,10 +343,20 @@ def test_the_report_names_the_group_that_made_hosts_wait(site: Site) -> None:
 
 
 def test_a_group_can_opt_out(scripted: Script, tmp_path: Path, route: Route) -> None:
-    site = running(scripted(from_nornir(write_inventory(tmp_path, "{peers: false}"), "stack")))
+    site = running(scripted(from_nornir(write_inventory(tmp_path, "{take_turns: false}"), "stack")))
     site["app1"].answer("SYSTEMCTL_SKIP_SYSV", Reply(exit_code=1))
     assert route.run(site.nr, restart_service, unit="app").failed == {"app1"}
     assert changed_hosts(site) == list(HOSTS)
+
+
+@pytest.mark.parametrize(
+    ("groups", "error"),
+    [("app: {data: {take_turns: never}}", "take_turns"), ("app:\ndb: {data: {take_turns: false}}", "always take turns")],
+)
+def test_a_wrong_opt_out_is_an_error(tmp_path: Path, groups: str, error: str) -> None:
+    (write_inventory(tmp_path) / "groups.yaml").write_text(groups)
+    with pytest.raises(nornir_stack.InventoryError, match=error):
+        nornir_stack.open(tmp_path)
 
 
 @pytest.mark.usefixtures("guard")
@@ -410,3 +420,28 @@ def test_a_bug_in_a_check_is_not_solved_by_pending_changes(site: Site) -> None:
     broken = Check(health, lambda answers: [answers["app9"]], APP)
     work = Chain("test", Stage("mark", [mark], APP), Stage("later", [], APP, before=broken))  # type: ignore[list-item]
     assert site.run(work, dry_run=True).exit_code == 1
+
+
+def wait_for_health(task: Task, *, check: bool = True) -> Result[str]:
+    node = Node(task)
+    answer = node.wait_until("it is well", lambda: node.read("health").text, "ok".__eq__, timeout=600, check=check)
+    return node.result(answer)
+
+
+def test_a_wait_reads_until_the_answer_is_good(site: Site, route: Route) -> None:
+    answers = iter(["down", "starting", "ok"])
+    site["app1"].answer("health", lambda _: next(answers))
+    assert route.run(site.nr, wait_for_health).failed == set()
+    assert len(site["app1"].commands("health")) == 3
+
+
+def test_a_wait_ends(site: Site, route: Route) -> None:
+    site["app1"].answer("health", "down")
+    assert route.run(site.nr, wait_for_health, check=False).failed == set()
+    assert "app1: waited 600 s in vain until it is well." in route.run(site.nr, wait_for_health).text
+
+
+def test_a_dry_run_does_not_wait(site: Site, route: Route) -> None:
+    site["app1"].answer("health", "down")
+    assert route.run(site.nr, wait_for_health, dry_run=True).failed == set()
+    assert len(site["app1"].commands("health")) == 1
