@@ -14,6 +14,8 @@ from nornir_stack.text import join_words
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
+    from nornir.core.inventory import Inventory
+
     from nornir_stack.execution.run import Run
     from nornir_stack.results import Result, Survey
     from nornir_stack.selection import Selector
@@ -92,6 +94,11 @@ class Cluster:
         del names
         return Check(self.observe, completion_problems, self.hosts, timeout=self.timeout)
 
+    def require_hosts(self, inventory: Inventory) -> None:
+        """Raise UsageError if the inventory has no member. Every check would pass then."""
+        if not self.hosts.resolve(inventory):
+            raise UsageError(f"{self.name}: the inventory does not have a host of '{self.hosts}'. Add the members.")
+
     def _form(self, run: Run) -> None:
         states = self._read_members(run)
         run.refuse(forming_blockers(states, self.name))
@@ -122,8 +129,7 @@ class Cluster:
         run.stage("each member", tasks, self.hosts, serial=1, before=self.guard(), after=self.guard())
 
     def _read_members(self, run: Run) -> Survey[MemberState]:
-        if not self.hosts.resolve(run.inventory):
-            raise UsageError(f"{self.name}: the inventory does not have a host of '{self.hosts}'. Add the members.")
+        self.require_hosts(run.inventory)
         return run.read(self.observe, self.hosts, name="members")
 
     def _barrier(self, member: str, *, joining: str = "") -> Check[MemberState]:

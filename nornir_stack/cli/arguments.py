@@ -12,6 +12,8 @@ import types
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
+from nornir_stack.cli.registry import import_object, search_current_folder
+from nornir_stack.cluster import Cluster
 from nornir_stack.errors import SecretError, UsageError
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Size
@@ -30,7 +32,7 @@ _MANY = (
     collections.abc.Iterable,
     collections.abc.Set,
 )
-_NAMES: dict[Any, str] = {bool: "yes|no", Secret: "secret", Size: "size"}
+_NAMES: dict[Any, str] = {bool: "yes|no", Secret: "secret", Size: "size", Cluster: "module:name"}
 _ONLY_PYTHON = {"callable_type", "is_instance_of"}
 _REQUIRED: Any = inspect.Parameter.empty
 
@@ -160,6 +162,8 @@ def _one(name: str, annotation: Any, text: str) -> Any:
         return _secret(name, text)
     if kinds == [str] or (not text and str in kinds):
         return text
+    if kinds == [Cluster]:
+        return _cluster(name, text)
     if Size in kinds and {Size, str}.issuperset(kinds):
         return _size(name, text)
     from pydantic import PydanticSchemaGenerationError, PydanticUserError, TypeAdapter, ValidationError  # noqa: PLC0415  slow
@@ -176,6 +180,14 @@ def _one(name: str, annotation: Any, text: str) -> Any:
     except (PydanticSchemaGenerationError, PydanticUserError):
         pass  # a type that pydantic does not support
     raise UsageError(f"{name}: only Python code can pass a {type_name(annotation)}")
+
+
+def _cluster(name: str, text: str) -> Cluster:
+    search_current_folder()
+    found = import_object(text) if ":" in text else None
+    if not isinstance(found, Cluster):
+        raise UsageError(f"{name}={text}: expected MODULE:NAME of a variable that is a Cluster, such as mymodule:etcd")
+    return found
 
 
 def _size(name: str, text: str) -> Size:

@@ -56,8 +56,7 @@ def find(name: str) -> Entry:
         UsageError: The name does not exist. The message suggests the nearest one.
     """
     if ":" in name:
-        if "" not in sys.path:
-            sys.path.insert(0, "")  # users keep their own modules in the current folder
+        search_current_folder()
         return Entry(name, _kind_of(_imported(name)), name)
     known = entries()
     for entry in known:
@@ -77,7 +76,14 @@ def summary(function: Callable[..., Any]) -> str:
     return (inspect.getdoc(function) or "").partition("\n")[0]
 
 
-def _imported(target: str) -> Callable[..., Any]:
+def search_current_folder() -> None:
+    """Let imports find the modules that users keep next to their inventory."""
+    if "" not in sys.path:
+        sys.path.insert(0, "")
+
+
+def import_object(target: str) -> Any:
+    """Import `module:name`. Raise UsageError if that fails."""
     module_name, _, attribute = target.partition(":")
     try:
         found: Any = importlib.import_module(module_name)
@@ -87,6 +93,11 @@ def _imported(target: str) -> Callable[..., Any]:
         raise UsageError(f"Cannot import '{target}': {error}") from error
     except Exception as error:  # any error in a foreign module (SyntaxError). `list` still shows the others
         raise UsageError(f"Cannot import '{target}': {type(error).__name__}: {error}") from error
+    return found
+
+
+def _imported(target: str) -> Callable[..., Any]:
+    found = import_object(target)
     if not callable(found):
         raise UsageError(f"'{target}' is not a function: {type(found).__name__}")
     function: Callable[..., Any] = found

@@ -23,8 +23,8 @@ from nornir_stack.execution.host_tasks import (
     remedy_of,
 )
 from nornir_stack.execution.placement import placement_of
-from nornir_stack.execution.run import Run
 from nornir_stack.execution.processors import BatchProcessors, isolate_errors
+from nornir_stack.execution.run import Run
 from nornir_stack.execution.threads import HostRunner
 from nornir_stack.execution.turns import Turns
 from nornir_stack.peers import explain_turns, separate_peers

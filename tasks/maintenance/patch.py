@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, bind, chain, hosts, role, shell_hosts
+from nornir_stack import Chain, Check, Cluster, RefusedError, Run, Stage, Survey, bind, chain, hosts, role, shell_hosts
 from nornir_stack.tasks.galera.checks import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
@@ -47,7 +47,7 @@ _REFRESH_LISTS = Stage("package lists", [refresh_package_lists], shell_hosts)
 
 
 @chain("maintenance.patch", hosts=shell_hosts)
-def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True) -> None:
+def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True, clusters: Sequence[Cluster] = ()) -> None:
     """Install updates on all hosts, one host after the other, and reboot where it is required.
 
     - A database member is drained, stopped, upgraded, and Synced again before the next host. The rules of galera.rolling_restart
@@ -62,7 +62,11 @@ def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True) -> None:
     Args:
         nodes: Patch only these hosts.
         reboot: Reboot hosts where a newer kernel or a package requires it.
+        clusters: Your own clusters. All their members must be healthy before and after each of them is patched. On the command
+            line, name the variable: `clusters=mymodule:etcd`.
     """
+    for cluster in clusters:
+        cluster.require_hosts(run.inventory)
     run.include(_REFRESH_LISTS)
     survey = run.read(pending_updates, shell_hosts, name="updates")
     _refuse_all(run, patch_blockers(survey, nodes))
@@ -79,11 +83,11 @@ def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True) -> None:
         if reboot and updates.is_compute and not updates.is_this_machine:
             compute_nodes.append(host)
             if _has_work(updates, reboot=False):
-                run.include(patch_host(host, updates, reboot=False))
+                _patch_member(run, host, patch_host(host, updates, reboot=False), clusters)
         else:
-            run.include(patch_host(host, updates, reboot=reboot))
+            _patch_member(run, host, patch_host(host, updates, reboot=reboot), clusters)
     if compute_nodes:
-        _reboot_compute_nodes(run, compute_nodes)
+        _reboot_compute_nodes(run, compute_nodes, clusters)
 
 
 def refresh_lists() -> Chain:
@@ -99,7 +103,17 @@ def _refuse_all(run: Run, blockers: Sequence[str]) -> None:
         run.refuse([f"Nothing is patched: {'; '.join(blockers)}."])
 
 
-def _reboot_compute_nodes(run: Run, names: Sequence[str]) -> None:
+def _patch_member(run: Run, host: str, steps: Chain, clusters: Sequence[Cluster]) -> None:
+    """Run the steps of one host between the guards of its clusters."""
+    own = [cluster for cluster in clusters if host in cluster.hosts.resolve(run.inventory)]
+    for cluster in own:
+        run.stage(f"{cluster.name} before {host}", [], hosts(host), before=cluster.guard())
+    run.include(steps)
+    for cluster in own:
+        run.stage(f"{cluster.name} after {host}", [], hosts(host), after=cluster.guard())
+
+
+def _reboot_compute_nodes(run: Run, names: Sequence[str], clusters: Sequence[Cluster]) -> None:
     """Reboot the compute nodes that need it, are disabled and have no instances. Warn about the others."""
     clouds = run.read(list_compute_nodes, CLOUD, name="compute nodes")
     survey = run.read(pending_updates, hosts(*names), name="reboots")
@@ -123,7 +137,7 @@ def _reboot_compute_nodes(run: Run, names: Sequence[str]) -> None:
     free.sort(key=lambda host: _rank(waiting[host]))
     run.explain([f"{host} has no instances and reboots. Run nova.add_node node={host} afterwards." for host in free])
     for host in free:
-        run.include(patch_host(host, waiting[host], reboot=True))
+        _patch_member(run, host, patch_host(host, waiting[host], reboot=True), clusters)
 
 
 def select_pending(survey: Survey[PendingUpdates], nodes: Sequence[str], *, reboot: bool) -> dict[str, PendingUpdates]:

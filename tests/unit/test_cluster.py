@@ -9,8 +9,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Cluster, MemberState, Node, Result, UsageError, role
+from nornir_stack import Cluster, MemberState, Node, Result, UsageError, command, role
+from nornir_stack.cli.arguments import arguments
+from nornir_stack.tasks.maintenance.patch import patch
 from tests.unit.fleets import fleet
+from tests.unit.maintenance.test_patch_guards import UPGRADE, Updates
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -180,10 +183,55 @@ def test_a_rolling_operation_needs_the_whole_cluster(kv: Model) -> None:
     assert kv.site.changes == []
 
 
+def offer_updates(kv: Model) -> None:
+    """Give each member an update that restarts its service."""
+    for name in NAMES:
+        updates = Updates(kv.site[name])
+        kv.site[name].answer("apt-get upgrade", partial(upgrade, kv, name, updates))
+
+
+def upgrade(kv: Model, name: str, updates: Updates, _: Command) -> str:
+    updates.sections["updates"] = ""
+    return kv.answer(name, command("kv", "restart"))
+
+
+def test_patch_waits_for_each_member(kv: Model) -> None:
+    kv.form(*NAMES)
+    offer_updates(kv)
+    assert kv.site.run(patch(clusters=[KV])).exit_code == 0
+    assert kv.site.changes == [f"{name}: {UPGRADE}" for name in NAMES]
+    assert kv.overlaps == 0
+
+
+def test_patch_leaves_a_weakened_cluster_alone(kv: Model) -> None:
+    kv.form(*NAMES)
+    offer_updates(kv)
+    kv.broken.add("kv3")
+    assert "kv3 is not healthy" in kv.site.refusal(patch(clusters=[KV], nodes=["kv1"]))
+
+
+@pytest.mark.parametrize("host", NAMES)
+def test_patch_ends_at_a_member_that_does_not_return(kv: Model, host: str) -> None:
+    kv.form(*NAMES)
+    offer_updates(kv)
+    kv.breaking.add(host)
+    assert kv.site.run(patch(clusters=[KV])).exit_code == 1
+    assert kv.site.changes[-1] == f"{host}: {UPGRADE}"
+
+
+def test_a_cluster_on_the_command_line() -> None:
+    assert arguments(patch, [f"clusters={__name__}:KV"]) == {"clusters": (KV,)}
+    for wrong in ("KV", f"{__name__}:NAMES"):
+        with pytest.raises(UsageError, match="MODULE:NAME"):
+            arguments(patch, [f"clusters={wrong}"])
+
+
 def test_mistakes_are_usage_errors(scripted: Script) -> None:
     with pytest.raises(UsageError, match="seed"):
         Cluster("kv", role("kv"), observe=observe, bootstrap=bootstrap, join=restart)
     with pytest.raises(UsageError, match="at least one task"):
         KV.rolling()
-    with pytest.raises(UsageError, match="does not have a host of 'kv'"):
-        scripted(fleet({"kv": [], "web": ["web1"]})).run(KV.form())
+    site = scripted(fleet({"kv": [], "web": ["web1"]}))
+    for work in (KV.form(), patch(clusters=[KV])):
+        with pytest.raises(UsageError, match="does not have a host of 'kv'"):
+            site.run(work)
