@@ -64,6 +64,7 @@ PROOFS = (
     Proof("all-cases", DOMAINS, ("tests/unit",), options=(*ALL_CASES, "-m", "campaign or hypothesis")),
     # The engine and the command line
     Proof("engine", ("system",), on_hosts("lab", "ssh_logins", "cli_schedule", "cli_inventory_show", "apply_with_rollback")),
+    Proof("nornir", ("system", "maintenance", "galera"), on_hosts("cluster_etcd", "nornir_idioms")),
     Proof("documentation", ("galera",), on_hosts("tutorial", "notebooks"), data=("tests/cases/docs/typed.txt",)),
     Proof("demo-in-vm", (*CLUSTER, "site", "web"), on_hosts("demo_in_vm"), labs=1, data=("tests/vm",)),
     # Hosts

@@ -16,10 +16,10 @@ import pytest
 from nornir.core import Nornir
 from nornir.core.configuration import Config, LoggingConfig
 from nornir.core.inventory import ConnectionOptions, Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
-from nornir.plugins.runners import ThreadedRunner
 
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.history import list_runs
+from nornir_stack.execution.runner import StackRunner
 from nornir_stack.lab import HostSpec, Lab, LabSpec, why_unsupported
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
 from tests.integration.cluster_lab import MEASURED
@@ -178,6 +178,6 @@ def nornir(lab: Lab, roles: Mapping[str, list[str]], data: Mapping[str, Mapping[
             )
             host.groups.append(groups[role])
     config = Config(logging=LoggingConfig(enabled=False))
-    nr = Nornir(Inventory(hosts, groups, defaults), config, runner=ThreadedRunner(20))
+    nr = Nornir(Inventory(hosts, groups, defaults), config, runner=StackRunner(20))
     _MADE.append(nr)
     return nr

@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from nornir.core.inventory import ConnectionOptions
+from nornir_netmiko import netmiko_multiline  # type: ignore[import-untyped]
 
+from nornir_stack import DeviceClient, Node
 from nornir_stack.chain import Chain, Stage
 from nornir_stack.results import Status
 from nornir_stack.selection import role
@@ -15,6 +17,8 @@ from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
     from nornir_stack.results import Report, TaskReport
@@ -45,7 +49,9 @@ def inside(lab: Lab, script: str) -> str:
     return lab.enter("rt1", "sh", "-c", script).stdout.strip()
 
 
-def run(lab: Lab, mode: str, *, hop: str = "203.0.113.10", dry_run: bool = False) -> tuple[Report, TaskReport]:
+def run(
+    lab: Lab, mode: str, *, hop: str = "203.0.113.10", dry_run: bool = False, task: Any = static_routes
+) -> tuple[Report, TaskReport]:
     network = {"cidr": "111.0.0.0/28", "kind": "public", "gateway": "111.0.0.1"}
     uplink = {"mode": mode, "interface": "peth0", "bridge": "virbr2", "next_hop": hop}
     data: dict[str, dict[str, Any]] = {
@@ -65,7 +71,7 @@ def run(lab: Lab, mode: str, *, hop: str = "203.0.113.10", dry_run: bool = False
             "allow_agent": False,
         }
         host.connection_options["netmiko"] = ConnectionOptions(None, None, None, None, None, extras)
-        report = Chain("trial", Stage("route", [static_routes], role("router"))).run(nr, dry_run=dry_run)
+        report = Chain("trial", Stage("route", [task], role("router"))).run(nr, dry_run=dry_run)
     return report, report.stage("route").host("rt1").tasks[0]
 
 
@@ -118,3 +124,25 @@ def test_a_gateway_that_the_router_does_not_reach(lab: Lab) -> None:
     assert "The router has its former routes again, and nothing was saved" in told.error
     assert report.exit_code == 1
     assert inside(lab, looks) == before
+
+
+def test_a_rejected_line_fails_the_run(lab: Lab) -> None:
+    def typo(task: Task) -> None:
+        DeviceClient(Node(task)).change(["ip rout3 192.0.2.0/26 blackhole", "ip route 192.0.2.128/26 blackhole"])
+
+    report, told = run(lab, "routed", task=typo)
+    assert report.exit_code == 1
+    assert "the device rejected 'ip rout3" in told.error
+    assert "192.0.2.128" not in inside(lab, "vtysh -c 'show running-config'")
+
+
+def test_a_task_of_nornir_netmiko_changes_nothing_in_a_dry_run(lab: Lab) -> None:
+    route = "ip route 192.0.2.64/26 blackhole"
+
+    def add(task: Task) -> None:
+        task.run(task=netmiko_multiline, commands=["configure terminal", route, "end"], use_timing=True)
+
+    assert "only_reads" in run(lab, "routed", task=add, dry_run=True)[1].error
+    assert route not in inside(lab, "vtysh -c 'show running-config'")
+    assert run(lab, "routed", task=add)[0].ok
+    assert route in inside(lab, "vtysh -c 'show running-config'")

@@ -133,8 +133,9 @@ def test_command_lines_are_taken(page: Path, line: str) -> None:
     if words[0] in {"run", "check", "explain"}:
         module, _, function = given.name.partition(":")
         if function:
-            assert f"def {function}(" in "".join(text.read_text() for text in page.parent.glob("*.md")), module
-        else:
+            definition = f"\n{function.partition('.')[0]} = " if "." in function else f"def {function}("
+            assert definition in "".join(text.read_text() for text in page.parent.glob("*.md")), module
+        elif "clusters=" not in line:  # that parameter imports a module of the reader
             arguments(catalogue.find(given.name).load(), given.words)
 
 

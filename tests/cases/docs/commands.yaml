@@ -19,6 +19,11 @@ run_by:
   tests/integration/test_openstack_deploy.py::test_an_inventory_of_the_running_cloud: [nornir-stack init cloud --from-openstack]
   tests/unit/cli/test_init_cloud.py::test_an_inventory_without_a_terminal: [nornir-stack init my-cloud --cloud, cd my-cloud]
   tests/integration/test_apply_with_rollback.py::test_the_controller_killed_before_it_confirmed: [cat /var/lib/nornir-stack/rolled-back/log]
+  tests/integration/test_cluster_etcd.py::test_the_commands_of_the_page:
+    - nornir-stack check myetcd:etcd.form
+    - nornir-stack run myetcd:etcd.form
+    - nornir-stack run myetcd:restart
+    - nornir-stack run maintenance.patch clusters=myetcd:etcd
   tests/dask_cluster.py::DaskCluster: [openssl req -x509 -newkey ed25519, options="--protocol tls, dask scheduler, dask worker]
   # These tasks are a step of the chain in the test.
   tests/integration/test_horizon_tune.py::tune: [nornir-stack run horizon.check_login]
