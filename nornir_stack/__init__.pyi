@@ -52,6 +52,9 @@ from .errors import UnwatchedError as UnwatchedError
 from .errors import UsageError as UsageError
 from .execution.run import Run as Run
 from .execution.threads import survey as survey
+from .inventory import load as load
+from .lab import Lab as Lab
+from .lab import lab_of_inventory as lab_of_inventory
 from .node import Node as Node
 from .paths import state_folder as state_folder
 from .reports.progress import show_progress as show_progress
@@ -70,7 +73,15 @@ from .selection import all_hosts as all_hosts
 from .selection import hosts as hosts
 from .selection import role as role
 from .selection import shell_hosts as shell_hosts
+from .settings import AbsolutePath as AbsolutePath
+from .settings import Address as Address
+from .settings import Line as Line
+from .settings import PathPattern as PathPattern
+from .settings import Size as Size
+from .settings import Text as Text
 from .settings import settings_of as settings_of
+from .text import format_size as format_size
+from .text import join_words as join_words
 from .watching import only_reads as only_reads
 
 def open(path: str | pathlib.Path = "inventory") -> nornir.core.Nornir: ...

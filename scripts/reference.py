@@ -25,7 +25,7 @@ import nornir_stack
 from nornir_stack import Secret, settings
 from nornir_stack.cli.arguments import parameters
 from nornir_stack.cli.list_command import GROUPS
-from nornir_stack.cli.registry import entries, summary
+from nornir_stack.cli.registry import entries, python_lines, summary
 from nornir_stack.inventory.roles import EVERYONE, known_roles
 
 if TYPE_CHECKING:
@@ -40,6 +40,7 @@ _NOTE = "<!-- Written by scripts/reference.py. Change the docstrings, and run sc
 # The order of the page. The keys are modules of nornir_stack.
 _TOPICS = {
     "": "Open an inventory",
+    "inventory": "Read an inventory with its errors",
     "node": "Work on a host",
     "commands": "Commands",
     "chain": "Chains",
@@ -53,6 +54,8 @@ _TOPICS = {
     "secret": "Secrets",
     "connections": "Other connections",
     "paths": "Files on this machine",
+    "lab": "Hosts for tests",
+    "text": "Texts for people",
     "errors": "Errors",
 }
 _TYPES: dict[Any, str] = {
@@ -103,11 +106,12 @@ def tasks() -> Iterator[str]:
 
 
 def _commands(kind: str) -> Iterator[str]:
-    found = [entry for entry in entries() if entry.kind == kind and entry.target.startswith("nornir_stack.")]
+    found = [entry for entry in entries() if entry.domain and entry.kind == kind]
     for group, about in GROUPS.items():
-        members = [entry for entry in found if entry.name.partition(".")[0] == group]
+        members = [entry for entry in found if entry.domain == group]
         if members:
             yield f"## {group}: {about}\n"
+            yield f"In Python, begin with `{python_lines(members[0])[0]}`.\n"
         for entry in members:
             yield from _command(entry)
 
@@ -123,6 +127,7 @@ def _command(entry: Entry) -> Iterator[str]:
         text = " ".join(texts.get(one.name, "").split())
         yield f"- `{one.name}={one.type}`" + (f" ({note})" if note else "") + (f": {_escaped(text)}" if text else "")
     yield from [""] if known else []
+    yield f"In Python: `{python_lines(entry)[1]}`\n"
 
 
 # Settings
@@ -255,11 +260,13 @@ def galera_cases() -> Iterator[str]:
 def api() -> Iterator[str]:
     """Describe the public names of the package."""
     yield from ("# Python API", "", _NOTE)
-    yield "Import these names from `nornir_stack`. All other modules are internal, except `settings`, `inventory`, `text` and"
-    yield "`remote_files.ini`.\n"
+    yield "Import these names from `nornir_stack`. [Chains](chains.md) and [tasks](tasks.md) come from the domains of `nornir_stack.tasks`,"
+    yield "and [fixtures for pytest](../write-your-own/test.md) from `nornir_stack.testing`. All other modules are internal, except"
+    yield "`settings`, `inventory`, `text` and `remote_files.ini`.\n"
     found: dict[str, list[str]] = {topic: [] for topic in _TOPICS}
     for name in dir(nornir_stack):
-        module = getattr(nornir_stack, name).__module__.split(".")
+        value = getattr(nornir_stack, name)
+        module = (settings.__name__ if get_origin(value) is Annotated else value.__module__).split(".")
         found[module[1] if len(module) > 1 else ""].append(name)
     for topic, names in found.items():
         yield f"## {_TOPICS[topic]}\n"
@@ -269,6 +276,9 @@ def api() -> Iterator[str]:
 
 def _public(name: str, value: Any) -> Iterator[str]:
     yield f"### {name}\n"
+    if get_origin(value) is Annotated:
+        yield f"A type for the fields of settings. It accepts: {_type(value)}.\n"
+        return
     if not callable(value):  # such as `all_hosts`
         yield f"A {type(value).__name__}.\n"
         return
@@ -301,7 +311,7 @@ def _signature(name: str, function: Callable[..., Any]) -> str:
     except ValueError:
         return name
     text = re.sub(r"(: |-> )(['\"])(.*?)\2", r"\1\3", text)  # annotations are texts
-    text = re.sub(r"<factory>|<[^>]* object[^>]*>", "...", text)
+    text = re.sub(r"<factory>|<function [^>]*>|<[^>]* object[^>]*>", "...", text)
     return re.sub(r"\((self|cls)(, )?", "(", text)
 
 

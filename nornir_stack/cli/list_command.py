@@ -71,7 +71,7 @@ def _words() -> list[str]:
 
 def describe(entry: Entry) -> dict[str, Any]:
     """Describe a chain or task as plain data."""
-    about: dict[str, Any] = {"name": entry.name, "kind": entry.kind, "target": entry.target}
+    about: dict[str, Any] = {"name": entry.name, "kind": entry.declared_kind or "chain", "target": entry.target}
     try:
         function = entry.load()
         known = parameters(function)
@@ -79,6 +79,7 @@ def describe(entry: Entry) -> dict[str, Any]:
         return {**about, "error": str(error), "summary": "", "parameters": []}
     return {
         **about,
+        "kind": entry.kind,
         "summary": summary(function),
         "parameters": [
             {"name": one.name, "type": one.type, "required": one.required, "default": one.shown_default} for one in known

@@ -1,20 +1,24 @@
-"""Find chains and tasks by name: the entry points of all installed packages, or `module:function`."""
+"""Find chains and tasks by name: the domains of `nornir_stack.tasks`, the entry points of other packages, or `module:function`."""
 
 from __future__ import annotations
 
+import ast
 import importlib
 import inspect
 import sys
 from dataclasses import dataclass
 from difflib import get_close_matches
+from functools import cache
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from nornir_stack import tasks
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
 # entry point group: kind of its functions
 GROUPS = {"nornir_stack.chains": "chain", "nornir_stack.operations": "task"}
@@ -26,13 +30,20 @@ class Entry:
     """A chain or task with a name.
 
     Attributes:
-        kind: `chain` or `task`.
+        declared_kind: `chain` or `task`, if an entry point says so. Otherwise it is empty.
         target: `module:function`.
+        domain: The name in `nornir_stack.tasks` that offers the function. It is empty for functions of other packages.
     """
 
     name: str
-    kind: str
+    declared_kind: str
     target: str
+    domain: str = ""
+
+    @property
+    def kind(self) -> str:
+        """`chain` or `task`. Without a declared kind, this imports the function, and can raise the errors of `load`."""
+        return self.declared_kind or _kind_of(self.load())
 
     def load(self) -> Callable[..., Any]:
         """Import the function.
@@ -45,8 +56,34 @@ class Entry:
 
 def entries() -> list[Entry]:
     """List all installed chains and tasks by name, without importing them."""
-    found = [Entry(point.name, kind, point.value) for group, kind in GROUPS.items() for point in entry_points(group=group)]
-    return sorted(set(found), key=lambda entry: (entry.name, entry.kind))
+    by_name = {entry.name: entry for entry in _own_entries()}
+    for group, kind in GROUPS.items():
+        for point in entry_points(group=group):
+            # Another package cannot replace a command. The name would then mean another function than in Python.
+            by_name.setdefault(point.name, Entry(point.name, kind, point.value))
+    return [by_name[name] for name in sorted(by_name)]
+
+
+@cache
+def _own_entries() -> tuple[Entry, ...]:
+    """Read the commands from the stubs of the domains. Classes and selectors begin with a capital letter."""
+    root = Path(tasks.__file__).parent
+    commands = []
+    for parent, domain in _read_stub(root):
+        package = f"{tasks.__name__}.{parent}" if parent else tasks.__name__
+        for module, name in _read_stub(root / parent / domain):
+            if module and name.islower():
+                commands.append(Entry(f"{domain}.{name}", "", f"{package}.{domain}.{module}:{name}", domain))
+    return tuple(commands)
+
+
+def _read_stub(folder: Path) -> Iterator[tuple[str, str]]:
+    """List module and name of each `from .module import name` in the stub of a package. For `from . import`, the module is ''."""
+    stub = ast.parse((folder / "__init__.pyi").read_text("utf-8"))
+    for statement in stub.body:
+        if isinstance(statement, ast.ImportFrom):
+            for alias in statement.names:
+                yield statement.module or "", alias.name
 
 
 def find(name: str) -> Entry:
@@ -74,6 +111,21 @@ def find(name: str) -> Entry:
 def summary(function: Callable[..., Any]) -> str:
     """Get the first line of the docstring."""
     return (inspect.getdoc(function) or "").partition("\n")[0]
+
+
+def python_lines(entry: Entry) -> tuple[str, str]:
+    """Return the import and the call that run a chain or task from Python. Required parameters have the value `...`."""
+    from nornir_stack.cli.arguments import parameters  # noqa: PLC0415  the completion of names does not need it
+
+    if entry.domain:
+        module, function = tasks.__name__, entry.name
+    else:
+        module, _, function = entry.target.partition(":")
+    statement = f"from {module} import {function.partition('.')[0]}"
+    required = [f"{parameter.name}=..." for parameter in parameters(entry.load()) if parameter.required]
+    if entry.kind == "task":
+        return statement, f"nr.run({', '.join([function, *required])})"
+    return statement, f"{function}({', '.join(required)}).run(nr)"
 
 
 def search_current_folder() -> None:

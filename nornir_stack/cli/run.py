@@ -11,7 +11,7 @@ from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.common import open_inventory, show_run
 from nornir_stack.cli.formats import format_report
 from nornir_stack.cli.output import check_writable, print_error, print_line, print_result, write_file
-from nornir_stack.cli.registry import find
+from nornir_stack.cli.registry import find, python_lines
 from nornir_stack.errors import Interrupted, UsageError
 
 if TYPE_CHECKING:
@@ -77,7 +77,9 @@ def help_text(entry: Entry) -> str:
         lines.append(f"  {one.name}={one.type}" + (f" ({note})" if note else ""))
         if text := " ".join(texts.get(one.name, "").split()):
             lines.append(fill(text, _WIDTH, initial_indent="      ", subsequent_indent="      "))
-    return "\n".join([*lines, f"\nPython: {entry.target}\n`nornir-stack run --help` shows the options."])
+    lines.append("\nin Python:")
+    lines += [f"  {line}" for line in python_lines(entry)]
+    return "\n".join([*lines, "\n`nornir-stack run --help` shows the options."])
 
 
 def _general_help(args: Namespace) -> int:

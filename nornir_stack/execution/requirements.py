@@ -107,6 +107,13 @@ def _names_in_code(function: FunctionType) -> Iterator[object]:
     for name in names:
         value = function.__globals__.get(name)
         if isinstance(value, ModuleType):
-            yield from (vars(value)[inner] for inner in names if inner in vars(value))
+            yield from _names_in_module(value, names)
         else:
             yield value
+
+
+def _names_in_module(module: ModuleType, names: set[str]) -> Iterator[object]:
+    """List the values of these names in a module. A domain imports its names on first use, so `vars` does not have them before."""
+    offered = dir(module) if module.__name__.startswith(_TASKS) else vars(module)
+    for name in names.intersection(offered):
+        yield getattr(module, name)

@@ -3,7 +3,7 @@
 
     back_up_cluster.py [INVENTORY]
 
-It shows how to put chains of the library together. With Percona, remove `test_restore`: it supports only MariaDB.
+It shows how to put chains of the library together. With Percona, remove `galera.test_restore`: it supports only MariaDB.
 """
 
 from __future__ import annotations
@@ -12,14 +12,12 @@ import sys
 
 import nornir_stack
 from nornir_stack import Chain, report_problems
-from nornir_stack.tasks.galera.backup import backup
-from nornir_stack.tasks.galera.restore_drill import test_restore
-from nornir_stack.tasks.galera.status import status
+from nornir_stack.tasks import galera
 
 
 def back_up_cluster() -> Chain:
     """Join three chains. If one fails, the next ones do not start."""
-    return Chain("back_up_cluster", status(), backup(keep_full=7), test_restore())
+    return Chain("back_up_cluster", galera.status(), galera.backup(keep_full=7), galera.test_restore())
 
 
 def main(folder: str = "inventory") -> int:

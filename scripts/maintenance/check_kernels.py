@@ -12,16 +12,15 @@ import sys
 from collections import defaultdict
 
 import nornir_stack
-from nornir_stack import report_problems, shell_hosts, survey
-from nornir_stack.tasks.system.facts import facts
-from nornir_stack.text import join_words
+from nornir_stack import join_words, report_problems, shell_hosts, survey
+from nornir_stack.tasks import system
 
 
 def main(folder: str = "inventory") -> int:
     """Report each difference once."""
     with nornir_stack.open(folder) as nr:
         kernels: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
-        for host, found in survey(nr, facts, shell_hosts).items():
+        for host, found in survey(nr, system.facts, shell_hosts).items():
             for group in nr.inventory.hosts[host].groups:
                 kernels[group.name][found.kernel].append(host)
         problems = [

@@ -1,4 +1,9 @@
-"""Chains over several domains. Each is imported on first use, because a database does not need the code of OpenStack."""
+"""Deploy several domains in one run: a whole cloud, or a database cluster with its load balancers.
+
+The chains use the roles and settings of those domains.
+
+    site.deploy_cloud().run(nr, dry_run=True)
+"""
 
 import lazy_loader
 

@@ -7,7 +7,10 @@ from typing import Annotated, ClassVar
 
 from pydantic import AfterValidator
 
+from nornir_stack import role
 from nornir_stack.settings import AbsolutePath, Size, matching
+
+STORAGE = role("storage")
 
 GroupName = Annotated[str, matching(r"[A-Za-z0-9_+.][A-Za-z0-9_+.-]*", "an LVM name: letters, digits, _ + . and -")]
 # exports(5). `exportfs` ends all exports of a file with an unknown option.

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-# Without recommended packages, libvirt has no DHCP server for its networks. `vm.uplink_rules` needs nftables.
+# Without recommended packages, libvirt has no DHCP server for its networks. `uplink_rules` needs nftables.
 PACKAGES = ("libvirt-daemon-system", "qemu-system-x86", "qemu-utils", "dnsmasq-base", "nftables")
 SPICE_PACKAGE = "qemu-system-modules-spice"  # since Debian 13. Without it, libvirt refuses a VM with a SPICE console
 # libvirt has one daemon, or one for each driver (https://libvirt.org/daemons.html).

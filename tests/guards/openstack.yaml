@@ -155,7 +155,7 @@ dangerous:
     danger: Plans the bootstrap of a cloud, and the restart of its services.
     tests:
       - tests/unit/openstack/test_deploy.py
-  tasks/openstack/gnocchi.py:
+  tasks/openstack/gnocchi/archive_policies.py:
     danger: Shortens the time for which Gnocchi stores points.
     tests:
       - tests/unit/openstack/test_archive_policy.py

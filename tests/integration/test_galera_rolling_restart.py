@@ -12,6 +12,7 @@ import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.results import Status
+from nornir_stack.tasks import networking
 from nornir_stack.tasks.galera.add_member import add_member, replace_member
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.recover import recover
@@ -21,7 +22,6 @@ from nornir_stack.tasks.galera.rotate_password import rotate_password, set_passw
 from nornir_stack.tasks.galera.schema_check import check_schema
 from nornir_stack.tasks.galera.status import METRICS_FILE, status
 from nornir_stack.tasks.loadbalancer.deploy import deploy
-from nornir_stack.tasks.networking import deploy as networking
 from tests.integration.cluster_lab import CONFIG, DATADIR, DB, PASSWORD, inside, measured, primaries
 from tests.integration.life import Life, refusal, well
 

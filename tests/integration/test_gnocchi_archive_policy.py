@@ -13,7 +13,7 @@ from nornir.plugins.runners import ThreadedRunner
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.selection import all_hosts
-from nornir_stack.tasks.openstack.gnocchi import PolicyStep, archive_policy, list_archive_policies
+from nornir_stack.tasks.openstack.gnocchi.archive_policies import PolicyStep, archive_policy, list_archive_policies
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import urllib.request
 from contextlib import ExitStack
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pymysql
@@ -19,10 +20,10 @@ from nornir_stack.results import Report, Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import hosts, role
 from nornir_stack.settings import settings_of
+from nornir_stack.tasks import loadbalancer, web
 from nornir_stack.tasks.galera.checks import health_stage
 from nornir_stack.tasks.galera.health_endpoint import check_health, drain
 from nornir_stack.tasks.galera.listener_probe import ListenerProbe, probe_listener
-from nornir_stack.tasks.loadbalancer import deploy as loadbalancer
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_config
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import (
@@ -33,7 +34,6 @@ from nornir_stack.tasks.loadbalancer.haproxy_runtime import (
     set_server,
 )
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.web import deploy as web
 from nornir_stack.tasks.web.page import page
 from nornir_stack.text import parse_pairs
 from tests import CASES_DIR
@@ -384,7 +384,8 @@ def test_a_configuration_that_haproxy_refuses_is_not_written(deployed: Nornir, m
     """A configuration that HAProxy rejects is never written. The error has HAProxy's reason, also in a dry run."""
     before = on(deployed, "lb1", "sha256sum /etc/haproxy/haproxy.cfg")
     monkeypatch.setattr(
-        "nornir_stack.tasks.loadbalancer.haproxy.render_config",
+        import_module(haproxy.__module__),
+        "render_config",
         lambda *args: render_config(*args) + "\nlisten odd\n    balanse x\n",
     )
     for dry_run in (True, False):

@@ -10,7 +10,7 @@ from nornir_stack import hosts, survey
 from nornir_stack.chain import Chain, Stage
 from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts
-from nornir_stack.tasks.openstack.packstack.deploy import answers, deploy
+from nornir_stack.tasks.openstack.packstack.deploy import deploy, read_answers
 from nornir_stack.tasks.openstack.packstack.run import ANSWERS, STATE, check_end, status
 from nornir_stack.tasks.system.hostnames import hosts_file
 from tests.integration.cloud_lab import address, cloud, enter, well
@@ -140,7 +140,7 @@ def test_a_run_is_followed_and_taken_up_again(lab: Lab, tmp_path: Path) -> None:
     assert first.exit_code == 1
     assert "c1: packstack is running. 3 steps are done. Current step: 10.0.0.2_network.pp" in said(first)
     assert len(survey(nr, status, hosts("c1"))["c1"].steps) == 3
-    shown = "\n".join(survey(nr, answers, hosts("c1"))["c1"])
+    shown = "\n".join(survey(nr, read_answers, hosts("c1"))["c1"])
     assert ("CONFIG_KEYSTONE_ADMIN_PW" in shown, ADMIN in shown) == (True, False)
     enter(lab, "c1", "echo on >/run/packstack.fifo")
     report = well(deploy().run(nr))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -9,7 +10,6 @@ import pytest
 from nornir_stack.changes import RunState
 from nornir_stack.errors import CommandError, RefusedError
 from nornir_stack.node import Node
-from nornir_stack.tasks.system import data_disk as disk_tasks
 from nornir_stack.tasks.system.data_disk import data_disk
 from nornir_stack.tasks.system.mounts import require_mount
 from tests.integration.conftest import nornir
@@ -97,6 +97,7 @@ def test_a_reboot_keeps_the_data(lab: Lab, device: str) -> None:
 @pytest.mark.parametrize("cut_before", ["mkfs", "fstab", "mount"])
 def test_a_cut_run_goes_on(lab: Lab, device: str, cut_before: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """After an interruption before any step, a second run completes the disk without a confirmation."""
+    disk_tasks = import_module(data_disk.__module__)
     whole = disk_tasks._run_step
 
     def cut(node: Node, disk: str, wanted: Any, step: Any) -> None:

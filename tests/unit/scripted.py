@@ -33,7 +33,7 @@ from nornir_stack.commands import Command, Output
 from nornir_stack.errors import ConnectError, ConnectReason
 from nornir_stack.remote_files import files
 from nornir_stack.secret import reveal
-from nornir_stack.tasks.system import facts
+from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 
 if TYPE_CHECKING:
     import socket
@@ -90,7 +90,7 @@ class ScriptedHost:
 
     def __post_init__(self) -> None:
         self.files["/etc/os-release"] = DEBIAN_13
-        self.answer(facts._PROBE, self._facts)
+        self.answer(FACTS_PROBE, self._facts)
         self.answer(files._READ_STATE, self._read_file)
         self.answer(files._WRITE, self._write_file)
         self.answer(files._REMOVE, self._remove_file)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import configparser
+import json
 import os
 import shutil
 import site
@@ -14,6 +15,7 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 
+from nornir_stack.cli.registry import Entry, entries
 from tests import ROOT
 
 _BUILD_SECONDS = 240
@@ -57,8 +59,6 @@ def test_releases_with_known_holes_are_not_allowed(name: str, vulnerable: str) -
 
 def test_every_entry_point_names_something_that_exists() -> None:
     """Each entry point in setup.cfg can be imported, also after a task was renamed."""
-    from nornir_stack.cli.registry import Entry  # noqa: PLC0415  what is tested
-
     points = setup_cfg()["options.entry_points"]
     for group in points:
         for line in points.get(group, "").strip().splitlines():
@@ -134,9 +134,7 @@ def test_the_wheel_works_away_from_the_checkout(wheel: Path, tmp_path: Path) -> 
     run(command, "init", "cloud", at=tmp_path)
     assert "no errors" in run(command, "inventory", "check", at=tmp_path / "cloud")
     listed = run(command, "list", "--json", at=tmp_path)
-    points = setup_cfg()["options.entry_points"]
-    names = [line.split("=")[0].strip() for line in points.get("nornir_stack.chains", "").strip().splitlines()]
-    assert [name for name in names if f'"name": "{name}"' not in listed] == []
+    assert [command["name"] for command in json.loads(listed)] == [entry.name for entry in entries()]
     assert '"error"' not in listed
 
 

@@ -5,11 +5,11 @@ import sys
 from pathlib import Path
 
 import nornir_stack
-from nornir_stack.tasks.system.facts import facts
-from nornir_stack.text import format_size
+from nornir_stack import format_size
+from nornir_stack.tasks import system
 
 with nornir_stack.open(Path(__file__).parent / "inventory") as nr:  # closes all connections at the end
-    survey = nornir_stack.survey(nr, facts, nornir_stack.shell_hosts)
+    survey = nornir_stack.survey(nr, system.facts, nornir_stack.shell_hosts)
 
 for host, found in survey.items():
     root = found.find_mount("/")

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import importlib
 import io
 import pickle
 from dataclasses import dataclass, field
-from types import TracebackType
+from types import ModuleType, TracebackType
 from typing import TYPE_CHECKING, Any
 
 import cloudpickle
@@ -108,6 +109,8 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
             return MultiResult, (value.name,), None, iter(value)
         if isinstance(value, Task):  # in the error of a subtask
             return str, (value.name,)
+        if isinstance(value, ModuleType) and type(value) is not ModuleType:  # a domain. cloudpickle knows only plain modules
+            return importlib.import_module, (value.__name__,)
         if isinstance(value, BaseException):
             value.__cause__ = value.__context__ = None  # errors of other packages can contain sockets
             return pickle_exception(value)

@@ -60,7 +60,7 @@ def check_host(task: Task) -> Result[HostCheck]:
     return Node(task).result(HostCheck(preflight(task).value, get_requirements(inventory)))
 
 
-def answers(task: Task) -> Result[tuple[str, ...]]:
+def read_answers(task: Task) -> Result[tuple[str, ...]]:
     """Show packstack's answer file without its secrets."""
     return Node(task).result(format_redacted(get_answers(task.nornir.inventory)))
 

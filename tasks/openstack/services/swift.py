@@ -1,4 +1,4 @@
-"""Swift: object storage, on storage nodes. `swift.storage_node` installs it."""
+"""Swift: object storage, on storage nodes. The task `storage_node` installs it."""
 
 from __future__ import annotations
 

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.cli import registry as catalogue
+from nornir_stack.cli.main import main
 from nornir_stack.errors import UsageError
+from nornir_stack.tasks import galera
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -26,6 +28,7 @@ def made_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         [
             EntryPoint("made.swap", "catalogue_made_up:swap", "nornir_stack.operations"),
             EntryPoint("made.form", "catalogue_made_up:form", "nornir_stack.chains"),
+            EntryPoint("galera.deploy", "catalogue_made_up:form", "nornir_stack.chains"),
             EntryPoint("made.gone", "catalogue_made_up:gone", "nornir_stack.chains"),
         ]
     )
@@ -35,12 +38,33 @@ def made_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.usefixtures("made_up")
 def test_entries_are_sorted_and_have_a_kind() -> None:
     """Both groups of entry points are read, but no module is imported."""
-    assert [(entry.name, entry.kind) for entry in catalogue.entries()] == [
+    assert [(entry.name, entry.kind) for entry in catalogue.entries() if not entry.domain] == [
         ("made.form", "chain"),
         ("made.gone", "chain"),
         ("made.swap", "task"),
     ]
     assert "catalogue_made_up" not in sys.modules
+
+
+@pytest.mark.usefixtures("made_up")
+def test_another_package_cannot_replace_a_command() -> None:
+    """The name has the same meaning as in Python, whatever is installed."""
+    assert catalogue.find("galera.deploy").load() is galera.deploy
+
+
+@pytest.mark.usefixtures("made_up")
+@pytest.mark.parametrize(
+    ("name", "statement", "call"),
+    [
+        ("nova.drain_node", "from nornir_stack.tasks import nova", "nova.drain_node(node=...).run(nr)"),
+        ("system.facts", "from nornir_stack.tasks import system", "nr.run(system.facts)"),
+        ("made.swap", "from catalogue_made_up import swap", "nr.run(swap, size=...)"),
+    ],
+)
+def test_the_help_shows_the_call_in_python(name: str, statement: str, call: str, capsys: pytest.CaptureFixture[str]) -> None:
+    """The call has the required parameters."""
+    assert main(["run", name, "--help"]) == 0
+    assert f"  {statement}\n  {call}\n" in capsys.readouterr().out
 
 
 @pytest.mark.usefixtures("made_up")

@@ -28,6 +28,7 @@ from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.selection import all_hosts
 from nornir_stack.settings import Route
+from nornir_stack.tasks import system
 from nornir_stack.testing.ssh_server import USER, serving
 from tests import ROOT
 from tests.dask_cluster import DaskCluster, create_certificate
@@ -136,6 +137,15 @@ def test_other_hosts_travel_only_on_demand(nr: Nornir) -> None:
     assert survey(nr, rack, FAR)["far1"] == "rack 2"
     nr.inventory.hosts["far2"]["vars"]["rack"] = "rack 3"
     assert survey(nr, rack, FAR)["far1"] == "rack 3"
+
+
+def test_a_task_of_a_notebook_can_use_a_domain(nr: Nornir) -> None:
+    """A worker cannot import such a task, so the task travels with the modules that it names."""
+
+    def name_command(task: Task) -> Result[str]:
+        return Node(task).result(system.facts.__name__)
+
+    assert run(nr, name_command).value == "facts"
 
 
 def test_a_worker_uses_jump_hosts(nr: Nornir) -> None:

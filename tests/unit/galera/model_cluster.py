@@ -13,19 +13,20 @@ import re
 import threading
 from dataclasses import dataclass, field
 from functools import partial
+from importlib import import_module
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from nornir_stack import Node, Stage, hosts, settings_of
 from nornir_stack.execution import executor
 from nornir_stack.remote_files import files
-from nornir_stack.tasks.galera import add_member, arbitrator, change_address, health_endpoint, remove_member, upgrade
+from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.setup import install, repository
 from nornir_stack.tasks.galera.setup.certificates import AUTHORITY
 from nornir_stack.tasks.galera.vendors import PRODUCTS
-from nornir_stack.tasks.system import facts
 from nornir_stack.tasks.system.authority import new_authority, sign_certificate
+from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 from tests.unit.fleets import fleet
 from tests.unit.galera.model_server import Server
 from tests.unit.scripted import Reply, reasons
@@ -40,6 +41,13 @@ if TYPE_CHECKING:
     from nornir_stack import Chain, Command, Result
     from nornir_stack.execution.events import Event
     from tests.unit.scripted import Script, ScriptedHost, Site
+
+# In the package, these names are the commands.
+add_member = import_module("nornir_stack.tasks.galera.add_member")
+change_address = import_module("nornir_stack.tasks.galera.change_address")
+health_endpoint = import_module("nornir_stack.tasks.galera.health_endpoint")
+remove_member = import_module("nornir_stack.tasks.galera.remove_member")
+upgrade = import_module("nornir_stack.tasks.galera.upgrade")
 
 HEALTHY = ("synced A 9",) * 3
 _BALANCER = {"virtual_address": "10.0.0.100", "listeners": {"write": {"port": 3306, "mode": "single-writer"}}}
@@ -295,7 +303,7 @@ class System:
 
     def __post_init__(self) -> None:
         answer = self.host.answer
-        answer(facts._PROBE, self._facts)
+        answer(FACTS_PROBE, self._facts)
         answer(files._WRITE, partial(self._change_file, self.host._write_file, "write"))
         answer(files._REMOVE, partial(self._change_file, self.host._remove_file, "remove"))
         for verb in ("systemctl enable --", "systemctl start --", "systemctl try-restart"):

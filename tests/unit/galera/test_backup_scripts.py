@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.galera import restore_database
 from nornir_stack.tasks.galera.backups import binlog_stream, bucket, encryption, restore_observe, restore_run, run, verify
+from nornir_stack.tasks.galera.restore_database import _COPY
 from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
 from tests.unit.script_shell import Shell
 
@@ -152,7 +152,7 @@ def test_a_copy_writes_only_to_its_own_database(shell: Shell, case: str, dump: s
     shell.write({"stage/data/ibdata1": ""})
     shell.replace("mariadb", f"case \"$*\" in {case} *'-N -B') echo 100 ;; esac")
     shell.replace("mariadb-dump", dump)
-    done = shell.run(restore_database._COPY, "/run", "/stage", "shop", "", "rescue", "shop from x", "db2", "100")
+    done = shell.run(_COPY, "/run", "/stage", "shop", "", "rescue", "shop from x", "db2", "100")
     texts = {"load": "--max-allowed-packet=1G rescue"} | {
         verb: f"{verb} DATABASE `rescue`" for verb in ("DROP", "CREATE", "ALTER")
     }

@@ -6,7 +6,8 @@ import subprocess
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node
-from nornir_stack.tasks.system import facts, services
+from nornir_stack.tasks.system import services
+from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -81,7 +82,7 @@ def operands(command: Command) -> tuple[str, ...]:
 def set_host_name(host: ScriptedHost, name: str) -> None:
     """Answer `uname -n`. The probe of the facts has these words too, and keeps its answer."""
     host.answer("uname -n", name)
-    host.answer(facts._PROBE, host._facts)
+    host.answer(FACTS_PROBE, host._facts)
 
 
 def plain_changes(site: Site) -> list[str]:

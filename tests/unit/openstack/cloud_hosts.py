@@ -10,7 +10,7 @@ from nornir_stack import Secret
 from nornir_stack.tasks.openstack.services.cinder import CINDER_CONF
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, ML2_CONF, NEUTRON_CONF
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
-from nornir_stack.tasks.system import facts
+from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply
 
@@ -72,7 +72,7 @@ class Units:
         self.running = {f"{name}.service": dict(host.files) for name in running}
         self.enabled = set(self.running)
         host.answer("uname -n", host.name)
-        host.answer(facts._PROBE, host._facts)  # this script contains `uname -n`, too
+        host.answer(FACTS_PROBE, host._facts)  # this script contains `uname -n`, too
         host.answer("systemctl is-active", self._is_active)
         host.answer("systemctl is-enabled", self._is_enabled)
         host.answer("SYSTEMCTL_SKIP_SYSV", self._change)

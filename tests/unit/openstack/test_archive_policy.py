@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import bind, hosts
-from nornir_stack.tasks.openstack.gnocchi import archive_policy
+from nornir_stack.tasks.openstack.gnocchi.archive_policies import archive_policy
 from tests.unit.openstack.scripted_cloud import Cloud
 
 if TYPE_CHECKING:

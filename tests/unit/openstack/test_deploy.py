@@ -5,12 +5,12 @@ from __future__ import annotations
 import base64
 import json
 import struct
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from nornir_stack import Chain, Node, Stage, Status, hosts
-from nornir_stack.tasks.openstack import deploy as steps
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, SERVERS
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
@@ -21,6 +21,8 @@ from tests.unit.scripted import Reply, reasons
 if TYPE_CHECKING:
     from nornir_stack.commands import Command
     from tests.unit.scripted import Script, ScriptedHost
+
+steps = import_module(deploy.__module__)
 
 TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import getpass
 import subprocess
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 import pytest
@@ -86,7 +87,7 @@ def test_a_home_that_sshd_rejects(
     home.mkdir()
     home.chmod(mode)
     stubs = f"getent() {{ echo u:x:1:1::{home}:/bin/sh; }}; sshd() {{ echo strictmodes {strict}; }}\n"
-    monkeypatch.setattr("nornir_stack.tasks.system.authorized_keys._PROBE", stubs + _PROBE)
+    monkeypatch.setattr(import_module(authorized_keys.__module__), "_PROBE", stubs + _PROBE)
     add = bind(authorized_keys, user=getpass.getuser(), keys=[ONE])
     report = Chain("trial", Stage("keys", [add], all_hosts)).run(nr, dry_run=True)
     assert ("(StrictModes)" in report.stage("keys").host("one").error) == refused

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from importlib import import_module
 from unittest.mock import Mock
 
 import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.vm import teardown
 from nornir_stack.tasks.vm.teardown import ManagedResources, _remove_pool, plan_teardown
+
+teardown = import_module("nornir_stack.tasks.vm.teardown")
 
 
 def test_teardown_needs_the_token_of_everything_shown() -> None:

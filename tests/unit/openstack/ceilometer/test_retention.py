@@ -11,7 +11,7 @@ from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.remote_files.ini import edit_ini, get_values
 from nornir_stack.tasks.openstack.ceilometer.retention import retention_options
 from nornir_stack.tasks.openstack.config.values import format_values
-from nornir_stack.tasks.openstack.gnocchi import (
+from nornir_stack.tasks.openstack.gnocchi.archive_policies import (
     ArchivePolicy,
     PolicyStep,
     parse_policy,

@@ -1,0 +1,2 @@
+from .diagnose import diagnose as diagnose
+from .volume_node import service_status as service_status

@@ -1,0 +1,10 @@
+from .catalog import Catalog as Catalog
+from .catalog import Endpoint as Endpoint
+from .catalog import catalog as catalog
+from .catalog import endpoint as endpoint
+from .endpoints import check_endpoints as check_endpoints
+from .fernet_keys import rotate_keys as rotate_keys
+from .ldap import DomainCheck as DomainCheck
+from .ldap import check_ldap as check_ldap
+from .ldap import deploy_ldap as deploy_ldap
+from .settings import KeystoneSettings as KeystoneSettings

@@ -1,0 +1,13 @@
+from .agents import Agent as Agent
+from .agents import agent_status as agent_status
+from .bridge_mappings import bridge_mappings as bridge_mappings
+from .delete_network import delete_network as delete_network
+from .deploy import deploy_networks as deploy_networks
+from .deploy import deploy_projects as deploy_projects
+from .ml2_config import ml2_config as ml2_config
+from .projects import ProjectResult as ProjectResult
+from .projects import project as project
+from .provider_networks import NetworkState as NetworkState
+from .provider_networks import bridges as bridges
+from .provider_networks import provider_network as provider_network
+from .settings import NeutronSettings as NeutronSettings
