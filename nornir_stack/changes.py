@@ -149,20 +149,20 @@ class Deadline:
 
 
 @dataclass(frozen=True)
-class Place:
-    """The place of a host among those that work at the same time. See `execution.places`.
+class Slot:
+    """The slot of a host among those that work at the same time. See `execution.slots`.
 
     Attributes:
         leave: Call this if the host does not answer a new connection. Another host then begins.
-        take: Call this before the task continues. After `leave`, it waits for a place.
+        take: Call this before the task continues. After `leave`, it waits for a slot.
     """
 
     leave: Callable[[], None] = lambda: None
     take: Callable[[], None] = lambda: None
 
 
-# Of the host that the thread works on. After its first change a host keeps its place: it may be silent because it reboots.
-PLACE: ContextVar[Place] = ContextVar("place", default=Place())  # noqa: B039  it is frozen
+# Of the host that the thread works on. After its first change a host keeps its slot: it may be silent because it reboots.
+SLOT: ContextVar[Slot] = ContextVar("slot", default=Slot())  # noqa: B039  it is frozen
 
 
 class SignalEvent(Event):
@@ -381,7 +381,7 @@ class ChangeGate:
             self._deadline.lock()
             connect()
             self._deadline.check(what)
-        PLACE.set(Place())
+        SLOT.set(Slot())
         change = Change(what, diff, idempotent, path)
         self._log.changes.append(change)
         if self._deadline.on_change:

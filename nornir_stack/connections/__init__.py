@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 from nornir.core.exceptions import ConnectionNotOpen
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
-from nornir_stack.changes import PLACE
+from nornir_stack.changes import SLOT
 from nornir_stack.connections.passwords import hide_passwords
 from nornir_stack.connections.routes import find_jump_host
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError
@@ -76,7 +76,7 @@ def get_connection(host: Host, name: str, config: Config, **extras: Any) -> Any:
     try:
         return _reopen(host, name, config, extras)
     finally:
-        PLACE.get().take()  # only now: other threads may need the connection meanwhile
+        SLOT.get().take()  # only now: other threads may need the connection meanwhile
 
 
 def _reopen(host: Host, name: str, config: Config, extras: Mapping[str, Any]) -> Any:

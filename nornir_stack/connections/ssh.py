@@ -15,7 +15,7 @@ import asyncssh
 from nornir.core.configuration import DEFAULT_SSH_CONFIG, Config
 
 from nornir_stack.caching import shared_cache
-from nornir_stack.changes import PLACE
+from nornir_stack.changes import SLOT
 from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.connections.shell.connection import ShellConnection
@@ -112,7 +112,7 @@ def _open_tcp(options: asyncssh.SSHClientConnectionOptions, timeout: float) -> s
     if timeout > _SILENT_SECONDS:
         with contextlib.suppress(TimeoutError):
             return connect(_SILENT_SECONDS)
-        PLACE.get().leave()
+        SLOT.get().leave()
         timeout -= _SILENT_SECONDS
     return connect(timeout)
 

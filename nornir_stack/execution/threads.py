@@ -16,14 +16,14 @@ from nornir.core.task import Result as NornirResult
 from nornir.plugins.runners import SerialRunner
 
 from nornir_stack.chain import to_bound_task
-from nornir_stack.changes import PLACE, Deadline, Place, RunState, set_deadline
+from nornir_stack.changes import SLOT, Deadline, RunState, Slot, set_deadline
 from nornir_stack.connections import interrupt_command, watch_connections
 from nornir_stack.errors import CancelledError, Interrupted, TimedOutError
 from nornir_stack.execution.events import Emitter
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks
 from nornir_stack.execution.placement import placement_of
-from nornir_stack.execution.places import Places
 from nornir_stack.execution.signals import hide_traceback
+from nornir_stack.execution.slots import Slots
 from nornir_stack.results import HostReport, Report, Result, StageReport, Status, Survey
 from nornir_stack.selection import require_selector
 from nornir_stack.unfiltered import filter_of, unfiltered
@@ -208,7 +208,7 @@ class _WorkerPool:
         self._done: queue.SimpleQueue[tuple[Host, MultiResult]] = queue.SimpleQueue()
         self._running: dict[str, _RunningHost] = {}
         self._results: dict[str, MultiResult] = {}
-        self._places = Places(self._start_worker)
+        self._slots = Slots(self._start_worker)
         self._threads: list[threading.Thread] = []
         for host in hosts:
             self._todo.put(host)
@@ -251,7 +251,7 @@ class _WorkerPool:
     def _give_turns(self) -> None:
         """Give the next turns if hosts wait for them, and no other host is running."""
         waiting = [host for host in tuple(self.turns.waiting) if host not in self._results] if self.turns else []
-        idle = len(waiting) + len(self._results) + self._todo.qsize() + len(self._places.waiting)
+        idle = len(waiting) + len(self._results) + self._todo.qsize() + len(self._slots.waiting)
         if self.turns and waiting and idle == len(self._hosts):
             self.turns.give(self.turns)
 
@@ -265,7 +265,7 @@ class _WorkerPool:
         return True
 
     def _work(self) -> None:
-        while not self._is_stopped and self._places.keep(has_work=not self._todo.empty()):
+        while not self._is_stopped and self._slots.keep(has_work=not self._todo.empty()):
             try:
                 host = self._todo.get_nowait()
             except queue.Empty:
@@ -275,7 +275,7 @@ class _WorkerPool:
             except BaseException as error:  # noqa: BLE001  the host boundary: SystemExit in a task is a failure of its host
                 result = _failed_result(self._task.name, host, error)
             self._done.put((host, result))
-            if self._places.is_abandoned(host.name):
+            if self._slots.is_abandoned(host.name):
                 return  # another thread has replaced this one
 
     def _run_host(self, host: Host) -> MultiResult:
@@ -286,20 +286,20 @@ class _WorkerPool:
         self._running[host.name] = running
         if self._is_stopped:
             running.deadline.close()
-        PLACE.set(Place(partial(self._leave_place, host.name), partial(self._take_place, running)))
+        SLOT.set(Slot(partial(self._leave_slot, host.name), partial(self._take_slot, running)))
         try:
             return copy.start(host)
         finally:
-            self._take_place(running)  # if the task has opened a connection with Nornir's own method
+            self._take_slot(running)  # if the task has opened a connection with Nornir's own method
 
-    def _leave_place(self, name: str) -> None:
+    def _leave_slot(self, name: str) -> None:
         if not self._todo.empty() and not (self.turns and name in self.turns.admitted):
-            self._places.leave(name)
+            self._slots.leave(name)
 
-    def _take_place(self, running: _RunningHost) -> None:
-        """Wait until a host that has left its place has one again. This time does not count for its deadline."""
+    def _take_slot(self, running: _RunningHost) -> None:
+        """Wait until a host that has left its slot has one again. This time does not count for its deadline."""
         running.is_paused = True
-        if given := self._places.ask(running.host.name):
+        if given := self._slots.ask(running.host.name):
             started = time.monotonic()
             while not (given.wait(_POLL_INTERVAL) or self._is_stopped or self._aborted.is_set()):
                 pass
@@ -337,7 +337,7 @@ class _WorkerPool:
                 error: Exception = CancelledError("The task did not end when the run was aborted.")
                 if late:
                     error = TimedOutError("The task did not end by its deadline.")
-                if self._places.abandon(host.name, has_work=not self._todo.empty()):
+                if self._slots.abandon(host.name, has_work=not self._todo.empty()):
                     self._results[host.name] = _failed_result(self._task.name, host, error)
                     self._running.pop(host.name, None)
 

@@ -9,17 +9,17 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 
-class Places:
-    """Each thread of a pool has a place, and the code of a task runs only in a thread with a place.
+class Slots:
+    """Each thread of a pool has a slot, and the code of a task runs only in a thread with a slot.
 
-    A thread whose host does not answer gives its place to a new thread. It needs a place again before its task continues, and gets one
+    A thread whose host does not answer gives its slot to a new thread. It needs a slot again before its task continues, and gets one
     before all hosts that have not begun.
 
     Args:
         start_thread: Starts a thread for the hosts that have not begun. Returns False if it cannot.
 
     Attributes:
-        waiting: The hosts that wait for a place, in order.
+        waiting: The hosts that wait for a slot, in order.
     """
 
     def __init__(self, start_thread: Callable[[], bool]) -> None:
@@ -31,13 +31,13 @@ class Places:
         self.waiting: dict[str, threading.Event] = {}
 
     def leave(self, host: str) -> None:
-        """Give the place of a host to a new thread."""
+        """Give the slot of a host to a new thread."""
         with self._lock:
             if host not in self._without and host not in self._abandoned and self._start_thread():
                 self._without.add(host)
 
     def ask(self, host: str) -> threading.Event | None:
-        """Ask for a place after `leave`. Return None if the host has one, and otherwise an event that is set when it gets one."""
+        """Ask for a slot after `leave`. Return None if the host has one, and otherwise an event that is set when it gets one."""
         with self._lock:
             if host not in self._without:
                 return None
@@ -48,7 +48,7 @@ class Places:
             return self.waiting.setdefault(host, threading.Event())
 
     def keep(self, *, has_work: bool) -> bool:
-        """Return whether a thread between two hosts keeps its place. Otherwise the thread must end."""
+        """Return whether a thread between two hosts keeps its slot. Otherwise the thread must end."""
         with self._lock:
             if self.waiting:
                 self.waiting.pop(next(iter(self.waiting))).set()
@@ -57,7 +57,7 @@ class Places:
             return has_work
 
     def abandon(self, host: str, *, has_work: bool) -> bool:
-        """Replace the thread of a host that does not end. Return False if other hosts need its place, but no thread can start."""
+        """Replace the thread of a host that does not end. Return False if other hosts need its slot, but no thread can start."""
         with self._lock:
             is_needed = host not in self._without and (has_work or self._without or self.waiting)
             if is_needed and not self._start_thread():

@@ -1,4 +1,4 @@
-"""Hosts that do not answer leave their places to other hosts, and the limit of working hosts still holds."""
+"""Hosts that do not answer leave their slots to other hosts, and the limit of working hosts still holds."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from nornir.core.inventory import ConnectionOptions
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
 from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.changes import PLACE, ChangeGate, Deadline, deadline_of
+from nornir_stack.changes import SLOT, ChangeGate, Deadline, deadline_of
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.execution.places import Places
+from nornir_stack.execution.slots import Slots
 from nornir_stack.execution.threads import survey
 from nornir_stack.node import Node
 from nornir_stack.results import Result, Status
@@ -30,16 +30,16 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(autouse=True)
-def places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Places]:
-    """Return the places of all pools, the latest last."""
+def slots(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Slots]:
+    """Return the slots of all pools, the latest last."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    found: list[Places] = []
+    found: list[Slots] = []
 
-    def create(start_thread: Callable[[], bool]) -> Places:
-        found.append(Places(start_thread))
+    def create(start_thread: Callable[[], bool]) -> Slots:
+        found.append(Slots(start_thread))
         return found[-1]
 
-    monkeypatch.setattr("nornir_stack.execution.threads.Places", create)
+    monkeypatch.setattr("nornir_stack.execution.threads.Slots", create)
     return found
 
 
@@ -78,8 +78,8 @@ def test_dead_hosts_do_not_hold_back_others(tmp_path: Path) -> None:
     assert (dict(found), sorted(found.missing)) == ({"quick": "here"}, ["dead1", "dead2", "dead3"])
 
 
-def test_a_slow_task_holds_only_one_place() -> None:
-    """While one host works, all others pass through the second place."""
+def test_a_slow_task_holds_only_one_slot() -> None:
+    """While one host works, all others pass through the second slot."""
     names = [f"web{number}" for number in range(20)]
     done: list[str] = []
 
@@ -93,8 +93,8 @@ def test_a_slow_task_holds_only_one_place() -> None:
     assert done == [*names, "slow"]
 
 
-def test_a_late_host_waits_for_a_place(places: list[Places]) -> None:
-    """It continues after the host that took its place, and before the hosts that have not begun. The wait moves its deadline."""
+def test_a_late_host_waits_for_a_slot(slots: list[Slots]) -> None:
+    """It continues after the host that took its slot, and before the hosts that have not begun. The wait moves its deadline."""
     lines: list[str] = []
     deadlines: list[Any] = []
     began = threading.Event()
@@ -102,13 +102,13 @@ def test_a_late_host_waits_for_a_place(places: list[Places]) -> None:
     def work(task: Task) -> Result[None]:
         if task.host.name == "late":
             deadlines.append(deadline_of(task).deadline)
-            PLACE.get().leave()
+            SLOT.get().leave()
             assert began.wait(20)
-            PLACE.get().take()
+            SLOT.get().take()
             deadlines.append(deadline_of(task).deadline)
         elif task.host.name == "second":
             began.set()
-            until(lambda: "late" in places[-1].waiting)
+            until(lambda: "late" in slots[-1].waiting)
         lines.append(task.host.name)
         return Result(task.host, None)
 
@@ -117,33 +117,33 @@ def test_a_late_host_waits_for_a_place(places: list[Places]) -> None:
     assert deadlines[1] > deadlines[0]
 
 
-def test_a_changed_host_keeps_its_place(places: list[Places]) -> None:
+def test_a_changed_host_keeps_its_slot(slots: list[Slots]) -> None:
     """With `--forks 1`, the next host does not begin while a host reboots."""
     threads: set[threading.Thread] = set()
 
     def reboot(task: Task) -> Result[None]:
         threads.add(threading.current_thread())
         ChangeGate(task).change("reboot", lambda: None)
-        PLACE.get().leave()
-        assert places[-1].ask(task.host.name) is None
+        SLOT.get().leave()
+        assert slots[-1].ask(task.host.name) is None
         return Result(task.host, None)
 
     assert Chain("c", Stage("s", [reboot], all_hosts)).run(hosts_with("one", "two")).ok
     assert len(threads) == 1
 
 
-def test_a_late_host_does_not_block_turns(places: list[Places]) -> None:
-    """The host with the only place gets its turn to stop a service while the late host waits for that place."""
+def test_a_late_host_does_not_block_turns(slots: list[Slots]) -> None:
+    """The host with the only slot gets its turn to stop a service while the late host waits for that slot."""
     began = threading.Event()
 
     def work(task: Task) -> Result[None]:
         if task.host.name == "late":
-            PLACE.get().leave()
+            SLOT.get().leave()
             assert began.wait(20)
-            PLACE.get().take()
+            SLOT.get().take()
         else:
             began.set()
-            until(lambda: "late" in places[-1].waiting)
+            until(lambda: "late" in slots[-1].waiting)
         Node(task).wait_for_turn()
         return Result(task.host, None)
 
@@ -151,21 +151,21 @@ def test_a_late_host_does_not_block_turns(places: list[Places]) -> None:
     assert report.hosts == {"late": Status.OK, "second": Status.OK}
 
 
-def test_an_abandoned_thread_is_replaced_only_if_it_has_a_place() -> None:
-    """The number of places stays the same."""
+def test_an_abandoned_thread_is_replaced_only_if_it_has_a_slot() -> None:
+    """The number of slots stays the same."""
     started: list[None] = []
 
     def start() -> bool:
         started.append(None)
         return True
 
-    places = Places(start)
-    places.leave("silent")
-    assert places.abandon("hanging", has_work=False)  # the silent host may need this place
+    slots = Slots(start)
+    slots.leave("silent")
+    assert slots.abandon("hanging", has_work=False)  # the silent host may need this slot
     assert len(started) == 2
-    assert places.abandon("silent", has_work=True)
+    assert slots.abandon("silent", has_work=True)
     assert len(started) == 2
-    assert places.ask("silent") is None
+    assert slots.ask("silent") is None
 
 
 def test_a_postponed_deadline() -> None:
