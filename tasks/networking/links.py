@@ -104,7 +104,8 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
         return
     check_applicable(settings, now, node.name)
     backend = choose_backend(now, settings.manager, node.name)
-    _refuse([reason for reason in [ovs_blocker(backend, settings, now)] if reason], node)
+    if blocker := ovs_blocker(backend, settings, now):
+        _refuse([blocker], node)
     _refuse(list(networkmanager.priority_blockers(settings, now)), node)
     inherited = inherited_settings(settings, now, applied, backend.route_protocols)
     _refuse([*multipath_blockers(settings, inherited, now), *source_blockers(settings, inherited, now)], node)
@@ -115,7 +116,7 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
     files = {**render_files(backend, settings, now, inherited), **foreign.files}
     configured_by_others = None if backend.applies_removals else foreign.configured_links
     _refuse(list(management_blockers(settings, now, applied, configured_by_others)), node)
-    if backend.name != "netplan":  # its bridges keep the ports that other files give them
+    if not backend.merges_ports:
         _refuse(list(port_blockers(settings, now, applied)), node)
 
     def remaining_problems(state: NetworkState) -> list[str]:
@@ -126,9 +127,8 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
     steps = [*_write_steps(node, files), *_removal_steps(node, files, applied)]
     if any(link.tx_checksum_offload is False for link in settings.links.values()):
         packages(node.task, present=("ethtool",))
-    stale_devices = any(name not in settings.links and name in now.links for name in applied.devices)
     reasons = remaining_problems(now)
-    if steps or stale_devices or reasons:
+    if steps or reasons or _undeclared_devices(settings, now, applied):
         written = [step.path for step in steps if isinstance(step, WriteFile)]
         touched = touched_links(backend, settings, now, written)
         _refuse(list(virtual_ip_blockers(touched, settings, applied.settings, now)), node)
@@ -148,10 +148,12 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
 
 def touched_links(backend: Backend, settings: NetworkSettings, now: NetworkState, written: Sequence[str]) -> set[str]:
     """Return the links that the network manager configures again, after these files are written."""
-    found = {*problems_by_link(settings, now), *map(backend.link_of_file, written)}
-    if backend.name == "netplan":  # `netplan apply` has no argument for a link
-        found |= {*settings.links, *(name for manager, name in now.configured_links if manager == "networkd")}
-    return found | {name for name in settings.links if networkd.file_path(name, "network") in written}
+    touched = set(problems_by_link(settings, now))
+    touched.update(backend.link_of_file(path) for path in written)
+    if backend.applies_all_links:
+        touched.update(settings.links)
+        touched.update(name for manager, name in now.configured_links if manager == "networkd")
+    return touched | {name for name in settings.links if networkd.file_path(name, "network") in written}
 
 
 def render_files(
@@ -172,7 +174,7 @@ def render_files(
         if path in files:
             kept = unreplaced_options(now.link_files.get(f"netdev {name}", ""), networkd.REPLACED_NETDEV)
             files[path] = with_kept_options(files[path], kept)
-    if backend.name in {"networkd", "netplan"} and any(link.kind == "ovs-bridge" for link in settings.links.values()):
+    if backend.uses_networkd and any(link.kind == "ovs-bridge" for link in settings.links.values()):
         files[NETWORKD_DROPIN] = FileContent(_NETWORKD_ORDER)
     devices = kernel_devices(settings)
     if names := [name for name, link in devices.items() if link.tx_checksum_offload is False]:
@@ -209,8 +211,12 @@ def _write_steps(node: Node, files: Files) -> list[Command | WriteFile]:
 def _removal_steps(node: Node, files: Files, applied: AppliedState) -> list[Command | WriteFile]:
     """Return the steps that delete files of an earlier run."""
     stale = [path for path in applied.files if path not in files and node.file_state(path) is not None]
-    disable: list[Command | WriteFile] = [command("systemctl", "disable", offload.UNIT)] if offload.UNIT_FILE in stale else []
-    return [*disable, command("rm", "-f", "--", *stale)] if stale else []
+    steps: list[Command | WriteFile] = []
+    if offload.UNIT_FILE in stale:
+        steps.append(command("systemctl", "disable", offload.UNIT))
+    if stale:
+        steps.append(command("rm", "-f", "--", *stale))
+    return steps
 
 
 def change_commands(
@@ -232,25 +238,33 @@ def change_commands(
         written: Paths of the files that changed.
         has_steps: True if files were written or deleted.
     """
-    # A missing lease is not a difference, because a DHCP server may not answer. But the client must start with new files.
-    without_lease = [
-        name
-        for name, link in kernel_devices(settings).items()
-        if link.dhcp and has_steps and not (name in now.links and dhcp_addresses(now.links[name]))
-    ]
-    names = [*problems_by_link(settings, now), *filter(None, map(backend.link_of_file, written)), *without_lease]
-    stale = [name for name in applied.devices if name not in settings.links and name in now.links]
+    names = list(problems_by_link(settings, now))
+    names += filter(None, map(backend.link_of_file, written))
+    if has_steps:
+        # A missing lease is not a difference, because a DHCP server may not answer. But the client must start with new files.
+        names += _links_without_lease(settings, now)
+
     # Delete bridges last, after their NICs have their own addresses again. Other devices go first, which frees their ports.
-    commands = [_delete_device(name, applied.devices[name]) for name in stale if applied.devices[name] != "bridge"]
+    stale = _undeclared_devices(settings, now, applied)
+    bridges = [name for name in stale if applied.devices[name] == "bridge"]
+    commands = [_delete_device(name, applied.devices[name]) for name in stale if name not in bridges]
     commands += apply_commands(backend, settings, now, names, has_steps=has_steps)
-    commands += [_delete_device(name, "bridge") for name in stale if applied.devices[name] == "bridge"]
-    commands += [_release_port(nic, master, now) for nic, master in released_ports(applied, settings, now).items()]
+    commands += [_delete_device(name, "bridge") for name in bridges]
+    for nic, master in released_ports(applied, settings, now).items():
+        commands.append(_release_port(nic, master, now))
     # The network manager may have deleted these already.
-    commands += [
-        sh('ip "$@" 2>/dev/null; :', *words.split(), label=f"ip {words}")
-        for words in stale_routes_and_rules(applied, settings, now)
-    ]
+    for words in stale_routes_and_rules(applied, settings, now):
+        commands.append(sh('ip "$@" 2>/dev/null; :', *words.split(), label=f"ip {words}"))
     return commands
+
+
+def _links_without_lease(settings: NetworkSettings, now: NetworkState) -> list[str]:
+    names = []
+    for name, link in kernel_devices(settings).items():
+        has_lease = name in now.links and dhcp_addresses(now.links[name])
+        if link.dhcp and not has_lease:
+            names.append(name)
+    return names
 
 
 def apply_commands(
@@ -265,13 +279,15 @@ def apply_commands(
     taken = [name for name in ovs_nics if now.links[name].master not in {"", "ovs-system"}]
     commands = [command("ip", "link", "set", "dev", name, "nomaster") for name in taken]
     commands += ovs_ports.apply_commands(settings, now) + vlans.apply_commands(settings, now)
-    if backend.name == "networkmanager":  # It changes the mode of a bond itself, but does not activate the ports again.
+    if backend.changes_bond_mode:
         ports = [port for name in bonds.mismatched(settings, now) for port in settings.links[name].ports]
         affected += [name for name in devices if name in ports and name not in affected]
     else:
         commands += bonds.apply_commands(settings, now)
-    commands += backend.apply(affected, settings) if has_steps or affected else []
-    return commands + offload.apply_commands([name for name in affected if settings.links[name].tx_checksum_offload is False])
+    if has_steps or affected:
+        commands += backend.apply(affected, settings)
+    without_offload = [name for name in affected if settings.links[name].tx_checksum_offload is False]
+    return commands + offload.apply_commands(without_offload)
 
 
 def rollback_commands(backend: Backend, settings: NetworkSettings, now: NetworkState, applied: AppliedState) -> list[Command]:
@@ -284,10 +300,18 @@ def rollback_commands(backend: Backend, settings: NetworkSettings, now: NetworkS
         commands.append(sh(script, *reversed(new), label=f"ip link delete {' '.join(new)}"))
     commands += vlans.rollback_commands(settings, now)
     former = [link for path in applied.files if (link := backend.link_of_file(path)) in now.links]
-    deleted = [name for name in applied.devices if name not in settings.links and name in now.links]
+    deleted = _undeclared_devices(settings, now, applied)
     commands += ovs_ports.recreate_bridges([name for name in deleted if name in now.bridges], now)
-    commands += backend.rollback(list(dict.fromkeys([*(name for name in devices if name in now.links), *former, *deleted])))
-    return commands if backend.name == "networkmanager" else [*commands, *bonds.rollback_commands(settings, now)]
+    existing = [name for name in devices if name in now.links]
+    commands += backend.rollback(list(dict.fromkeys([*existing, *former, *deleted])))
+    if not backend.changes_bond_mode:
+        commands += bonds.rollback_commands(settings, now)
+    return commands
+
+
+def _undeclared_devices(settings: NetworkSettings, now: NetworkState, applied: AppliedState) -> list[str]:
+    """List the devices that an earlier run created, and that the inventory no longer has."""
+    return [name for name in applied.devices if name not in settings.links and name in now.links]
 
 
 def _release_port(nic: str, master: str, now: NetworkState) -> Command:

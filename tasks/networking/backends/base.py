@@ -64,6 +64,10 @@ class Backend:
         route_protocols: What the manager's own routes have as protocol in the kernel. It inherits these.
         replaces_rules: True if our files replace the policy rules of others, so that ours must have them too.
         applies_removals: True if a link loses its configuration with its file, False if only a reboot does that.
+        uses_networkd: True if systemd-networkd configures the links.
+        applies_all_links: True if the manager cannot apply a single link.
+        merges_ports: True if a bridge keeps the ports that files of others give it.
+        changes_bond_mode: True if the manager changes the mode of a bond itself. It does not activate the ports again.
     """
 
     name: BackendName
@@ -78,6 +82,10 @@ class Backend:
     route_protocols: frozenset[str] = frozenset({"static"})
     replaces_rules: bool = False
     applies_removals: bool = True
+    uses_networkd: bool = False
+    applies_all_links: bool = False
+    merges_ports: bool = False
+    changes_bond_mode: bool = False
 
 
 def format_ini(sections: Iterable[tuple[str, Mapping[str, object]]]) -> str:

@@ -234,4 +234,7 @@ BACKEND = Backend(
     rollback=lambda _: [command("netplan", "apply")],
     foreign_config=foreign_config,
     replaces_rules=True,
+    uses_networkd=True,
+    applies_all_links=True,
+    merges_ports=True,
 )

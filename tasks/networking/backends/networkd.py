@@ -129,4 +129,5 @@ BACKEND = Backend(
     rollback=_reconfigure,
     replaced_options=_REPLACED,
     options_file=lambda name, _: file_path(name, "network"),
+    uses_networkd=True,
 )

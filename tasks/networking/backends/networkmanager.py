@@ -241,4 +241,5 @@ BACKEND = Backend(
     replaced_options=_REPLACED,
     options_file=_options_file,
     replaces_rules=True,
+    changes_bond_mode=True,
 )
