@@ -45,7 +45,7 @@ _INTERRUPTED = "The run was interrupted before this step."
 
 
 def _join(path: str, name: str) -> str:
-    """Return the path of a part. A plan may have made its name from what a host answered."""
+    """Return the path of a part. A chain function may have made its name from what a host answered."""
     return escape_controls(f"{path}/{name}" if path else name)
 
 
@@ -120,6 +120,33 @@ class Decision:
 
 
 @dataclass
+class _StageOutcome:
+    """What a stage has found so far.
+
+    Attributes:
+        problems: Why no further batch may start.
+        reasons: Why hosts took turns.
+        failures: The number of hosts that failed in this stage.
+    """
+
+    hosts: dict[str, HostReport]
+    problems: tuple[str, ...] = ()
+    assumptions: list[str] = field(default_factory=list)
+    reasons: list[str] = field(default_factory=list)
+    failures: int = 0
+
+    def status(self, *, is_stopping: bool) -> Status:
+        """Return the status of the stage. Failures that it tolerates do not count."""
+        statuses = [host.status for host in self.hosts.values()]
+        if self.problems:
+            failures = [status for status in statuses if status.is_failure]
+            return worst_status(failures or [Status.FAILED])
+        if is_stopping and Status.NOT_REACHED in statuses:
+            return Status.NOT_REACHED
+        return worst_status([status for status in statuses if not status.is_failure])
+
+
+@dataclass
 class ChainRun:
     """The state of a run, and the methods that run the parts of a chain.
 
@@ -163,7 +190,8 @@ class ChainRun:
     def lock(self, hosts: Iterable[str]) -> None:
         """Lock hosts, unless this run already has their locks. Wait for other runs, or raise LockedError or CancelledError."""
         todo = [name for name in hosts if name not in self.locked_hosts]
-        end, reported = time.monotonic() + self.lock_timeout, ""
+        end = time.monotonic() + self.lock_timeout
+        reported = ""
         while todo:
             self.lock_attempts |= dict.fromkeys(todo)
             answers = self.runner.map(todo, lambda host: self._placement.lock(host, self.nr.config, self.owner))
@@ -176,9 +204,12 @@ class ChainRun:
                 raise CancelledError(f"The run was interrupted while {todo[0]} was locked by {holder}.")
             if time.monotonic() > end:
                 raise LockedError(todo[0], holder, host=todo[0])
-            if reported != (reported := f"{todo[0]} is locked by {holder}"):
-                self.emit("waiting", problems=[reported])
-            (self.state.aborted if self.uninterruptible else self.state.stop).wait(_MAX_PAUSE / 2)
+            problem = f"{todo[0]} is locked by {holder}"
+            if problem != reported:
+                self.emit("waiting", problems=[problem])
+            reported = problem
+            interruption = self.state.aborted if self.uninterruptible else self.state.stop
+            interruption.wait(_MAX_PAUSE / 2)
 
     def unlock(self) -> None:
         """Release all locks of this run."""
@@ -249,8 +280,8 @@ class ChainRun:
             return self._run_plan(part, path) if isinstance(part, Plan) else self._run_stage(part, path)
         except Exception as error:  # noqa: BLE001  a part that cannot start has failed. The report keeps the parts before
             status = Status.CANCELLED if isinstance(error, CancelledError) else Status.FAILED
-            report, spent = self._not_reached_report(part, path, format_error(error)), time.monotonic() - clock
-            return self._add_report(replace(report, status=status, started=started, duration=spent))
+            report = self._not_reached_report(part, path, format_error(error))
+            return self._add_report(replace(report, status=status, started=started, duration=time.monotonic() - clock))
 
     def _report_not_reached(self, part: Stage | Plan[Any] | Chain, path: str, why: str) -> None:
         if isinstance(part, (Stage, Plan, FunctionChain)):
@@ -280,7 +311,8 @@ class ChainRun:
     def _start_background(self, stage: Stage, path: str) -> bool:
         """Start a stage in another thread. Return False if no thread can start."""
         other = replace(self, runner=HostRunner(self.nr, self.state.branch()), stages=[], background=[])
-        index, unfinished = len(self.stages), self._not_reached_report(stage, path, "The stage did not end.")
+        index = len(self.stages)
+        unfinished = self._not_reached_report(stage, path, "The stage did not end.")
 
         def run() -> None:
             other.run_now(stage, path)
@@ -359,69 +391,81 @@ class ChainRun:
     # Stages
 
     def _run_stage(self, stage: Stage, path: str) -> bool:
-        started, clock = time.time(), time.monotonic()
+        started = time.time()
+        clock = time.monotonic()
         names = stage.hosts.resolve(self.nr.inventory)
         self.emit("part", path, kind="stage", hosts=names)
-        reports = {name: HostReport(name, Status.SKIPPED, why) for name in names if (why := self.skip_reason(name))}
-        if not stage.always:
-            reports |= {
-                name: HostReport(name, Status.NOT_REACHED, self.failed_hosts[name])
-                for name in names
-                if name in self.failed_hosts and name not in reports
-            }
-        acting = [name for name in names if name not in reports]
+        outcome = _StageOutcome(hosts=self._left_out_hosts(stage, names))
+        acting = [name for name in names if name not in outcome.hosts]
         if not self.state.dry_run:
-            self.lock(acting)  # a plan can select hosts that the chain did not name
-        problems: tuple[str, ...] = ()
-        assumptions: list[str] = []
-        failures = 0
-        parts = batches(acting, stage.serial)
-        reasons: list[str] = []
-        if stage.interrupts_hosts:
-            reasons += [reason for batch in parts for reason in explain_turns(batch, self.nr.inventory)]
-            parts = [part for batch in parts for part in separate_peers(batch, self.nr.inventory)]
-        for batch in parts:
-            if problems or (self._is_stopping and not stage.always):
-                why = problems[0] if problems else _INTERRUPTED
-                reports |= {name: HostReport(name, Status.NOT_REACHED, why) for name in batch}
+            self.lock(acting)  # a chain function can select hosts that it did not declare
+
+        for number, batch in enumerate(self._batches(stage, acting, outcome.reasons)):
+            if why := self._blocker_of(stage, path, batch, outcome, is_first=number == 0):
+                outcome.hosts |= {name: HostReport(name, Status.NOT_REACHED, why) for name in batch}
                 continue
-            problems = self._wait_for_check(stage.before, path, assumptions) or (
-                self._ask_guards(path, batch, is_first=batch == parts[0]) if stage.interrupts_hosts else ()
-            )
-            if problems:
-                reports |= {name: HostReport(name, Status.NOT_REACHED, problems[0]) for name in batch}
-                continue
-            done = self._run_batch(stage, path, batch, reasons)
-            reports |= done
-            lost = {name: report for name, report in done.items() if report.status.is_failure}
-            failures += len(lost)
-            self.failed_hosts |= {name: f"{path}: {report.error or report.reason}" for name, report in lost.items()}
-            if failures > stage.max_failures:
-                problems = tuple(
-                    f"{name} {report.status}: {(report.error or report.reason).removeprefix(f'{name}: ')}"
-                    for name, report in lost.items()
-                )
-            else:
-                problems = self._check_result(stage.after, path, batch, assumptions)
-        statuses = [report.status for report in reports.values() if not report.status.is_failure]
-        status = worst_status(statuses)
-        if problems or failures > stage.max_failures:
-            status = worst_status([report.status for report in reports.values() if report.status.is_failure] or [Status.FAILED])
-        elif self._is_stopping and any(report.status is Status.NOT_REACHED for report in reports.values()):
-            status = Status.NOT_REACHED
-        ordered = tuple(reports[name] for name in names)
+            outcome.hosts |= self._run_batch(stage, path, batch, outcome.reasons)
+            self._judge_batch(stage, path, batch, outcome)
+
         report = StageReport(
             name=path,
             kind="stage",
-            status=status,
-            hosts=ordered,
-            problems=problems,
-            assumptions=tuple(assumptions),
-            decided=tuple(reasons),
+            status=outcome.status(is_stopping=self._is_stopping),
+            hosts=tuple(outcome.hosts[name] for name in names),
+            problems=outcome.problems,
+            assumptions=tuple(outcome.assumptions),
+            decided=tuple(outcome.reasons),
             started=started,
             duration=time.monotonic() - clock,
         )
         return self._add_report(report)
+
+    def _left_out_hosts(self, stage: Stage, names: Sequence[str]) -> dict[str, HostReport]:
+        """Report the hosts that are skipped, or that failed in an earlier stage."""
+        reports = {}
+        for name in names:
+            if why := self.skip_reason(name):
+                reports[name] = HostReport(name, Status.SKIPPED, why)
+            elif name in self.failed_hosts and not stage.always:
+                reports[name] = HostReport(name, Status.NOT_REACHED, self.failed_hosts[name])
+        return reports
+
+    def _batches(self, stage: Stage, names: Sequence[str], reasons: list[str]) -> list[tuple[str, ...]]:
+        """Divide the hosts of a stage. Add to `reasons` why peers are in different batches."""
+        separated: list[tuple[str, ...]] = []
+        for batch in batches(names, stage.serial):
+            if stage.interrupts_hosts:
+                reasons += explain_turns(batch, self.nr.inventory)
+                separated += separate_peers(batch, self.nr.inventory)
+            else:
+                separated.append(batch)
+        return separated
+
+    def _blocker_of(self, stage: Stage, path: str, batch: tuple[str, ...], outcome: _StageOutcome, *, is_first: bool) -> str:
+        """Run the check and the guards before a batch. Return why it must not start, or an empty string."""
+        if outcome.problems:
+            return outcome.problems[0]
+        if self._is_stopping and not stage.always:
+            return _INTERRUPTED
+        outcome.problems = self._wait_for_check(stage.before, path, outcome.assumptions)
+        if stage.interrupts_hosts and not outcome.problems:
+            outcome.problems = self._ask_guards(path, batch, is_first=is_first)
+        return outcome.problems[0] if outcome.problems else ""
+
+    def _judge_batch(self, stage: Stage, path: str, batch: tuple[str, ...], outcome: _StageOutcome) -> None:
+        """Count the failed hosts of a batch. If the stage tolerates them, run its check."""
+        problems = []
+        for name in batch:
+            report = outcome.hosts[name]
+            if report.status.is_failure:
+                why = report.error or report.reason
+                self.failed_hosts[name] = f"{path}: {why}"
+                problems.append(f"{name} {report.status}: {why.removeprefix(f'{name}: ')}")
+        outcome.failures += len(problems)
+        if outcome.failures > stage.max_failures:
+            outcome.problems = tuple(problems)
+        else:
+            outcome.problems = self._check_result(stage.after, path, batch, outcome.assumptions)
 
     def skip_reason(self, name: str) -> str:
         """Return why this run does not change a host, or an empty string."""
@@ -450,16 +494,21 @@ class ChainRun:
         finally:
             self.state.turns = None
         reasons += explain_turns([name for name in batch if name in turns.asked], self.nr.inventory)
-        found = {}
+        reports = {}
         for name in batch:
-            failure = answers[name][0].exception if name in answers and answers[name].failed else None
-            found[name] = progress[name].report(failure)
-            if self.state.dry_run:
-                has_own = name in self.hosts_to_change
-                found[name] = downgrade_dry_run_failures(found[name], pending=bool(self.hosts_to_change), has_own=has_own)
-        if self.state.dry_run:
-            self.hosts_to_change |= {name for name, report in found.items() if report.changed}
-        return found
+            has_failed = name in answers and answers[name].failed
+            reports[name] = progress[name].report(answers[name][0].exception if has_failed else None)
+        return self._note_pending_changes(reports) if self.state.dry_run else reports
+
+    def _note_pending_changes(self, reports: dict[str, HostReport]) -> dict[str, HostReport]:
+        """Remember the hosts that a dry run would change. Failures after earlier pending changes become unknown."""
+        earlier = frozenset(self.hosts_to_change)
+        corrected = {}
+        for name, report in reports.items():
+            corrected[name] = downgrade_dry_run_failures(report, pending=bool(earlier), has_own=name in earlier)
+            if corrected[name].changed:
+                self.hosts_to_change.add(name)
+        return corrected
 
     def _give_stage_turns(self, stage: Stage, path: str, progress: dict[str, HostProgress], turns: Turns) -> None:
         if stage.background:
@@ -493,8 +542,10 @@ class ChainRun:
             return ()
         if failed := self._join_background(self.background):
             return (failed,)
-        checks = guard_checks(batch, self.nr.inventory, is_first=is_first)
-        return next((problems for check in checks if (problems := self._wait_for_check(check, path, []))), ())
+        for check in guard_checks(batch, self.nr.inventory, is_first=is_first):
+            if problems := self._wait_for_check(check, path, []):
+                return problems
+        return ()
 
     def _check_result(
         self, check: Check[Any] | None, path: str, batch: tuple[str, ...], assumptions: list[str]
@@ -509,7 +560,8 @@ class ChainRun:
         if check is None:
             return ()
         reported: tuple[str, ...] = ()
-        end, pause = time.monotonic() + check.timeout, _MIN_PAUSE
+        end = time.monotonic() + check.timeout
+        pause = _MIN_PAUSE
         while True:
             problems, is_certain = self._run_check(check)
             if not problems or self.state.dry_run or time.monotonic() > end or self._is_stopping:

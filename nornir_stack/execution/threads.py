@@ -97,16 +97,16 @@ class HostRunner:
         logs = {name: HostProgress(name) for name in asked}
         reports = self._observe_hosts(bound, logs)
         reports |= {name: HostReport(name, Status.SKIPPED, f"skipped: {why}") for name, why in skipped.items()}
-        last = {name: reports[name].tasks[-1] for name in asked if reports[name].tasks}
-        good = {
-            name: task.value for name, task in last.items() if not (task.status.is_failure or task.status is Status.SKIPPED)
-        }
-        reasons = {
-            name: reports[name].error or reports[name].reason or (last[name].reason if name in last else "") for name in names
-        }
-        missing = {name: why or "no answer" for name, why in reasons.items() if name not in good}
+        values = {}
+        missing = {}
+        for name in names:
+            if _has_answered(reports[name]):
+                values[name] = reports[name].tasks[-1].value
+            else:
+                missing[name] = _why_no_answer(reports[name])
         connect_reasons = {name: log.connect_reason for name, log in logs.items() if log.connect_reason}
-        return Survey(good, missing, names, frozenset(skipped), connect_reasons), tuple(reports[name] for name in names)
+        answers = Survey(values, missing, names, frozenset(skipped), connect_reasons)
+        return answers, tuple(reports[name] for name in names)
 
     def _observe_hosts(self, bound: BoundTask, logs: dict[str, HostProgress]) -> dict[str, HostReport]:
         state = self.state.branch()  # also in a dry run, a survey reads the real state
@@ -115,10 +115,12 @@ class HostRunner:
         seconds = bound.timeout or OBSERVE_TIMEOUT
         if not names:
             return {}
+
+        def start_deadline() -> Deadline:
+            return Deadline(deadline=time.monotonic() + seconds, aborted=state.aborted, read_only=True)
+
         try:
-            answers = HostRunner(self.nr, state).run(
-                work.run, names, lambda: Deadline(deadline=time.monotonic() + seconds, aborted=state.aborted, read_only=True)
-            )
+            answers = HostRunner(self.nr, state).run(work.run, names, start_deadline)
         except KeyboardInterrupt:  # only in `survey`. A chain handles the signal
             stopped = CancelledError("The survey was interrupted before the host answered.")
             hosts = tuple(logs[name].report(stopped) for name in names)
@@ -130,6 +132,18 @@ class HostRunner:
     def skip_reason(self, name: str) -> str:
         """Get the reason for which the inventory skips a host, or an empty string."""
         return str(self.nr.inventory.hosts[name].get("skip") or "")
+
+
+def _has_answered(report: HostReport) -> bool:
+    if not report.tasks:
+        return False
+    status = report.tasks[-1].status
+    return not status.is_failure and status is not Status.SKIPPED
+
+
+def _why_no_answer(report: HostReport) -> str:
+    of_task = report.tasks[-1].reason if report.tasks else ""
+    return report.error or report.reason or of_task or "no answer"
 
 
 def survey(nr: Nornir, observe: Callable[..., Result[T]] | BoundTask, selector: Selector) -> Survey[T]:
@@ -203,7 +217,10 @@ class _WorkerPool:
     def __init__(
         self, workers: int, start_deadline: Callable[[], Deadline], aborted: threading.Event, task: Task, hosts: list[Host]
     ) -> None:
-        self._start_deadline, self._aborted, self._task, self._hosts = start_deadline, aborted, task, hosts
+        self._start_deadline = start_deadline
+        self._aborted = aborted
+        self._task = task
+        self._hosts = hosts
         self._todo: queue.SimpleQueue[Host] = queue.SimpleQueue()
         self._done: queue.SimpleQueue[tuple[Host, MultiResult]] = queue.SimpleQueue()
         self._running: dict[str, _RunningHost] = {}
@@ -243,16 +260,18 @@ class _WorkerPool:
                 )
             self._enforce_deadlines()
             self._give_turns()
-        found = AggregatedResult(self._task.name)
+        results = AggregatedResult(self._task.name)
         for host in self._hosts:
-            found[host.name] = self._results[host.name]
-        return found
+            results[host.name] = self._results[host.name]
+        return results
 
     def _give_turns(self) -> None:
         """Give the next turns if hosts wait for them, and no other host is running."""
-        waiting = [host for host in tuple(self.turns.waiting) if host not in self._results] if self.turns else []
+        if not self.turns:
+            return
+        waiting = [host for host in tuple(self.turns.waiting) if host not in self._results]
         idle = len(waiting) + len(self._results) + self._todo.qsize() + len(self._slots.waiting)
-        if self.turns and waiting and idle == len(self._hosts):
+        if waiting and idle == len(self._hosts):
             self.turns.give(self.turns)
 
     def _start_worker(self) -> bool:
