@@ -96,6 +96,6 @@ def complete_runs(**_: object) -> list[str]:
 
 
 def complete_jobs(**_: object) -> list[str]:
-    from nornir_stack.cli.jobs import JOBS  # noqa: PLC0415
+    from nornir_stack.scheduler.jobs import JOBS  # noqa: PLC0415
 
     return [job.name for job in JOBS]

@@ -8,14 +8,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.cloud_inventory import IMAGE_URL, QUESTIONS, ask, create_secrets, print_next_steps, render
-from nornir_stack.cli.jobs import fitting_jobs
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.schedule import site_of
-from nornir_stack.cli.schedule_files import crontab_files
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
 from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
+from nornir_stack.scheduler.files import crontab_files
+from nornir_stack.scheduler.jobs import fitting_jobs
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -98,19 +98,19 @@ def _write_folder(folder: Path, inventory: Mapping[str, str]) -> LoadedInventory
 def _read_source(args: Namespace) -> InventoryData | None:
     """Read the hosts that exist. None: the template is wanted."""
     if args.from_ansible:
-        from nornir_stack.cli.from_ansible import read_ansible  # noqa: PLC0415  only if it is needed
+        from nornir_stack.importers.ansible import read_ansible  # noqa: PLC0415  only if it is needed
 
         return read_ansible(args.from_ansible)
     if args.from_libvirt:
-        from nornir_stack.cli.from_libvirt import read_hypervisor  # noqa: PLC0415  likewise
+        from nornir_stack.importers.libvirt import read_hypervisor  # noqa: PLC0415  likewise
 
         return read_hypervisor(args.from_libvirt)
     if args.from_galera:
-        from nornir_stack.cli.from_galera import read_cluster  # noqa: PLC0415  likewise
+        from nornir_stack.importers.galera import read_cluster  # noqa: PLC0415  likewise
 
         return read_cluster(args.from_galera)
     if args.from_openstack:
-        from nornir_stack.cli.from_openstack import read_cloud  # noqa: PLC0415  likewise
+        from nornir_stack.importers.openstack import read_cloud  # noqa: PLC0415  likewise
 
         return read_cloud(args.from_openstack)
     return None

@@ -16,10 +16,14 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.alerts import Problems, alert, deliver, job_lock, open_incidents
 from nornir_stack.cli.common import require_inventory
-from nornir_stack.cli.jobs import fitting_jobs
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.quiet import program_path, run_once
-from nornir_stack.cli.schedule_files import (
+from nornir_stack.errors import UsageError
+from nornir_stack.inventory import load
+from nornir_stack.inventory.common_keys import schedule_settings
+from nornir_stack.notifications import ping
+from nornir_stack.reports.formatting import format_duration
+from nornir_stack.scheduler.files import (
     CRONTABS,
     UNITS,
     FileChanges,
@@ -32,18 +36,14 @@ from nornir_stack.cli.schedule_files import (
     systemd_files,
     unit_name,
 )
-from nornir_stack.errors import UsageError
-from nornir_stack.inventory import load
-from nornir_stack.inventory.common_keys import schedule_settings
-from nornir_stack.notifications import ping
-from nornir_stack.reports.formatting import format_duration
+from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
     from argparse import Namespace
     from collections.abc import Iterator, Mapping, Sequence
 
-    from nornir_stack.cli.jobs import Job, Step
+    from nornir_stack.scheduler.jobs import Job, Step
 
 _BOOTED = Path("/run/systemd/system")  # sd_booted(3)
 _WAIT_SECONDS = 1800  # for the lock of another run

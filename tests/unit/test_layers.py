@@ -15,10 +15,11 @@ from tests import ROOT
 if TYPE_CHECKING:
     from pathlib import Path
 
+ABOVE_TASKS = ("cli", "importers")
 ENGINE = (
     *(
         "testing",
-        "cli",
+        "scheduler",
         "alerts",
         "notifications",
         "lab",
@@ -139,10 +140,12 @@ def imports(name: str, *, late: bool = True) -> set[str]:
 def rank(name: str) -> tuple[int, ...]:
     """Return the position of a module in the order. Lower layers have larger positions."""
     parts = name.split(".")[1:]
+    if parts[0] in ABOVE_TASKS:
+        return (-1, ABOVE_TASKS.index(parts[0]))
     if parts[0] != "tasks":
-        return (len(TASKS) + 1, ENGINE.index(parts[0])) if parts[0] != "cli" else (-1,)
+        return (len(TASKS) + 1, ENGINE.index(parts[0]))
     if len(parts) == 1:
-        return (-1,)
+        return (-1, len(ABOVE_TASKS))
     if parts[1] == "openstack" and len(parts) > 2:
         return (TASKS.index("openstack"), OPENSTACK.index(parts[2]))
     return (TASKS.index(parts[1]),)

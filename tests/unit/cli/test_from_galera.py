@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Interface
 
-from nornir_stack.cli.from_galera import with_names
+from nornir_stack.importers.galera import with_names
 from nornir_stack.inventory.writer import InventoryData
 from nornir_stack.tasks.galera.discover import ClusterServer
 

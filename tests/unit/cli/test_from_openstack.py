@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.cli.from_openstack import convert
+from nornir_stack.importers.openstack import convert
 from nornir_stack.inventory import load
 from nornir_stack.tasks.openstack.nova.describe import CloudHost
 

@@ -10,15 +10,15 @@ import pytest
 
 from nornir_stack.alerts import Problems
 from nornir_stack.cli import schedule
-from nornir_stack.cli.jobs import JOBS, Job, Step, fitting_jobs
 from nornir_stack.cli.main import main
 from nornir_stack.cli.parser import build
 from nornir_stack.cli.quiet import Outcome
 from nornir_stack.cli.registry import entries, find
-from nornir_stack.cli.schedule_files import Site, crontab_files, plan_files, systemd_files
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.results import Report, Status
+from nornir_stack.scheduler.files import Site, crontab_files, plan_files, systemd_files
+from nornir_stack.scheduler.jobs import JOBS, Job, Step, fitting_jobs
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -248,7 +248,7 @@ def made_up_job(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
 
     def make(*steps: Step, timeout: int = 60) -> None:
         job = Job("status", "made up", steps, "daily", "@daily", 0, timeout)
-        monkeypatch.setattr("nornir_stack.cli.jobs.JOBS", (job,))
+        monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", (job,))
 
     return make
 

@@ -18,7 +18,7 @@ from nornir_stack.errors import UsageError
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from nornir_stack.cli.jobs import Job
+    from nornir_stack.scheduler.jobs import Job
 
 UNITS = Path("/etc/systemd/system")
 CRONTABS = Path("/etc/cron.d")

@@ -1,0 +1,1 @@
+"""Write an inventory from what exists: an Ansible inventory, a hypervisor, a cluster or a cloud."""

@@ -1,0 +1,1 @@
+"""The scheduled jobs of an inventory, and their files for systemd and cron."""
