@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, Stage, bind, hosts, role
+from nornir_stack import Chain, Check, Node, Run, Stage, bind, chain, hosts, role
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact, compact_phase, invalidate_dump
 from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import mongodb_size
 from nornir_stack.tasks.openstack.services.ceilometer import CEILOMETER_CONF
@@ -35,28 +34,35 @@ def compact_mongodb(*, node: str, drop: bool = False) -> Chain:
         node: The host with MongoDB's tools and with space for the dump.
         drop: Drop and restore the database. Otherwise only make and verify the dump.
     """
-    plan = partial(_plan_stages, host=node, drop=drop)
-    return Chain("ceilometer.compact_mongodb", Plan("progress", compact_phase, plan, hosts(node)))
+    # Without a decorator, because the host to lock is an argument.
+    create = chain("ceilometer.compact_mongodb", hosts=hosts(node))(_compact_mongodb)
+    return create(node=node, drop=drop)
 
 
-def _plan_stages(phases: Survey[Phase], *, host: str, drop: bool) -> Chain:
+def _compact_mongodb(run: Run, *, node: str, drop: bool) -> None:
+    host = hosts(node)
+    others = CONTROLLER - host
+    phases = run.read(compact_phase, host, name="progress")
     phases.require_all()
-    others, step = CONTROLLER - hosts(host), bind(compact, drop=drop)
-    start = Stage("start", [start_writers], others, always=True, before=Check(compact_phase, restore_problems, hosts(host)))
-    size = Stage("size", [mongodb_size], hosts(host))
-    if phases[host] == "finished":
-        return Chain("finished", size, reasons=["Nothing to do: the database has little unused disk space since the last run."])
-    if phases[host] == "restored":  # The database is not dropped again, so no service has to stop.
-        return Chain("restored", Stage("compact", [step], hosts(host)), start, size)
-    return Chain(
-        "compact",
-        Stage("stop", [stop_writers], others),
-        Stage("compact", [invalidate_dump, step], hosts(host), before=Check(active_writers, writer_problems, others)),
-        start,
-        size,
-        reasons=["Ceilometer is stopped on all controllers during the dump, and started again."],
-        unfinished="Ceilometer may still be stopped on controllers. Run this chain again.",
-    )
+
+    step = bind(compact, drop=drop)
+    is_restored = Check(compact_phase, restore_problems, host)
+    start = Stage("start", [start_writers], others, always=True, before=is_restored)
+    if phases[node] == "finished":
+        run.explain(["Nothing to do: the database has little unused disk space since the last run."])
+    elif phases[node] == "restored":  # The database is not dropped again, so no service has to stop.
+        run.include(Chain("compaction", Stage("compact", [step], host), start))
+    else:
+        run.explain(["Ceilometer is stopped on all controllers during the dump, and started again."])
+        compaction = Chain(
+            "compaction",
+            Stage("stop", [stop_writers], others),
+            Stage("compact", [invalidate_dump, step], host, before=Check(active_writers, writer_problems, others)),
+            start,
+            unfinished="Ceilometer may still be stopped on controllers. Run this chain again.",
+        )
+        run.include(compaction)
+    run.stage("size", [mongodb_size], host)
 
 
 def writer_problems(controllers: Survey[tuple[str, ...]]) -> list[str]:

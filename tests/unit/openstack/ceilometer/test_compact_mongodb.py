@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import bind, hosts
+from nornir_stack import UsageError, bind, hosts
 from nornir_stack.connections.mongodb import get_mongodb
+from nornir_stack.execution.executor import selected_hosts
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import CompactRecord, format_record
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import _COUNT_DUMP, _FIND_SPACE, compact
 from nornir_stack.tasks.openstack.ceilometer.mongodb_compact import STOPPED_UNITS, compact_mongodb
@@ -194,7 +195,9 @@ def test_a_dump_that_keeps_changing_is_never_used(mongo: Mongo) -> None:
 def test_services_stay_stopped_until_the_restore_succeeds(mongo: Mongo, is_partial: bool) -> None:
     """The next run restores the same dump, and does not replace it."""
     mongo.host.answer("mongorestore", (lambda _: mongo.data.update(meter=DAYS[:1])) if is_partial else Reply(exit_code=1))
-    assert not mongo.compact().ok
+    report = mongo.compact()
+    assert not report.ok
+    assert "Ceilometer may still be stopped on controllers. Run this chain again." in report.unfinished
     assert mongo.steps == [*STOPS, *DUMP, DROP, RESTORE]
     mongo.host.answer("mongorestore", lambda _: mongo.data.update(mongo.dump))
     assert mongo.compact().ok
@@ -292,3 +295,10 @@ def test_the_probe_finds_the_disk_of_the_data_and_the_writers(tmp_path: Path) ->
     units = ("runs.service", "stopped.service")
     _, output = run_script(_FIND_SPACE, tmp_path / "dump/db", tmp_path, *units, folder=tmp_path, systemctl=systemctl)
     assert set(output.splitlines()[1:]) == {"same-disk", "running runs.service"}
+
+
+def test_the_host_of_the_dump_is_locked_before_its_record_is_read(mongo: Mongo) -> None:
+    """The other controllers are locked when their stage begins. Text is not taken for a flag."""
+    assert selected_hosts(compact_mongodb(node="ctl2"), mongo.site.nr) == ("ctl2",)
+    with pytest.raises(UsageError, match="expected True or False"):
+        compact_mongodb(node="ctl1", drop="no")  # type: ignore[arg-type]

@@ -483,7 +483,7 @@ def test_other_controllers_do_not_write_during_the_dump(server: Server, collecto
     assert plan.exit_code == 3, plan
     assert plan.stages[0].decided == ("Ceilometer is stopped on all controllers during the dump, and started again.",)
     told = [effect for effect in plan.changed if "systemctl" in effect]
-    assert told == [f"progress/{verb} ctl2: systemctl {verb} -- ceilometer-collector.service" for verb in ("stop", "start")]
+    assert told == [f"compaction/{verb} ctl2: systemctl {verb} -- ceilometer-collector.service" for verb in ("stop", "start")]
     assert collector.exists()
 
     assert ran(nr, compact_mongodb(node="here")).ok
@@ -507,7 +507,7 @@ def test_services_start_again_after_a_failure(server: Server, collector: Path, t
     broken = tmp_path / "world.broken"
     broken.touch()
     report = ran(nr, compact_mongodb(node="here", drop=True))
-    assert report.stage("progress/start").problems == ("here: the database is not restored yet",)
+    assert report.stage("compaction/start").problems == ("here: the database is not restored yet",)
     assert "Ceilometer may still be stopped on controllers. Run this chain again." in report.unfinished
     assert not collector.exists()
 
