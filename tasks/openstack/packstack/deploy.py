@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, Survey, UsageError, hosts
+from nornir_stack import Check, Node, Run, UsageError, chain, hosts
 from nornir_stack.tasks.openstack.packstack.answers import format_redacted, get_answers
 from nornir_stack.tasks.openstack.packstack.preflight import (
     HostFacts,
@@ -21,20 +19,13 @@ from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, 
 if TYPE_CHECKING:
     from nornir.core.task import Task
 
-    from nornir_stack import Result
+    from nornir_stack import Result, Survey
 
 PACKSTACK_HOSTS = CONTROLLER | NETWORK | COMPUTE | STORAGE
 
 
-@dataclass(frozen=True)
-class HostCheck:
-    """The state of a host, and what packstack requires of all hosts."""
-
-    facts: HostFacts
-    requirements: Requirements
-
-
-def deploy(*, hours: float = 3.0) -> Chain:
+@chain("packstack.deploy", hosts=PACKSTACK_HOSTS)
+def deploy(run: Run, *, hours: float = 3.0) -> None:
     """Install the declared cloud with packstack.
 
     The chain writes the answer file, checks the hosts, runs packstack, and reports its result. packstack runs as a systemd unit on
@@ -46,18 +37,16 @@ def deploy(*, hours: float = 3.0) -> Chain:
     """
     if hours <= 0:
         raise UsageError(f"hours={hours:g}: must be above 0.")
-    return Chain("packstack.deploy", Plan("hosts", check_host, partial(plan_run, timeout=hours * 3600), PACKSTACK_HOSTS))
+    get_answers(run.inventory)  # raises if packstack cannot install the declared cloud
+    requirements = get_requirements(run.inventory)
+    facts = run.read(preflight, PACKSTACK_HOSTS, name="hosts")
+    run.refuse(host_blockers(facts, requirements))
 
-
-def check_host(task: Task) -> Result[HostCheck]:
-    """Read the state of a host before packstack runs.
-
-    Raises:
-        UsageError: packstack cannot install the declared cloud.
-    """
-    inventory = task.nornir.inventory
-    get_answers(inventory)
-    return Node(task).result(HostCheck(preflight(task).value, get_requirements(inventory)))
+    controller = hosts(requirements.controller)
+    has_ended = Check(status, running_messages, controller, timeout=hours * 3600)
+    run.stage("answers", [write_answers], controller)
+    run.stage("run", [start], controller, after=has_ended)
+    run.stage("result", [check_end], controller)
 
 
 def read_answers(task: Task) -> Result[tuple[str, ...]]:
@@ -65,22 +54,10 @@ def read_answers(task: Task) -> Result[tuple[str, ...]]:
     return Node(task).result(format_redacted(get_answers(task.nornir.inventory)))
 
 
-def plan_run(checks: Survey[HostCheck], *, timeout: float) -> Chain:
-    """Plan to run packstack.
-
-    Raises:
-        RefusedError: packstack would fail. The error lists all problems of the hosts.
-    """
-    requirements = next((one.requirements for one in checks.values()), None)
-    if requirements is None:
-        raise RefusedError("\n".join(["No host answered.", *checks.missing_problems()]))
-    facts = Survey({host: one.facts for host, one in checks.items()}, checks.missing)
+def host_blockers(facts: Survey[HostFacts], requirements: Requirements) -> list[str]:
+    """List all problems of the hosts at which packstack would fail, under a heading."""
+    if not facts:
+        return ["No host answered.", *facts.missing_problems()]
     if problems := preflight_problems(facts, requirements):
-        raise RefusedError("\n".join(["packstack would fail on these hosts:", *problems]))
-    controller = hosts(requirements.controller)
-    return Chain(
-        "packstack",
-        Stage("answers", [write_answers], controller),
-        Stage("run", [start], controller, after=Check(status, running_messages, controller, timeout=timeout)),
-        Stage("result", [check_end], controller),
-    )
+        return ["packstack would fail on these hosts:", *problems]
+    return []

@@ -51,7 +51,8 @@ def packstack(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Packstack:
 
 def test_packstack_runs_once_with_the_same_answers(packstack: Packstack) -> None:
     """The run waits for its end. A run that finds it running only follows it."""
-    assert packstack.site.run(deploy()).ok
+    report = packstack.site.run(deploy())
+    assert (report.ok, [stage.name for stage in report.stages]) == (True, ["hosts", "answers", "run", "result"])
     assert packstack.site.run(deploy()).ok
     packstack.progress.insert(0, "running")
     assert packstack.site.run(deploy()).ok
@@ -76,4 +77,12 @@ def test_packstack_starts_only_if_all_hosts_are_ready(packstack: Packstack) -> N
     packstack.site["ctl"].reachable = False
     assert "No host answered" in packstack.site.refusal(deploy())
     with pytest.raises(UsageError, match="must be above 0"):
-        deploy(hours=0)
+        packstack.site.run(deploy(hours=0))
+
+
+def test_wrong_answers_are_found_before_any_host_is_read(packstack: Packstack) -> None:
+    """packstack would ignore a parameter with a typing error."""
+    packstack.site.nr.inventory.hosts["ctl"].data["packstack"] = {"answers": {"CONFIG_HAET_INSTALL": "y"}}
+    with pytest.raises(UsageError, match="CONFIG_HAET_INSTALL"):
+        packstack.site.run(deploy())
+    assert packstack.site["ctl"].sent == []

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.openstack.packstack.deploy import HostCheck, deploy, plan_run
+from nornir_stack.tasks.openstack.packstack.deploy import host_blockers
 from nornir_stack.tasks.openstack.packstack.preflight import (
     HostFacts,
     Requirements,
@@ -77,10 +76,9 @@ def test_the_result_of_a_run() -> None:
 
 
 def test_hosts_that_are_ready() -> None:
-    """Hosts without problems lead to the stages answers, run and result."""
+    """Hosts without problems do not prevent the run."""
     assert preflight_problems(Survey(NODES), WANTED) == []
-    chain = plan_run(Survey({host: HostCheck(one, WANTED) for host, one in NODES.items()}), timeout=60)
-    assert [part.name for part in chain.parts] == ["answers", "run", "result"]
+    assert host_blockers(Survey(NODES), WANTED) == []
 
 
 @pytest.mark.parametrize(
@@ -111,16 +109,13 @@ def test_hosts_that_are_not_ready(host: str, now: HostFacts, wanted: str) -> Non
     """Each problem names its remedy, and packstack does not start."""
     seen = Survey({**NODES, host: now})
     assert wanted in "\n".join(preflight_problems(seen, WANTED))
-    with pytest.raises(RefusedError, match="packstack would fail on these hosts"):
-        plan_run(Survey({name: HostCheck(one, WANTED) for name, one in seen.items()}), timeout=60)
+    assert host_blockers(seen, WANTED)[0] == "packstack would fail on these hosts:"
 
 
 def test_an_unreachable_host_prevents_the_run() -> None:
     """packstack would fail halfway on an unreachable host."""
-    with pytest.raises(RefusedError, match="No answer from host: unreachable"):
-        plan_run(Survey({"ctl": HostCheck(NODES["ctl"], WANTED)}, {"host": "unreachable"}), timeout=60)
-    with pytest.raises(RefusedError, match="No host answered"):
-        plan_run(Survey({}, {"ctl": "unreachable"}), timeout=60)
+    assert "No answer from host: unreachable" in host_blockers(Survey({"ctl": NODES["ctl"]}, {"host": "unreachable"}), WANTED)
+    assert host_blockers(Survey({}, {"ctl": "unreachable"}), WANTED) == ["No host answered.", "No answer from ctl: unreachable"]
 
 
 def test_requirements() -> None:
@@ -142,9 +137,3 @@ def test_parse_facts() -> None:
         key=True,
         reaches=("10.0.0.2",),
     )
-
-
-def test_hours_must_be_positive() -> None:
-    """The time must be above 0."""
-    with pytest.raises(UsageError, match="must be above 0"):
-        deploy(hours=0)
