@@ -61,9 +61,6 @@ dangerous:
     tests:
       - tests/unit/openstack/keystone/test_deploy_ldap.py
       - tests/unit/openstack/keystone/test_ldap.py
-    survivors:
-      "_plan_stages: no call: clouds.require_all()": Without the answer of the one cloud there are no domains, which the next check refuses.
-      "_plan_stages: no filter: not tested": It only changes the wording of a report.
   tasks/openstack/swift/endpoint.py:
     danger: Plans the restart of the proxies, and overwrites endpoints.
     tests:

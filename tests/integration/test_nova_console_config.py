@@ -94,5 +94,5 @@ def test_a_directorys_ca_has_to_be_there(lab: Lab, nr: Nornir) -> None:
     report = deploy_ldap().run(nr)
     assert report.exit_code == 1
     assert report.changed == ()
-    assert "c1: /etc/ipa/ca.crt does not exist" in report.stage("inventory/certificates").host("c1").error
+    assert "c1: /etc/ipa/ca.crt does not exist" in report.stage("certificates").host("c1").error
     assert lab.enter("c1", "test", "-e", "/etc/keystone").returncode == 1

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Plan, RefusedError, Stage, UsageError, bind, hosts
+from nornir_stack import RefusedError, Run, UsageError, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.http_probe import parse_base_url
 from nornir_stack.tasks.openstack.keystone.catalog import catalog as read_catalog
@@ -46,9 +45,10 @@ class EndpointSelection:
     fix: bool = False
 
 
+@chain("keystone.check_endpoints", hosts=CLOUD)
 def check_endpoints(
-    *, fix: bool = False, service: str = "", region: str = "", address: str = "", lost: Sequence[str] = ()
-) -> Chain:
+    run: Run, *, fix: bool = False, service: str = "", region: str = "", address: str = "", lost: Sequence[str] = ()
+) -> None:
     """Check that every endpoint in the catalog leads to its service.
 
     The hosts request the endpoints. Public endpoints that only users reach are not checked, and stay as they are.
@@ -62,25 +62,47 @@ def check_endpoints(
     """
     if address and not service:
         raise UsageError("address= is the address of one service. Name the service with service=.")
+    cloud, catalog = single_cloud(run.read(read_catalog, CLOUD))
+    types = sorted({each.type for each in catalog.services})
+    if service and service not in types:
+        raise RefusedError(f"The catalog has no service of type {service!r}. It has: {', '.join(types)}.")
     selection = EndpointSelection((service,) if service else (), region, address, tuple(lost), fix)
-
-    def probe(catalogs: Survey[Catalog]) -> Chain:
-        cloud, found = single_cloud(catalogs)
-        if service and not any(each.type == service for each in found.services):
-            types = ", ".join(sorted({each.type for each in found.services}))
-            raise RefusedError(f"The catalog has no service of type {service!r}. It has: {types}.")
-        return Chain("endpoints", plan_check(cloud, found, selection))
-
-    return Chain("keystone.check_endpoints", Plan("catalog", read_catalog, probe, CLOUD))
+    probe_endpoints(run, cloud, catalog, selection)
 
 
-def plan_check(cloud: str, catalog: Catalog, selection: EndpointSelection) -> Plan[HostServices]:
-    """Plan to request the selected endpoints from all hosts. Then report the wrong endpoints, or correct them."""
+def probe_endpoints(run: Run, cloud: str, catalog: Catalog, selection: EndpointSelection) -> None:
+    """Request the selected endpoints from all hosts. Then refuse because of the wrong endpoints, or correct them."""
     urls = endpoint_urls(catalog, selection.types, selection.region)
     # Services may use other ports than the default ones.
     ports = sorted({parse_base_url(url).port for url in endpoint_urls(catalog, selection.types, "")})
-    decide = partial(_report_or_correct, cloud=cloud, catalog=catalog, selection=selection)
-    return Plan("probe", bind(service_status, places=urls, ports=ports), decide, SERVICE_HOSTS)
+    answers = run.read(bind(service_status, places=urls, ports=ports), SERVICE_HOSTS, name="probe")
+    require_reachable(answers, selection.lost)
+
+    wrong = _wrong_endpoints(catalog, answers, selection)
+    unchecked = unchecked_endpoints(catalog, answers, selection.types, selection.region)
+    if not wrong:
+        run.explain([*unchecked, "Every checked endpoint leads to its service."])
+        return
+    if not selection.fix:
+        hint = ["Run again with fix=yes to set the right URLs."] if any(each.new for each in wrong) else []
+        run.refuse([*map(str, wrong), *hint])
+    run.explain([*unchecked, *map(str, wrong)])
+    _correct_endpoints(run, cloud, wrong)
+
+
+def _correct_endpoints(run: Run, cloud: str, wrong: Sequence[WrongEndpoint]) -> None:
+    """Set the new URLs that answer on every host. Then refuse if other endpoints stay wrong."""
+    urls = tuple(dict.fromkeys(probe_url(each.type, each.new) for each in wrong if each.new))
+    answers = run.read(bind(service_status, places=urls), SERVICE_HOSTS, name="verify")
+    verified = verify_corrections(wrong, answers)
+    tasks = [
+        bind(endpoint, service=each.service, interface=each.interface, url=each.new, region=each.region)
+        for each in verified
+        if each.new
+    ]
+    if tasks:
+        run.stage("endpoints", tasks, hosts(cloud))
+    run.refuse([str(each) for each in verified if not each.new])
 
 
 def single_cloud(catalogs: Survey[Catalog]) -> tuple[str, Catalog]:
@@ -114,48 +136,13 @@ def require_reachable(found: Survey[HostServices], lost: Sequence[str]) -> None:
             raise RefusedError(f"{host}: no answer ({why}). Repair the host, or name it with lost=.")
 
 
-def _report_or_correct(found: Survey[HostServices], *, cloud: str, catalog: Catalog, selection: EndpointSelection) -> Chain:
-    require_reachable(found, selection.lost)
-    wrong = sorted(
-        find_wrong_endpoints(
-            catalog,
-            found,
-            types=selection.types,
-            complete=tuple(each for each in selection.types if each == "object-store"),
-            region=selection.region,
-            address=selection.address,
-        ),
-        key=lambda each: (each.service, each.region, INTERFACES.index(each.interface)),
+def _wrong_endpoints(catalog: Catalog, answers: Survey[HostServices], selection: EndpointSelection) -> list[WrongEndpoint]:
+    wrong = find_wrong_endpoints(
+        catalog,
+        answers,
+        types=selection.types,
+        complete=tuple(each for each in selection.types if each == "object-store"),
+        region=selection.region,
+        address=selection.address,
     )
-    unchecked = unchecked_endpoints(catalog, found, selection.types, selection.region)
-    if not wrong:
-        return Chain("correct", reasons=[*unchecked, "Every checked endpoint leads to its service."])
-    if not selection.fix:
-        hint = ["Run again with fix=yes to set the right URLs."] if any(each.new for each in wrong) else []
-        raise RefusedError("\n".join([*map(str, wrong), *hint]))
-    urls = tuple(dict.fromkeys(probe_url(each.type, each.new) for each in wrong if each.new))
-    verify = Plan(
-        "verify",
-        bind(service_status, places=urls),
-        partial(_correct, wrong=wrong, cloud=cloud),
-        SERVICE_HOSTS,
-    )
-    return Chain("correct", verify, reasons=[*unchecked, *map(str, wrong)])
-
-
-def _correct(found: Survey[HostServices], *, wrong: Sequence[WrongEndpoint], cloud: str) -> Chain:
-    verified = verify_corrections(wrong, found)
-    tasks = [
-        bind(endpoint, service=each.service, interface=each.interface, url=each.new, region=each.region)
-        for each in verified
-        if each.new
-    ]
-    unsolved = [str(each) for each in verified if not each.new]
-    parts: list[Stage | Plan[Catalog]] = [Stage("endpoints", tasks, hosts(cloud))] if tasks else []
-    if unsolved:
-        parts.append(Plan("unsolved", read_catalog, partial(_fail, problems=unsolved), hosts(cloud)))
-    return Chain("corrections", *parts)
-
-
-def _fail(_: Survey[Catalog], *, problems: Sequence[str]) -> Chain:
-    raise RefusedError("\n".join(problems))
+    return sorted(wrong, key=lambda each: (each.service, each.region, INTERFACES.index(each.interface)))

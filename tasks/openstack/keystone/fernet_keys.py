@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Secret, Stage, UsageError, bind, hosts, sh
+from nornir_stack import Check, Node, RefusedError, Run, Secret, UsageError, bind, chain, hosts, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 
@@ -55,7 +54,8 @@ class FernetKeys:
         return max(self.keys, default=0)
 
 
-def rotate_keys(*, days: int = 30) -> Chain:
+@chain("keystone.rotate_keys", hosts=CONTROLLER)
+def rotate_keys(run: Run, *, days: int = 30) -> None:
     """Rotate the keys of Keystone's tokens, if the last rotation is old enough.
 
     Existing tokens stay valid. All controllers get the same keys. The chain refuses to rotate if a token would outlive its key
@@ -66,12 +66,35 @@ def rotate_keys(*, days: int = 30) -> Chain:
     """
     if days < 1:
         raise UsageError(f"days={days}: must be at least 1.")
-    return Chain(
-        "keystone.rotate_keys",
-        Plan("compare", read_fernet_keys, plan_key_sync, CONTROLLER),
-        Plan("rotate", read_fernet_keys, partial(plan_rotation, days=days), CONTROLLER),
-        Plan("share", read_fernet_keys, plan_key_sync, CONTROLLER),
-    )
+    _share_newest_keys(run, "compare")
+    _rotate_if_due(run, days)
+    _share_newest_keys(run, "share")
+
+
+def _share_newest_keys(run: Run, name: str) -> None:
+    """Copy the keys of the controller that rotated last to the controllers with other keys. `name` is for the report."""
+    controllers = run.read(read_fernet_keys, CONTROLLER, name=name)
+    source = _find_source(controllers)
+    if outdated := _outdated_hosts(controllers, source):
+        newest = controllers[source]
+        run.explain(key_mismatches(controllers))
+        run.stage("keys", [bind(install_keys, folder=newest.folder, keys=newest.keys)], hosts(*outdated))
+
+
+def _rotate_if_due(run: Run, days: int) -> None:
+    """Rotate the keys on one controller, if the last rotation is old enough."""
+    controllers = run.read(read_fernet_keys, CONTROLLER, name="rotate")
+    source = _find_source(controllers)
+    if not source:
+        run.explain(["No controller has Fernet keys."])
+        return
+    current = controllers[source]
+    run.explain([f"{source} rotated the keys {current.age_days:.0f} days ago"])
+    if not is_rotation_due(current, days):
+        return
+    run.refuse(rotation_blockers(source, current, days))
+    same_keys = Check(read_fernet_keys, key_mismatches, CONTROLLER)
+    run.stage("keys", [bind(add_primary_key, primary=current.primary)], hosts(source), before=same_keys)
 
 
 def read_fernet_keys(task: Task) -> Result[FernetKeys]:
@@ -103,46 +126,28 @@ def parse_fernet_keys(conf: str, folder: str, output: str) -> FernetKeys:
     )
 
 
-def plan_key_sync(controllers: Survey[FernetKeys]) -> Chain:
-    """Copy the keys of the controller that rotated last to the controllers with other keys."""
-    source = _find_source(controllers)
-    outdated = _outdated_hosts(controllers, source)
-    if not outdated:
-        return Chain("no change")
-    keys = bind(install_keys, folder=controllers[source].folder, keys=controllers[source].keys)
-    return Chain("copy", Stage("keys", [keys], hosts(*outdated)), reasons=key_mismatches(controllers))
-
-
 def key_mismatches(controllers: Survey[FernetKeys]) -> list[str]:
     """Return the controllers whose keys differ from the newest ones. They reject tokens of the others."""
     source = _find_source(controllers)
     return [f"{host} does not have the keys of {source}" for host in _outdated_hosts(controllers, source)]
 
 
-def plan_rotation(controllers: Survey[FernetKeys], *, days: int) -> Chain:
-    """Rotate the keys on one controller, if the last rotation is old enough.
+def is_rotation_due(current: FernetKeys, days: int) -> bool:
+    """Tell whether the last rotation is about `days` days old, or older."""
+    return current.age_days >= days - _TOLERANCE_DAYS
 
-    Raises:
-        RefusedError: A token would outlive its key.
-    """
-    source = _find_source(controllers)
-    if not source:
-        return Chain("no keys", reasons=["No controller has Fernet keys."])
-    current = controllers[source]
-    age = f"{source} rotated the keys {current.age_days:.0f} days ago"
-    shortest = days - _TOLERANCE_DAYS
-    if current.age_days < shortest:
-        return Chain("no rotation", reasons=[age])
+
+def rotation_blockers(host: str, current: FernetKeys, days: int) -> list[str]:
+    """Report that a token would outlive its key, if the keys rotate every `days` days."""
     # Keystone's manual, "Fernet - Frequently Asked Questions": keep a key until the last token that it made expires.
-    needed = math.ceil(current.token_days / shortest) + _STAGED_AND_PRIMARY
-    if current.max_active < needed:
-        raise RefusedError(
-            f"{source}: services accept tokens for {current.token_days:.1f} days, but their key would be removed before. Set"
-            f" [fernet_tokens] max_active_keys in {KEYSTONE_CONF} to {needed} (now {current.max_active}), or increase days=."
-        )
-    same_keys = Check(read_fernet_keys, key_mismatches, CONTROLLER)
-    stage = Stage("keys", [bind(add_primary_key, primary=current.primary)], hosts(source), before=same_keys)
-    return Chain("rotation", stage, reasons=[age])
+    needed = math.ceil(current.token_days / (days - _TOLERANCE_DAYS)) + _STAGED_AND_PRIMARY
+    if current.max_active >= needed:
+        return []
+    blocker = (
+        f"{host}: services accept tokens for {current.token_days:.1f} days, but their key would be removed before. Set"
+        f" [fernet_tokens] max_active_keys in {KEYSTONE_CONF} to {needed} (now {current.max_active}), or increase days=."
+    )
+    return [blocker]
 
 
 def _find_source(controllers: Survey[FernetKeys]) -> str:

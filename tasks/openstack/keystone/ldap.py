@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Check, Node, OpenStackClient, Plan, RefusedError, Stage, UsageError, bind
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Run, UsageError, bind, chain
 from nornir_stack.remote_files.ini import edit_ini, get_values
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings
+from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.config.values import format_values, interpolate
@@ -50,19 +50,28 @@ class DomainCheck:
     why: str = ""
 
 
-def deploy_ldap() -> Chain:
+@chain("keystone.deploy_ldap", hosts=CLOUD)
+def deploy_ldap(run: Run) -> None:
     """Connect Keystone to the declared LDAP directories.
 
     The chain creates a domain for each directory, writes its configuration, and restarts Keystone if a file changed. Then Keystone
     must list the domain's users, and the declared `test_user` must be able to log in.
     """
-    return Chain("keystone.deploy_ldap", Plan("inventory", list_declared_domains, _plan_stages, CLOUD))
+    domains = cloud_settings(run.inventory, KeystoneSettings).ldap_domains
+    run.refuse(skipped_cloud_blockers(run.inventory))
+    if not domains:
+        raise RefusedError("The inventory has no LDAP domain. Declare keystone: ldap_domains: on the host of the role cloud.")
+    for name, domain in domains.items():
+        if domain.test_user is None:
+            run.explain([f"{name} has no test_user, so no login is checked."])
 
-
-def list_declared_domains(task: Task) -> Result[tuple[tuple[str, bool], ...]]:
-    """List the declared LDAP domains, and whether each has a test user."""
-    domains = cloud_settings(task.nornir.inventory, KeystoneSettings).ldap_domains
-    return Node(task).result(tuple((name, domain.test_user is not None) for name, domain in domains.items()))
+    run.stage("certificates", [bind(check_ca_readable, domain=name) for name in domains], CONTROLLER)
+    # When Keystone starts, it ignores the file of a domain that does not exist.
+    run.stage("domains", [bind(create_domain, domain=name) for name in domains], CLOUD)
+    run.stage("keystone", [bind(ldap_domain, domain=name) for name in domains], CONTROLLER, serial=1)
+    for name in domains:
+        works = Check(bind(check_ldap, domain=name), partial(domain_problems, domain=name), CLOUD, timeout=_TIMEOUT)
+        run.stage(f"check {name}", [], CLOUD, after=works)
 
 
 def ldap_domain(task: Task, *, domain: str) -> Result[str]:
@@ -203,31 +212,6 @@ def get_ldap_domain(inventory: Inventory, name: str) -> LdapDomain:
     if name not in domains:
         raise UsageError(f"keystone.ldap_domains: unknown domain {name!r}{did_you_mean(name, domains)}")
     return domains[name]
-
-
-def _plan_stages(clouds: Survey[tuple[tuple[str, bool], ...]]) -> Chain:
-    clouds.require_all()
-    domains = {name: tested for _, declared in clouds.items() for name, tested in declared}
-    if not domains:
-        raise RefusedError("The inventory has no LDAP domain. Declare keystone: ldap_domains: on the host of the role cloud.")
-    checks = [
-        Stage(
-            f"check {name}",
-            [],
-            CLOUD,
-            after=Check(bind(check_ldap, domain=name), partial(domain_problems, domain=name), CLOUD, timeout=_TIMEOUT),
-        )
-        for name in domains
-    ]
-    return Chain(
-        "in order",
-        Stage("certificates", [bind(check_ca_readable, domain=name) for name in domains], CONTROLLER),
-        # When Keystone starts, it ignores the file of a domain that does not exist.
-        Stage("domains", [bind(create_domain, domain=name) for name in domains], CLOUD),
-        Stage("keystone", [bind(ldap_domain, domain=name) for name in domains], CONTROLLER, serial=1),
-        *checks,
-        reasons=[f"{name} has no test_user, so no login is checked." for name, tested in domains.items() if not tested],
-    )
 
 
 def _find_unit(task: Task, node: Node) -> str:

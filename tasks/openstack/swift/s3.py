@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Check, Node, OpenStackClient, Plan, RefusedError, Secret, Stage, bind, hosts
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Run, Secret, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.http_probe import parse_base_url
 from nornir_stack.tasks.openstack.keystone.catalog import catalog
-from nornir_stack.tasks.openstack.keystone.endpoints import EndpointSelection, single_cloud
-from nornir_stack.tasks.openstack.swift.endpoint import plan_proxies
+from nornir_stack.tasks.openstack.keystone.endpoints import single_cloud
+from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies, probe_keystone
 from nornir_stack.tasks.openstack.swift.proxy import proxy_s3
 from nornir_stack.tasks.openstack.swift.s3_signature import sign_v4
 
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.keystone.catalog import Catalog
 
 DEFAULT_REGION = "us-east-1"  # s3api's default location
 _REGION = re.compile(r"<Region>([\w-]+)</Region>")
@@ -49,7 +48,8 @@ class S3Check:
     false_code: str
 
 
-def deploy_s3(*, user: str = "", project: str = "", region: str = "", lost: Sequence[str] = ()) -> Chain:
+@chain("swift.deploy_s3", hosts=CLOUD)
+def deploy_s3(run: Run, *, user: str = "", project: str = "", region: str = "", lost: Sequence[str] = ()) -> None:
     """Enable S3 in Swift, create S3 keys for a user, and check them with a signed request.
 
     Swift's endpoints must be correct: run `swift.fix_endpoint` first.
@@ -60,19 +60,13 @@ def deploy_s3(*, user: str = "", project: str = "", region: str = "", lost: Sequ
         region: Needed if the catalog has several regions.
         lost: Hosts that are lost and need not answer.
     """
-    selection = EndpointSelection(region=region, lost=tuple(lost))
-
-    def plan(catalogs: Survey[Catalog]) -> Chain:
-        cloud, found = single_cloud(catalogs)
-        check = bind(check_s3, user=user, project=project)
-        return Chain(
-            "in order",
-            plan_proxies(found, lambda keystone, _: bind(proxy_s3, keystone=keystone), selection),
-            Stage("keys", [bind(s3_keys, user=user, project=project)], hosts(cloud)),
-            Stage("check", [check], hosts(cloud), after=Check(check, signature_problems, hosts(cloud), timeout=30)),
-        )
-
-    return Chain("swift.deploy_s3", Plan("catalog", catalog, plan, CLOUD))
+    cloud, current = single_cloud(run.read(catalog, CLOUD))
+    keystone, _ = probe_keystone(run, current, region, lost)
+    configure_proxies(run, bind(proxy_s3, keystone=keystone))
+    run.stage("keys", [bind(s3_keys, user=user, project=project)], hosts(cloud))
+    request = bind(check_s3, user=user, project=project)
+    checks_signatures = Check(request, signature_problems, hosts(cloud), timeout=30)
+    run.stage("check", [request], hosts(cloud), after=checks_signatures)
 
 
 def s3_keys(task: Task, *, user: str = "", project: str = "") -> Result[S3Keys]:

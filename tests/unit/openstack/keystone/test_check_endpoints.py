@@ -64,7 +64,7 @@ def test_the_operator_chooses_between_two_hosts(cloud: Cloud) -> None:
     assert "does not listen on 10.0.0.5" in cloud.site.refusal(check_endpoints(fix=True, service="image", address="10.0.0.5"))
     assert "no service of type 'imag'" in cloud.site.refusal(check_endpoints(fix=True, service="imag"))
     with pytest.raises(UsageError, match="Name the service"):
-        check_endpoints(fix=True, address="10.0.0.7")
+        cloud.site.run(check_endpoints(fix=True, address="10.0.0.7"))
 
 
 def test_exactly_one_catalog_is_checked(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -113,3 +113,13 @@ def test_a_service_of_an_unknown_type_is_not_moved(cloud: Cloud) -> None:
     """No host can be identified as its server."""
     cloud.services["glance"] = "unknown"
     assert "the type of this service is unknown" in cloud.site.refusal(check_endpoints(fix=True))
+
+
+@pytest.mark.parametrize(("dry_run", "url"), [(False, RIGHT), (True, WRONG)])
+def test_an_endpoint_that_stays_wrong_fails_the_run_after_the_corrections(cloud: Cloud, dry_run: bool, url: str) -> None:
+    """The corrections do not repair it, so a dry run fails too."""
+    cloud.services["other"] = "unknown"
+    cloud.add_endpoint(service_id="other", interface="internal", url="http://10.0.0.5:1234")
+    report = cloud.site.run(check_endpoints(fix=True), dry_run=dry_run)
+    assert (report.exit_code, len(report.changed), cloud.endpoints[1].url) == (1, 1, url)
+    assert "the type of this service is unknown" in reasons(report)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Secret, bind, hosts
+from nornir_stack import Secret, UsageError, bind, hosts
 from nornir_stack.tasks.openstack.keystone.ldap import DOMAIN_FOLDER, KEYSTONE_CONF, create_domain, deploy_ldap, ldap_domain
 from tests.unit.maintenance.models import Systemd, plain_changes
 from tests.unit.openstack.scripted_cloud import Cloud
@@ -37,7 +37,9 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Cloud:
 
 def test_one_controller_restarts_after_the_other(cloud: Cloud) -> None:
     """The domain exists before. A second run restarts nothing."""
-    assert cloud.site.run(deploy_ldap()).ok
+    report = cloud.site.run(deploy_ldap())
+    assert report.ok
+    assert report.stages[0].decided == ("people has no test_user, so no login is checked.",)
     steps = [f"write {DOMAIN_FOLDER}/keystone.people.conf", f"write {KEYSTONE_CONF}", "systemctl restart -- apache2.service"]
     assert [change for change in plain_changes(cloud.site) if not change.endswith(DOMAIN_FOLDER)] == [
         "cloud1: create the domain people",
@@ -67,7 +69,17 @@ def test_a_disabled_or_undeclared_domain_is_refused(cloud: Cloud) -> None:
 def test_an_inventory_without_valid_domains_is_refused(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The error names the real cause."""
     cloud = Cloud(scripted, monkeypatch, {"cloud": ["cloud1", "cloud2"]})
-    assert "Declare exactly one" in cloud.site.refusal(deploy_ldap())
+    with pytest.raises(UsageError, match="Declare exactly one"):
+        cloud.site.run(deploy_ldap())
+
+
+def test_the_cloud_must_have_a_domain_and_take_part(cloud: Cloud) -> None:
+    """Without the API, Keystone would restart with the file of a domain that does not exist."""
+    data = cloud.site.nr.inventory.hosts["cloud1"].data
+    data["skip"] = "moving"
+    assert "cloud1: the inventory skips this host" in cloud.site.refusal(deploy_ldap())
+    del data["skip"], data["keystone"]
+    assert "has no LDAP domain" in cloud.site.refusal(deploy_ldap())
 
 
 def test_a_stopped_keystone_is_not_started(cloud: Cloud) -> None:

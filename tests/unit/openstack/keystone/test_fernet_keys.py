@@ -9,7 +9,13 @@ import pytest
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey, to_plain_data
 from nornir_stack.secret import Secret
-from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys, parse_fernet_keys, plan_key_sync, plan_rotation
+from nornir_stack.tasks.openstack.keystone.fernet_keys import (
+    FernetKeys,
+    is_rotation_due,
+    key_mismatches,
+    parse_fernet_keys,
+    rotation_blockers,
+)
 
 A, B, C, D = (Secret(literal=f"{letter}-is-a-key=") for letter in "abcd")
 OLD = FernetKeys(keys={0: B, 1: A}, age_days=31)
@@ -24,28 +30,25 @@ def test_parse_fernet_keys() -> None:
     assert parse_fernet_keys("", "/k", "").keys == {}
 
 
-def test_outdated_controllers_get_the_newest_keys() -> None:
-    """Controllers with old keys get those of the last rotation. A host without Keystone gets none."""
-    chain = plan_key_sync(Survey({"c1": OLD, "c2": ROTATED, "c3": FernetKeys()}))
-    (stage,) = chain.parts
-    assert (str(stage.hosts), stage.tasks[0].parameters["keys"]) == ("c1", ROTATED.keys)  # type: ignore[union-attr]
-    assert chain.reasons == ("c1 does not have the keys of c2",)
-    assert plan_key_sync(Survey({"c1": OLD, "c2": OLD})).parts == ()
+def test_outdated_controllers_are_named() -> None:
+    """They do not have the keys of the last rotation. A host without Keystone needs none."""
+    assert key_mismatches(Survey({"c1": OLD, "c2": ROTATED, "c3": FernetKeys()})) == ["c1 does not have the keys of c2"]
+    assert key_mismatches(Survey({"c1": OLD, "c2": OLD})) == []
 
 
-def test_one_controller_rotates_old_keys() -> None:
-    """One controller rotates the keys, and only if they are old enough."""
-    (stage,) = plan_rotation(Survey({"c1": OLD, "c2": OLD}), days=30).parts
-    assert stage.tasks[0].parameters == {"primary": 1}  # type: ignore[union-attr]
-    assert plan_rotation(Survey({"c1": OLD}), days=32).reasons == ("c1 rotated the keys 31 days ago",)
-    assert plan_rotation(Survey({"c1": FernetKeys()}), days=30).parts == ()
+def test_only_old_keys_rotate() -> None:
+    """The keys are 31 days old."""
+    assert is_rotation_due(OLD, days=30)
+    assert rotation_blockers("c1", OLD, days=30) == []
+    assert not is_rotation_due(OLD, days=32)
 
 
 def test_a_nightly_job_rotates_every_night() -> None:
     """Last night's job ended a minute later than this night's job starts, so the keys are not quite a day old."""
     last_night = replace(OLD, age_days=1 - 60 / 86400, max_active=5)
-    assert plan_rotation(Survey({"c1": last_night}), days=1).parts
-    assert not plan_rotation(Survey({"c1": replace(last_night, age_days=0.5)}), days=1).parts
+    assert is_rotation_due(last_night, days=1)
+    assert rotation_blockers("c1", last_night, days=1) == []
+    assert not is_rotation_due(replace(last_night, age_days=0.5), days=1)
 
 
 @pytest.mark.parametrize(
@@ -53,11 +56,22 @@ def test_a_nightly_job_rotates_every_night() -> None:
     [
         (Survey({"c1": OLD}, {"c2": "unreachable"}), "No answer from c2"),
         (Survey({"c1": OLD, "c2": replace(OLD, keys={0: C, 1: D})}), "c1 and c2 rotated their keys independently"),
-        (Survey({"c1": replace(OLD, max_active=2)}), "max_active_keys in /etc/keystone/keystone.conf to 3 (now 2)"),
-        (Survey({"c1": replace(OLD, token_days=70)}), "to 5 (now 3)"),
     ],
 )
-def test_a_rotation_that_invalidates_tokens(seen: Survey[FernetKeys], why: str) -> None:
+def test_the_newest_keys_must_be_known(seen: Survey[FernetKeys], why: str) -> None:
+    """A copy of other keys would invalidate tokens."""
+    with pytest.raises(RefusedError, match=why):
+        key_mismatches(seen)
+
+
+@pytest.mark.parametrize(
+    ("keys", "why"),
+    [
+        (replace(OLD, max_active=2), "max_active_keys in /etc/keystone/keystone.conf to 3 (now 2)"),
+        (replace(OLD, token_days=70), "to 5 (now 3)"),
+    ],
+)
+def test_a_rotation_that_invalidates_tokens(keys: FernetKeys, why: str) -> None:
     """A rotation that would invalidate tokens is refused, with the remedy."""
-    with pytest.raises(RefusedError, match=why.replace("(", r"\(").replace(")", r"\)")):
-        plan_rotation(seen, days=30)
+    (blocker,) = rotation_blockers("c1", keys, days=30)
+    assert why in blocker

@@ -11,14 +11,12 @@ from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell import protocol as framing
 from nornir_stack.connections.shell import session
-from nornir_stack.errors import RefusedError
 from nornir_stack.execution import locks
 from nornir_stack.results import Survey
 from nornir_stack.secret import Secret
 from nornir_stack.selection import role
 from nornir_stack.tasks.openstack.keystone.ldap import (
     DomainCheck,
-    _plan_stages,
     check_ca_readable,
     domain_options,
     domain_problems,
@@ -153,12 +151,3 @@ def test_the_domain_file_is_where_keystone_reads_it(told: str, tmp_path: Path, m
     nr.close_connections()
     assert f"s here: write {tmp_path}/own/keystone.people.conf" in report.changed
     assert "-domain_config_dir" not in report.stage("s").host("here").tasks[0].diff
-
-
-def test_the_domain_exists_before_its_file() -> None:
-    """The domain is created first, because Keystone ignores the file of an unknown domain."""
-    chain = _plan_stages(Survey({"cloud1": (("people", False),)}))
-    assert [part.name for part in chain.parts] == ["certificates", "domains", "keystone", "check people"]
-    assert chain.reasons == ("people has no test_user, so no login is checked.",)
-    with pytest.raises(RefusedError, match="has no LDAP domain"):
-        _plan_stages(Survey({"cloud1": ()}))

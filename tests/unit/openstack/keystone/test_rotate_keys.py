@@ -74,7 +74,8 @@ def test_no_rotation_is_due(scripted: Script, keys: dict[int, str], days: int, r
 def test_the_newest_keys_are_shared_before_a_rotation(scripted: Script) -> None:
     """They need not be on the first controller."""
     site, keys = controllers(scripted, OLD, NEW)
-    assert site.run(rotate_keys()).ok
+    report = site.run(rotate_keys())
+    assert (report.ok, report.stage("compare").decided) == (True, ("ctl1 does not have the keys of ctl2",))
     assert site.changes == [f"ctl1: write the keys 0, 1, 2 to {FOLDER}", ROTATE]
     assert keys[1].keys == NEW
 
@@ -96,7 +97,7 @@ def test_rotations_that_would_end_tokens_are_refused(scripted: Script) -> None:
     site["ctl2"].reachable = False
     assert "No answer from ctl2" in site.refusal(rotate_keys())
     with pytest.raises(UsageError, match="at least 1"):
-        rotate_keys(days=0)
+        site.run(rotate_keys(days=0))
 
 
 def test_a_repeated_step_changes_nothing(scripted: Script) -> None:
