@@ -23,9 +23,6 @@ dangerous:
   tasks/openstack/nova/console.py:
     danger: Restarts the services of Nova, and stops the VNC proxy.
     tests: [tests/unit/openstack/nova/test_deploy_console.py]
-    survivors:
-      "_plan_console: no argument: serial=1 (2)":
-        The stage 'controller' has one host, because get_console_proxy refuses an inventory with more.
   tasks/openstack/nova/undeclared.py:
     danger: Deletes instances with their local disks and floating IPs.
     tests: [tests/unit/openstack/nova/test_delete_instances.py]

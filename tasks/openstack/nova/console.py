@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Check, Node, OpenStackClient, Plan, RefusedError, Stage, settings_of
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Run, chain, settings_of
 from nornir_stack.tasks.openstack.config.apply import apply_files
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.nova.console_check import (
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.nova.console_check import ConsoleConfig
 
 _OK = 200
 _PROXY_TYPE_FILE = "/etc/default/nova-consoleproxy"
@@ -39,24 +38,21 @@ _PACKAGES = {"debian": ("nova-consoleproxy",), "redhat": ("openstack-nova-spiceh
 _UNITS = {"debian": "nova-spicehtml5proxy.service", "redhat": "openstack-nova-spicehtml5proxy.service"}
 
 
-def deploy_console() -> Chain:
+@chain("nova.deploy_console", hosts=COMPUTE | CONTROLLER)
+def deploy_console(run: Run) -> None:
     """Replace VNC by SPICE consoles on the controller and all compute nodes.
 
     Running instances keep their old console until a hard reboot. The chain lists them.
     """
-    return Chain("nova.deploy_console", Plan("configuration", console_status, _plan_console, COMPUTE | CONTROLLER))
+    configurations = run.read(console_status, COMPUTE | CONTROLLER, name="configuration")
+    run.explain([*console_problems(configurations), *hard_reboot_warnings(configurations)])
 
-
-def _plan_console(survey: Survey[ConsoleConfig]) -> Chain:
-    page = Check(console_page, proxy_page_problems, CONTROLLER, timeout=60)
-    return Chain(
-        "deploy",
-        Stage("certificate", [check_certificate_readable], CONTROLLER),
-        Stage("compute", [console_config], COMPUTE - CONTROLLER, serial=1),
-        Stage("controller", [console_config, console_proxy], CONTROLLER, serial=1, after=page),
-        Stage("check", [], COMPUTE | CONTROLLER, after=Check(console_status, console_problems, COMPUTE | CONTROLLER)),
-        reasons=[*console_problems(survey), *hard_reboot_warnings(survey)],
-    )
+    page_answers = Check(console_page, proxy_page_problems, CONTROLLER, timeout=60)
+    is_consistent = Check(console_status, console_problems, COMPUTE | CONTROLLER)
+    run.stage("certificate", [check_certificate_readable], CONTROLLER)
+    run.stage("compute", [console_config], COMPUTE - CONTROLLER, serial=1)
+    run.stage("controller", [console_config, console_proxy], CONTROLLER, serial=1, after=page_answers)
+    run.stage("check", [], COMPUTE | CONTROLLER, after=is_consistent)
 
 
 def console_config(task: Task) -> Result[None]:

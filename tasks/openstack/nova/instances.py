@@ -3,25 +3,24 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from nornir_stack import (
-    Chain,
     Check,
     Node,
     OpenStackClient,
-    Plan,
     RefusedError,
-    Stage,
+    Run,
     TimedOutError,
     UsageError,
     bind,
+    chain,
     hosts,
     sh,
 )
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings
+from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.nova import instance_api as api
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import declared_item, flavor, image, keypair
@@ -33,6 +32,9 @@ from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from nornir.core.inventory import Inventory
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
@@ -57,77 +59,75 @@ class ReachableInstance:
     host_keys: tuple[str, ...] = ()
 
 
-def deploy_instances() -> Chain:
+@chain("nova.deploy_instances", hosts=CLOUD)
+def deploy_instances(run: Run) -> None:
     """Create the declared instances, with their images, flavors and key pairs, and wait until they answer by SSH.
 
     These are the hosts with `instance:`, and `nova.instances`. The SSH host keys of hosts are added to known_hosts.
     An existing instance keeps its ID. If it has another image, flavor or address, the chain refuses to change it.
     """
-    return Chain("nova.deploy_instances", Plan("inventory", read_declared, _plan_instances, CLOUD))
-
-
-def read_declared(task: Task) -> Result[NovaSettings]:
-    """Read the instances that the inventory declares."""
-    inventory = task.nornir.inventory
-    settings = replace(cloud_settings(inventory, NovaSettings), instances=declared_instances(inventory))
-    for name, declared in settings.instances.items():
-        host = declared.check_ssh_from
-        if host and host not in inventory.hosts:
-            raise UsageError(
-                f"nova.instances.{name}.check_ssh_from: unknown host {host!r}{did_you_mean(host, inventory.hosts)}"
-            )
-    return Node(task).result(settings)
-
-
-def _plan_instances(declared: Survey[NovaSettings]) -> Chain:
-    declared.require_all()
-    settings = next(iter(declared.values()), NovaSettings())
-    if not settings.instances:
+    settings = cloud_settings(run.inventory, NovaSettings)
+    instances = declared_instances(run.inventory)
+    ssh_from = _ssh_sources(run.inventory, instances)
+    run.refuse(skipped_cloud_blockers(run.inventory))
+    if not instances:
         raise RefusedError(
             "The inventory has no instances. Add hosts with the role instance, or `nova: instances:` to the host of the cloud."
         )
-    parts = [
-        *[bind(image, image=name) for name in settings.images],
-        *[bind(flavor, flavor=name) for name in settings.flavors],
-        *[bind(keypair, keypair=name) for name in settings.keypairs],
-    ]
-    stages: list[Stage | Plan[Any]] = [Stage("images, flavors and key pairs", parts, CLOUD)] if parts else []
+
+    parts = [bind(image, image=name) for name in settings.images]
+    parts += [bind(flavor, flavor=name) for name in settings.flavors]
+    parts += [bind(keypair, keypair=name) for name in settings.keypairs]
+    if parts:
+        run.stage("images, flavors and key pairs", parts, CLOUD)
+
     # Nova builds the other instances while `instance` completes the first.
-    first, *others = settings.instances
-    tasks = [
-        *(bind(begin_instance, instance=name) for name in others),
-        *(bind(instance, instance=name) for name in (first, *others)),
-    ]
-    stages.append(Stage("instances", tasks, CLOUD))
-    if allow := [bind(allow_virtual_ip, instance=name) for name, each in settings.instances.items() if each.virtual_ip]:
-        stages.append(Stage("virtual IPs", allow, CLOUD))
-    if members := [name for name, each in settings.instances.items() if isinstance(each, InstanceSettings)]:
+    _, *others = instances
+    tasks = [bind(begin_instance, instance=name) for name in others]
+    tasks += [bind(instance, instance=name) for name in instances]
+    run.stage("instances", tasks, CLOUD)
+
+    with_virtual_ip = [name for name, declared in instances.items() if declared.virtual_ip]
+    if with_virtual_ip:
+        run.stage("virtual IPs", [bind(allow_virtual_ip, instance=name) for name in with_virtual_ip], CLOUD)
+    members = tuple(name for name, declared in instances.items() if isinstance(declared, InstanceSettings))
+    if members:
         answer = ssh_check(hosts(*members), timeout=_SSH_SECONDS)
-        stages.append(Stage("host keys", [bind(trust_host_keys, instances=tuple(members))], CLOUD, after=answer))
-    if ssh_from := {name: each.check_ssh_from for name, each in settings.instances.items() if each.check_ssh_from}:
-        read = bind(instance_status, instances=tuple(ssh_from))
-        stages.append(Plan("addresses", read, partial(_plan_ssh_checks, ssh_from=ssh_from), CLOUD))
-    return Chain("deploy", *stages)
+        run.stage("host keys", [bind(trust_host_keys, instances=members)], CLOUD, after=answer)
+    if ssh_from:
+        _check_by_ssh(run, ssh_from)
 
 
-def _plan_ssh_checks(found: Survey[dict[str, ReachableInstance]], ssh_from: dict[str, str]) -> Chain:
-    """Wait until each instance answers by SSH, then compare its host key with the keys on its console."""
-    found.require_all()
-    parts: list[Stage | Plan[Any]] = []
-    for name, target in ((name, target) for instances in found.values() for name, target in instances.items()):
-        scan, host = bind(ssh_host_keys, address=target.address), hosts(ssh_from[name])
-        answers = Check(scan, partial(ssh_problems, instance=name, address=target.address), host, timeout=_SSH_SECONDS)
-        parts.append(Stage(f"{name} answers by SSH", [], host, after=answers))
-        check_keys = partial(_plan_host_key_check, instance=name, address=target.address)
-        parts.append(Plan(f"host keys of {name}", scan, check_keys, host))
-    return Chain("SSH", *parts)
+def _ssh_sources(inventory: Inventory, instances: Mapping[str, Instance]) -> dict[str, str]:
+    """Map each instance with `check_ssh_from` to this host. Raise UsageError if the inventory does not have the host."""
+    sources = {name: declared.check_ssh_from for name, declared in instances.items() if declared.check_ssh_from}
+    for name, host in sources.items():
+        if host not in inventory.hosts:
+            raise UsageError(
+                f"nova.instances.{name}.check_ssh_from: unknown host {host!r}{did_you_mean(host, inventory.hosts)}"
+            )
+    return sources
 
 
-def _plan_host_key_check(scanned: Survey[tuple[str, ...]], instance: str, address: str) -> Chain:
-    offered = next(iter(scanned.values()), ())
-    find_problems = partial(host_key_problems, instance=instance, address=address, offered=offered)
-    check = Check(bind(instance_status, instances=(instance,)), find_problems, CLOUD)
-    return Chain("host keys", Stage("console", [], CLOUD, after=check))
+def _check_by_ssh(run: Run, ssh_from: Mapping[str, str]) -> None:
+    """Check each instance from its host in `ssh_from`. A dry run leaves out the instances that do not exist yet."""
+    clouds = run.read(bind(instance_status, instances=tuple(ssh_from)), CLOUD, name="addresses")
+    clouds.require_all()
+    for targets in clouds.values():
+        for name, target in targets.items():
+            _check_server_at(run, name, target.address, ssh_from[name])
+
+
+def _check_server_at(run: Run, name: str, address: str, source: str) -> None:
+    """Wait until an instance answers `source` by SSH, then compare its host key with the keys on its console."""
+    scan = bind(ssh_host_keys, address=address)
+    answers = Check(scan, partial(ssh_problems, instance=name, address=address), hosts(source), timeout=_SSH_SECONDS)
+    run.stage(f"{name} answers by SSH", [], hosts(source), after=answers)
+
+    offered = run.read(scan, hosts(source), name=f"host keys of {name}").get(source, ())
+    find_problems = partial(host_key_problems, instance=name, address=address, offered=offered)
+    keys_match = Check(bind(instance_status, instances=(name,)), find_problems, CLOUD)
+    run.stage(f"console of {name}", [], CLOUD, after=keys_match)
 
 
 def ssh_problems(scanned: Survey[tuple[str, ...]], instance: str, address: str) -> list[str]:

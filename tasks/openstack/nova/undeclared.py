@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Node, OpenStackClient, Plan, RefusedError, Stage, TimedOutError, bind
+from nornir_stack import Node, OpenStackClient, RefusedError, Run, TimedOutError, bind, chain
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Survey
+    from nornir_stack import Result
 
 _DELETE_SECONDS = 300.0
 _PAUSE = 1.0
@@ -113,7 +112,8 @@ def list_instances(cloud: Any) -> list[CloudInstance]:
     return found
 
 
-def delete_instances(*, confirm: str = "") -> Chain:
+@chain("nova.delete_instances", hosts=CLOUD)
+def delete_instances(run: Run, *, confirm: str = "") -> None:
     """Delete the instances that left the inventory, with their floating IPs. Their volumes stay.
 
     Only instances that this library created are deleted.
@@ -121,18 +121,18 @@ def delete_instances(*, confirm: str = "") -> Chain:
     Args:
         confirm: The token that the refusal shows.
     """
-    return Chain("nova.delete_instances", Plan("find", compare_instances, partial(plan_deletion, confirm=confirm), CLOUD))
-
-
-def plan_deletion(survey: Survey[InstanceDrift], *, confirm: str) -> Chain:
-    """Plan the deletion. Raises RefusedError without the right token."""
-    survey.require_all()
-    found = [each for drift in survey.values() for each in drift.undeclared if each.is_ours]
-    if not found:
-        return Chain("nothing", reasons=["The inventory declares all instances that this library created."])
-    lines = [str(each) for each in found]
+    clouds = run.read(compare_instances, CLOUD, name="find")
+    clouds.require_all()
+    ours: list[CloudInstance] = []
+    for drift in clouds.values():
+        ours += [instance for instance in drift.undeclared if instance.is_ours]
+    if not ours:
+        run.explain(["The inventory declares all instances that this library created."])
+        return
+    lines = [str(instance) for instance in ours]
     require_confirmation(confirm, "This deletes the instances, and all data on disks that are not volumes:", lines)
-    return Chain("delete", Stage("instances", [bind(delete_instance, expected=each) for each in found], CLOUD), reasons=lines)
+    run.explain(lines)
+    run.stage("instances", [bind(delete_instance, expected=instance) for instance in ours], CLOUD)
 
 
 def delete_instance(task: Task, *, expected: CloudInstance) -> Result[None]:

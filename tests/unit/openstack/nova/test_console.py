@@ -9,7 +9,7 @@ import pytest
 
 from nornir_stack import validation as schema
 from nornir_stack.results import Survey
-from nornir_stack.tasks.openstack.nova.console import _plan_console, explain_console_error, proxy_page_problems, set_proxy_type
+from nornir_stack.tasks.openstack.nova.console import explain_console_error, proxy_page_problems, set_proxy_type
 from nornir_stack.tasks.openstack.nova.console_check import (
     ConsoleConfig,
     RunningInstance,
@@ -69,16 +69,6 @@ def test_invalid_settings_are_refused(data: dict[str, str], said: str) -> None:
     value, complaints = schema.validate(OpenStackSettings, data)
     assert value is None
     assert said in complaints[0].text
-
-
-def test_the_certificate_is_checked_before_any_change() -> None:
-    """Otherwise the compute nodes would give out https URLs that the proxy cannot serve."""
-    assert [part.name for part in _plan_console(Survey({"c1": RIGHT})).parts] == [
-        "certificate",
-        "compute",
-        "controller",
-        "check",
-    ]
 
 
 def test_sections_are_merged_key_by_key() -> None:

@@ -92,3 +92,13 @@ def test_a_cloud_that_does_not_answer_is_not_an_empty_cloud(site: Site, cloud: M
     """The chain does not report that all instances are declared."""
     cloud.reachable = False
     assert "No answer from cloud1" in site.refusal(delete_instances())
+
+
+def test_the_confirmation_names_own_instances_and_their_locks(site: Site, cloud: MemoryCloud) -> None:
+    """Nova lets an admin delete a locked instance, so the operator must see the lock."""
+    cloud.item("port", "port-old").update(fixed_ips=[{"ip_address": "10.1.0.9"}])
+    cloud.item("server", "older").update(is_locked=True)
+    refusal = site.refusal(delete_instances())
+    assert "old in the project shop (10.1.0.9, 203.0.113.103, old)\n" in refusal
+    assert "older in the project shop (without an address, older), which a user locked" in refusal
+    assert "by-hand" not in refusal

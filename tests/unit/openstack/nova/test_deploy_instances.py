@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import ConnectError, bind
+from nornir_stack import ConnectError, UsageError, bind
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.nova.instances import deploy_instances, instance
 from tests.unit.openstack.cloud_hosts import cloud_fleet
@@ -125,7 +125,6 @@ def test_an_existing_instance_gets_its_own_volume_and_address_back(scripted: Scr
         ({"address": "10.1.0.12"}, lambda _: None, "has the address 10.1.0.11"),
         ({"disk": 1}, lambda _: None, "does not boot from the volume web-disk"),
         ({"project": "shoop"}, lambda _: None, "does not have the project shoop"),
-        ({"check_ssh_from": "c9"}, lambda _: None, "unknown host 'c9'"),
         ({}, lambda cloud: cloud.add_web(), "has 2 instances web"),
         (DATA, lambda cloud: cloud.add_volume("web-data", attachments=[{"server_id": "db"}]), "attached to another instance"),
         (DATA, lambda cloud: cloud.add_volume("web-data", size=5), "has 5 GiB, not 1"),
@@ -134,7 +133,6 @@ def test_an_existing_instance_gets_its_own_volume_and_address_back(scripted: Scr
         (FLOATING, lambda cloud: cloud.add_ip("203.0.113.101", None, "other"), "203.0.113.101 is already used"),
         (FLOATING, lambda cloud: cloud.add_ip("203.0.113.150", "port-web"), "has the floating IP 203.0.113.150"),
         ({"floating_ip_network": "publik"}, lambda _: None, "does not have the network publik"),
-        ({"virtual_floating_ip": "203.0.113.109"}, lambda _: None, "needs a virtual IP"),
         (VIRTUAL, lambda cloud: cloud.add_port("p", "10.1.0.9", device_id="db", device_owner="compute:nova"), "of a device"),
         (VIRTUAL, lambda cloud: (cloud.add_port("p", "10.1.0.9"), cloud.add_ip("203.0.113.150", "p")), "has the floating IP"),
         ({}, lambda cloud: setattr(cloud, "reachable", False), "Keystone does not answer"),
@@ -224,22 +222,57 @@ def test_a_host_is_trusted_with_the_key_on_its_console(
     cloud.work.append(lambda: setattr(cloud, "console", CONSOLE))
     site = scripted(cloud_fleet({"instance": ["web"]}, {"web": {"instance": WEB}}))
     site["web"].answer("uname -r", "6.12")
-    assert site.run(deploy_instances()).ok
+    report = site.run(deploy_instances())
+    assert (report.ok, [stage.name for stage in report.stages]) == (True, ["instances", "host keys"])
     assert (tmp_path / ".ssh/known_hosts").read_text().endswith(f" {KEY}\n")
     site["web"].reachable = False
     assert "web: no answer" in site.refusal(deploy_instances())
 
 
-@pytest.mark.usefixtures("cloud")
+def test_the_chain_creates_parts_then_instances_then_checks_ssh(scripted: Script, cloud: InstanceCloud) -> None:
+    """Only instances with `check_ssh_from` are checked."""
+    cloud.add_web()
+    cloud.add("server", "db", project_id="shop", status="ACTIVE", flavor={"name": "small"}, image={"id": "debian"})
+    cloud.add_port("port-db", "10.1.0.12", device_id="db")
+    instances = {"web": WEB | {"check_ssh_from": "c1"}, "db": WEB | {"address": "10.1.0.12"}}
+    nova = {"instances": instances, "flavors": {"large": {"vcpus": 2, "ram": 2048, "disk": 10}}}
+    site = scripted(cloud_fleet({"controller": ["c1"]}, {"cloud1": {"nova": nova}}))
+    site["c1"].answer("ssh-keyscan", f"10.1.0.11 {KEY}\n")
+    report = site.run(deploy_instances())
+    assert report.ok
+    assert [stage.name for stage in report.stages] == [
+        "images, flavors and key pairs",
+        "instances",
+        "addresses",
+        "web answers by SSH",
+        "host keys of web",
+        "console of web",
+    ]
+
+
 @pytest.mark.parametrize(
-    ("roles", "reason"),
+    ("roles", "settings", "reason"),
     [
-        ({}, "The inventory has no instances"),
-        ({"cloud": ["cloud1", "cloud2"]}, "No answer from cloud1: The inventory has 2 hosts of the role cloud"),
-        ({"instance": ["web"]}, "203.0.113.101 is in no provider network"),
+        ({"cloud": ["cloud1", "cloud2"]}, {}, "The inventory has 2 hosts of the role cloud"),
+        ({"instance": ["web"]}, {"floating_ip": "203.0.113.101"}, "203.0.113.101 is in no provider network"),
+        ({"instance": ["web"]}, {"check_ssh_from": "c9"}, "unknown host 'c9'"),
+        ({"instance": ["web"]}, {"virtual_floating_ip": "203.0.113.109"}, "needs a virtual IP"),
     ],
 )
-def test_an_incomplete_inventory_is_refused(scripted: Script, roles: dict[str, list[str]], reason: str) -> None:
-    """The chain does not guess a cloud or a network."""
-    site = scripted(cloud_fleet(roles, {"web": {"instance": {**WEB, "floating_ip": "203.0.113.101"}}}))
-    assert reason in site.refusal(deploy_instances())
+def test_an_incomplete_inventory_is_a_usage_error(
+    scripted: Script, cloud: InstanceCloud, roles: dict[str, list[str]], settings: dict[str, str], reason: str
+) -> None:
+    """The chain does not guess a cloud, a network or a host."""
+    site = scripted(cloud_fleet(roles, {"web": {"instance": WEB | settings}}))
+    with pytest.raises(UsageError, match=reason):
+        site.run(deploy_instances())
+    assert cloud.requests == []
+
+
+@pytest.mark.parametrize(
+    ("data", "reason"),
+    [({}, "Add hosts with the role instance"), ({"nova": {"instances": {"web": WEB}}, "skip": "moving"}, "skips this host")],
+)
+def test_a_run_that_can_create_nothing_is_refused(scripted: Script, data: dict[str, Any], reason: str) -> None:
+    """Its success would mean that the instances exist."""
+    assert reason in scripted(cloud_fleet({}, {"cloud1": data})).refusal(deploy_instances())

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 from copy import deepcopy
-from dataclasses import replace
 from ipaddress import IPv4Address
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
@@ -13,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from ruamel.yaml import YAML
 
-from nornir_stack import Chain, RefusedError, Stage, Survey, bind, role, settings_of
+from nornir_stack import Chain, Stage, bind, role, settings_of
 from nornir_stack.cli.sync import format_drift
 from nornir_stack.connections import login_parameters, routes
 from nornir_stack.connections.routes import find_jump_host
@@ -21,9 +20,9 @@ from nornir_stack.inventory import load
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.instance_plan import InstanceState
-from nornir_stack.tasks.openstack.nova.instances import _plan_instances, trust_host_keys
+from nornir_stack.tasks.openstack.nova.instances import trust_host_keys
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
-from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift, find_drift, plan_deletion
+from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift, find_drift
 from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.validation import validate
@@ -92,8 +91,6 @@ def test_hosts_are_declared_instances(tmp_path: Path) -> None:
     declared = declared_instances(found)
     assert {name: each.floating_ip_network for name, each in declared.items()} == {"db1": "public", "db2": None}
     assert get_topology(found).database_members == ()
-    chain = _plan_instances(Survey({"cloud1": NovaSettings(instances=declared, keypairs={"ops": KEY})}))
-    assert [part.name for part in chain.parts] == ["images, flavors and key pairs", "instances", "host keys"]
 
 
 @pytest.mark.parametrize(
@@ -146,23 +143,6 @@ def test_drift_between_the_cloud_and_the_inventory() -> None:
     entry = YAML(typ="safe", pure=True).load(told.partition("\n\n")[2])["old"]["data"]["instance"]
     assert (entry["address"], entry["floating_ip"]) == ("10.1.0.9", "203.0.113.109")
     assert list(format_drift(InstanceDrift())) == []
-
-
-def test_only_own_instances_are_deleted_after_a_confirmation() -> None:
-    """The token stands for the list of instances."""
-    found = Survey({"cloud1": InstanceDrift((OLD, FOREIGN))})
-    with pytest.raises(RefusedError, match=r"old in the project main \(10\.1\.0\.9, 203\.0\.113\.109, i\)") as refused:
-        plan_deletion(found, confirm="")
-    assert "theirs" not in str(refused.value)
-    chain = plan_deletion(found, confirm=str(refused.value).rpartition("confirm=")[2])
-    assert [part.name for part in chain.parts] == ["instances"]
-    assert plan_deletion(Survey({"cloud1": InstanceDrift((FOREIGN,))}), confirm="").parts == ()
-
-
-def test_the_confirmation_names_a_lock() -> None:
-    """Nova lets an admin delete a locked instance, so the operator must see the lock."""
-    with pytest.raises(RefusedError, match=r"old in the project main \(.*\), which a user locked"):
-        plan_deletion(Survey({"cloud1": InstanceDrift((replace(OLD, is_locked=True),))}), confirm="")
 
 
 def test_a_public_key_in_a_block_of_yaml() -> None:

@@ -18,13 +18,7 @@ from nornir_stack.tasks.openstack.nova.instance_plan import (
     plan_steps,
     status_blocker,
 )
-from nornir_stack.tasks.openstack.nova.instances import (
-    ReachableInstance,
-    _plan_instances,
-    _plan_ssh_checks,
-    host_key_problems,
-    ssh_problems,
-)
+from nornir_stack.tasks.openstack.nova.instances import ReachableInstance, host_key_problems, ssh_problems
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.nova.virtual_ip import VirtualIpState, virtual_ip_blocker
 
@@ -167,17 +161,6 @@ def test_an_instance_that_does_not_answer_is_a_problem() -> None:
         "No answer from out2: down",
         "web: no answer by SSH at 203.0.113.7 from out1.",
     ]
-
-
-def test_the_chain_creates_parts_then_instances_then_checks_ssh() -> None:
-    """Only instances with `check_ssh_from` are checked."""
-    settings = declare(web={**PLAIN, "check_ssh_from": "out1"}, db=PLAIN)
-    chain = _plan_instances(Survey({"cloud1": settings}))
-    assert [part.name for part in chain.parts] == ["images, flavors and key pairs", "instances", "addresses"]
-    checks = _plan_ssh_checks(Survey({"cloud1": {"web": ReachableInstance("203.0.113.7")}}), {"web": "out1"})
-    assert [part.name for part in checks.parts] == ["web answers by SSH", "host keys of web"]
-    with pytest.raises(RefusedError, match="Add hosts with the role instance"):
-        _plan_instances(Survey({"cloud1": NovaSettings()}))
 
 
 @pytest.mark.parametrize(
