@@ -335,10 +335,7 @@ def test_an_instance_with_a_floating_address_and_a_volume(
     instances_as_hosts(tmp_path, capfd, seen)
     (tmp_path / "little.raw").write_bytes(b"\1" * 1024)
     report = deploy_instances().run(nr)
-    assert (
-        "Glance has an image little with other content"
-        in report.stage("inventory/images, flavors and key pairs").host("cloud1").error
-    )
+    assert "Glance has an image little with other content" in report.stage("images, flavors and key pairs").host("cloud1").error
     assert report.changed == ()
     (tmp_path / "little.raw").write_bytes(b"\0" * 1024)
     (tmp_path / "vault").mkdir()
@@ -416,11 +413,11 @@ def test_why_there_are_no_volumes(up: Report, lab: Lab, nr: Nornir) -> None:
     enter(lab, "c1", f"{WRONG_PASSWORD} && systemctl restart cinder-api")
     renewed(nr)  # memcached keeps an older token for minutes
     report = diagnose().run(nr)
-    said = str(report.stage("services/hosts"))
+    said = str(report.stage("hosts"))
     assert not report.ok, report
     assert "c1: Keystone refuses Cinder's user, because the password in [keystone_authtoken]" in said
     enter(lab, "n1", NO_GROUP)
-    said = str(diagnose().run(nr).stage("services/hosts"))
+    said = str(diagnose().run(nr).stage("hosts"))
     assert "n1: Cinder does not support the target_helper 'iscsi'. Set target_helper to tgtadm" in said
     well(deploy().run(nr))
     renewed(nr)

@@ -120,7 +120,7 @@ def test_an_instance_answers_on_its_floating_ip(lab: Lab, site: Callable[..., No
     nr, began = site(), time.monotonic()
     done = well(deploy_cloud().run(nr))
     assert any(" n2: download " in line and OVN_HOST in line for line in done.changed)
-    assert not done.stage("neutron.deploy_networks/inventory/server").changed  # a restart would take a minute
+    assert not done.stage("neutron.deploy_networks/server").changed  # a restart would take a minute
     report = done.to_json()
     assert MASTER not in report
     assert "PRIVATE KEY" not in report

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, Stage, settings_of, sh
+from nornir_stack import Check, Node, Run, chain, settings_of, sh
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.settings import CinderSettings
@@ -129,19 +129,17 @@ class HostDiagnosis:
     causes: tuple[Cause, ...]
 
 
-def diagnose() -> Chain:
+@chain("cinder.diagnose", hosts=CLOUD)
+def diagnose(run: Run) -> None:
     """Find out why Cinder cannot create volumes.
 
     The chain changes nothing. It asks Cinder for the state of its services. Then it searches the logs and the configuration on
     the hosts for causes.
     """
-    return Chain("cinder.diagnose", Plan("services", service_status, _plan_hosts, CLOUD))
-
-
-def _plan_hosts(services: Survey[CinderServices]) -> Chain:
-    """Read the logs after the request to Cinder, because the request itself may log the cause."""
-    check = Check(diagnose_host, partial(volume_problems, services=services), CONTROLLER | STORAGE)
-    return Chain("in order", Stage("hosts", [], CONTROLLER | STORAGE, after=check))
+    # The logs are read after the request to Cinder, because the request itself may log the cause.
+    services = run.read(service_status, CLOUD, name="services")
+    has_no_causes = Check(diagnose_host, partial(volume_problems, services=services), CONTROLLER | STORAGE)
+    run.stage("hosts", [], CONTROLLER | STORAGE, after=has_no_causes)
 
 
 def volume_problems(survey: Survey[HostDiagnosis], *, services: Survey[CinderServices]) -> list[str]:

@@ -5,8 +5,15 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, Node, OpenStackClient, Plan, RefusedError, Stage, TimedOutError, UsageError, bind
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, find_provider_network, only_one, project_id
+from nornir_stack import Node, OpenStackClient, RefusedError, Run, TimedOutError, UsageError, bind, chain
+from nornir_stack.tasks.openstack.cloud import (
+    CLOUD,
+    cloud_settings,
+    find_provider_network,
+    only_one,
+    project_id,
+    skipped_cloud_blockers,
+)
 from nornir_stack.tasks.openstack.octavia.plan import LoadBalancerState, ovn_blocker, plan_calls, status_blocker
 from nornir_stack.tasks.openstack.octavia.settings import OctaviaSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
@@ -17,7 +24,7 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Survey
+    from nornir_stack import Result
     from nornir_stack.tasks.openstack.octavia.plan import ApiCall
     from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer
 
@@ -25,24 +32,16 @@ _SETTLE_SECONDS = 600.0
 _PAUSE = 0.5
 
 
-def deploy_load_balancers() -> Chain:
+@chain("octavia.deploy_load_balancers", hosts=CLOUD)
+def deploy_load_balancers(run: Run) -> None:
     """Create or update the declared load balancers: listener, members with weights, health monitor and floating IP."""
-    return Chain("octavia.deploy_load_balancers", Plan("inventory", list_declared, _plan_load_balancers, CLOUD))
-
-
-def list_declared(task: Task) -> Result[tuple[str, ...]]:
-    """List the load balancers that the inventory declares."""
-    return Node(task).result(tuple(cloud_settings(task.nornir.inventory, OctaviaSettings).load_balancers))
-
-
-def _plan_load_balancers(declared: Survey[tuple[str, ...]]) -> Chain:
-    declared.require_all()
-    names = [name for _, found in declared.items() for name in found]
-    if not names:
+    declared = cloud_settings(run.inventory, OctaviaSettings).load_balancers
+    run.refuse(skipped_cloud_blockers(run.inventory))
+    if not declared:
         raise RefusedError(
             "The inventory has no load balancers. Add `octavia: load_balancers:` to the host with the role cloud."
         )
-    return Chain("deploy", Stage("load balancers", [bind(load_balancer, load_balancer=name) for name in names], CLOUD))
+    run.stage("load balancers", [bind(load_balancer, load_balancer=name) for name in declared], CLOUD)
 
 
 def load_balancer(task: Task, *, load_balancer: str) -> Result[LoadBalancerState]:

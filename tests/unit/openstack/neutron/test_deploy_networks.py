@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import bind, hosts
+from nornir_stack import UsageError, bind, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.http_probe import ProbeResult
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI
@@ -164,16 +164,21 @@ def test_an_undeclared_network_is_refused(site: Site) -> None:
     assert "Did you mean 'public'" in site.refusal(bind(provider_network, network="publik"), on=CLOUD)
 
 
-@pytest.mark.usefixtures("cloud")
-@pytest.mark.parametrize(
-    ("clouds", "chain", "reason"),
-    [
-        ([], deploy_networks(), "no host of the role cloud"),
-        (["cloud1", "cloud2"], deploy_networks(), "No answer from cloud1"),
-        (["cloud1"], deploy_networks(), "no provider network"),
-        (["cloud1"], deploy_projects(), "no project"),
-    ],
-)
-def test_an_incomplete_inventory_is_refused(scripted: Script, clouds: list[str], chain: Chain, reason: str) -> None:
+@pytest.mark.parametrize(("chain", "reason"), [(deploy_networks(), "no provider network"), (deploy_projects(), "no project")])
+def test_an_incomplete_inventory_is_refused(scripted: Script, chain: Chain, reason: str) -> None:
     """No host gets a command."""
-    assert reason in scripted(cloud_fleet({"cloud": clouds, "controller": ["c1"]})).refusal(chain)
+    assert reason in scripted(cloud_fleet({"controller": ["c1"]})).refusal(chain)
+
+
+@pytest.mark.parametrize("clouds", [[], ["cloud1", "cloud2"]])
+def test_the_inventory_must_have_one_cloud(scripted: Script, clouds: list[str]) -> None:
+    """The chain does not guess."""
+    with pytest.raises(UsageError, match=f"{len(clouds)} hosts of the role cloud"):
+        scripted(cloud_fleet({"cloud": clouds, "controller": ["c1"]})).run(deploy_networks())
+
+
+@pytest.mark.parametrize("chain", [deploy_networks(), deploy_projects()], ids=lambda chain: chain.name)
+def test_a_skipped_cloud_prevents_all_changes(site: Site, chain: Chain) -> None:
+    """Neutron would restart, and nothing could check its agents."""
+    site.nr.inventory.hosts["cloud1"].data["skip"] = "moving"
+    assert "cloud1: the inventory skips this host" in site.refusal(chain)

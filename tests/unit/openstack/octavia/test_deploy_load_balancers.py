@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import bind
+from nornir_stack import UsageError, bind
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
 from tests.unit.openstack.cloud_hosts import cloud_fleet
@@ -88,10 +88,19 @@ def test_an_undeclared_load_balancer_is_refused(scripted: Script) -> None:
     assert "Did you mean 'db'" in build(scripted).refusal(bind(load_balancer, load_balancer="bd"), on=CLOUD)
 
 
-@pytest.mark.usefixtures("cloud")
-@pytest.mark.parametrize(
-    ("clouds", "reason"), [(["cloud1"], "The inventory has no load balancers"), (["cloud1", "cloud2"], "No answer from cloud1")]
-)
-def test_an_incomplete_inventory_is_refused(scripted: Script, clouds: list[str], reason: str) -> None:
-    """The chain does not succeed without work."""
-    assert reason in scripted(cloud_fleet({"cloud": clouds})).refusal(deploy_load_balancers())
+def test_an_incomplete_inventory_is_refused(scripted: Script) -> None:
+    """The chain does not succeed without work. The message says where to declare load balancers."""
+    assert "Add `octavia: load_balancers:`" in scripted(cloud_fleet({})).refusal(deploy_load_balancers())
+
+
+def test_the_inventory_must_have_one_cloud(scripted: Script) -> None:
+    """The chain does not guess."""
+    with pytest.raises(UsageError, match="2 hosts of the role cloud"):
+        scripted(cloud_fleet({"cloud": ["cloud1", "cloud2"]})).run(deploy_load_balancers())
+
+
+def test_a_skipped_cloud_is_refused(scripted: Script) -> None:
+    """A success would mean that the load balancers exist."""
+    site = build(scripted)
+    site.nr.inventory.hosts["cloud1"].data["skip"] = "moving"
+    assert "cloud1: the inventory skips this host" in site.refusal(deploy_load_balancers())

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from nornir_stack import RefusedError, Survey
+from nornir_stack import RefusedError
 from nornir_stack import validation as schema
-from nornir_stack.tasks.openstack.octavia.load_balancers import _plan_load_balancers, provisioning_status
+from nornir_stack.tasks.openstack.octavia.load_balancers import provisioning_status
 from nornir_stack.tasks.openstack.octavia.plan import LoadBalancerState, ovn_blocker, plan_calls, status_blocker
 from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer, OctaviaSettings
 
@@ -143,13 +143,6 @@ def test_invalid_settings_are_refused(settings: dict[str, Any], message: str) ->
     value, problems = schema.validate(OctaviaSettings, {"load_balancers": {"db": {**PLAIN, **settings}}})
     assert value is None
     assert message in " ".join(f"{problem.path} {problem.text}" for problem in problems)
-
-
-def test_an_inventory_without_load_balancers_is_refused() -> None:
-    """The message says where to declare them."""
-    with pytest.raises(RefusedError, match="Add `octavia: load_balancers:`"):
-        _plan_load_balancers(Survey({"cloud1": ()}))
-    assert [part.name for part in _plan_load_balancers(Survey({"cloud1": ("db",)})).parts] == ["load balancers"]
 
 
 def test_what_ovn_cannot_balance() -> None:
