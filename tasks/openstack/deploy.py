@@ -102,8 +102,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     run.stage("keystone", [keystone], CONTROLLER, after=_apis_answer(("identity",), timeout))
     if topology.https:
         run.stage("https", [https_site], CONTROLLER)
-    registration = [check_client, register_services] if moved else [register_services]
-    run.stage("register services", registration, CLOUD)
+    client_check = [check_client] if moved else []
+    run.stage("register services", [*client_check, register_services], CLOUD)
     if topology.runs_instances and topology.network_driver == "ovn":
         run.stage("ovn", [ovn_databases], CONTROLLER)
 
@@ -164,7 +164,7 @@ def login_page_status(task: Task) -> Result[int]:
 def _databases_in_cluster(run: Run) -> None:
     """Create the databases on one member. The others get them by replication.
 
-    As a chain of its own, it lets a dry run continue while the cluster does not exist yet.
+    As a separate chain, it lets a dry run continue while the cluster does not exist yet.
     """
     members = run.read(member_status, CLOUD_DB, name="members")
     synced = [host for host, member in members.items() if member.synced]

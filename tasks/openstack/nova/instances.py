@@ -111,7 +111,8 @@ def _ssh_sources(inventory: Inventory, instances: Mapping[str, Instance]) -> dic
 
 def _check_by_ssh(run: Run, ssh_from: Mapping[str, str]) -> None:
     """Check each instance from its host in `ssh_from`. A dry run leaves out the instances that do not exist yet."""
-    clouds = run.read(bind(instance_status, instances=tuple(ssh_from)), CLOUD, name="addresses")
+    status = bind(instance_status, instances=tuple(ssh_from))
+    clouds: Survey[dict[str, ReachableInstance]] = run.read(status, CLOUD, name="addresses")
     clouds.require_all()
     for targets in clouds.values():
         for name, target in targets.items():

@@ -128,10 +128,10 @@ def evacuate_node(run: Run, *, node: str, fenced: str = "", instances: Sequence[
         return
     run.explain(describe_rebuilds(source, selected))
 
-    own_probe = run.read(bind(service_status, unit=COMPUTE_UNITS[0]), hosts(node), name="probe from this machine")
-    run.refuse(own_probe_blockers(own_probe, node))
-    controller_probe = run.read(bind(probe_ssh, node=node), CONTROLLER, name="probe from the controller")
-    run.refuse(controller_probe_blockers(controller_probe, node))
+    own_probe = bind(service_status, unit=COMPUTE_UNITS[0])
+    run.refuse(own_probe_blockers(run.read(own_probe, hosts(node), name="probe from this machine"), node))
+    controller_probe = bind(probe_ssh, node=node)
+    run.refuse(controller_probe_blockers(run.read(controller_probe, CONTROLLER, name="probe from the controller"), node))
 
     ids = tuple(instance.id for instance in selected)
     have_moved = Check(list_compute_nodes, partial(remaining_instance_problems, node=node, instances=ids), CLOUD)

@@ -161,7 +161,7 @@ def create_rings(run: Run, *, layout: SwiftLayout) -> None:
     incomplete = [host for host, state in states.items() if SERVERS.keys() - state.rings.keys()]
     if not incomplete:
         return
-    checksums = {}
+    checksums: dict[str, str] = {}
     for state in states.values():
         checksums |= {kind: ring.checksum for kind, ring in state.rings.items()}
     are_equal = Check(ring_status, ring_mismatches, nodes)
