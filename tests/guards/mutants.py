@@ -19,11 +19,13 @@ if TYPE_CHECKING:
 _ACTS = re.compile(r"change|remove_file|apply_with_rollback|wait_for_turn|run_while_progressing|(stop|start|restart)_\w+")
 # Calls that only exist to protect something
 _PROTECTS = re.compile(r"(require|check|refuse|verify|validate|ensure|wait|archive|save|restore|drain|confirm)(_\w+)?")
-_STEPS = frozenset({"Chain", "Stage"})
+_RUN_STEPS = frozenset({"stage", "include"})  # methods of `Run`
+_STEPS = frozenset({"Chain", "Stage", *_RUN_STEPS})
 # For each callee, the arguments that protect something
 _GUARD_ARGUMENTS = {
     "Chain": ("uninterruptible",),
     "Stage": ("before", "after", "serial", "always"),
+    "stage": ("before", "after", "serial", "always"),
     "packages": ("no_start", "protected"),
 }
 _REFUSALS = frozenset({"RefusedError", "UsageError"})
@@ -97,6 +99,8 @@ def _without_statements(node: ast.AST) -> Iterator[tuple[ast.AST, str, Any, Edit
                 yield node, "no refusal", statement, partial(_replace_by_pass, part, number)
             elif isinstance(statement, ast.Expr) and _PROTECTS.fullmatch(_name_of(statement.value)):
                 yield node, "no call", statement, partial(_replace_by_pass, part, number)
+            elif isinstance(statement, ast.Expr) and _name_of(statement.value) in _RUN_STEPS:
+                yield node, "no step", statement, partial(_replace_by_pass, part, number)
 
 
 def _without_checks(call: Any) -> Iterator[tuple[ast.AST, str, Any, Edit]]:

@@ -53,6 +53,17 @@ def test_a_mutant_lacks_one_guard(label: str, gone: str) -> None:
     assert [word for word in ("require_backup", "raise", "is_full", "is_busy", "is_empty") if word not in source] == [gone]
 
 
+def test_a_chain_function_loses_its_refusals_steps_and_checks() -> None:
+    """They are guards, like the parts of a `Chain` and the arguments of a `Stage`."""
+    source = "def restart(run):\n  run.refuse(why)\n  run.include(drain)\n  run.stage('s', tasks, WEB, serial=1)"
+    assert [mutant.label for mutant in list_mutants(source)] == [
+        "restart: no call: run.refuse(why)",
+        "restart: no step: run.include(drain)",
+        "restart: no step: run.stage('s', tasks, WEB, serial=1)",
+        "restart: no argument: serial=1",
+    ]
+
+
 def test_a_mistyped_path_gives_no_score(capsys: pytest.CaptureFixture[str]) -> None:
     """It is an error even next to a correct path."""
     with pytest.raises(SystemExit):
