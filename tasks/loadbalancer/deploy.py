@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, ConnectError, Node, Plan, Stage, bind, hosts, settings_of
+from nornir_stack import Check, ConnectError, Node, Run, bind, chain, hosts, settings_of
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status
@@ -23,13 +23,13 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
-    from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
 
 FAILOVER_SECONDS = 20.0  # until keepalived takes a free address after its start: four seconds, with reserve
 _CHECK_SECONDS = 10.0  # a backend may restart its health endpoint just now
 
 
-def deploy(*, timeout: float = 60.0) -> Chain:
+@chain("loadbalancer.deploy", hosts=LOADBALANCER)
+def deploy(run: Run, *, timeout: float = 60.0) -> None:
     """Deploy HAProxy and its virtual IP.
 
     Backends stay unchanged. Each must answer at its check port before a load balancer changes. Load balancers change one at a time,
@@ -38,22 +38,20 @@ def deploy(*, timeout: float = 60.0) -> Chain:
     Args:
         timeout: Seconds until all backends must be up.
     """
-    return Chain(
-        "loadbalancer.deploy",
-        Stage(
-            "backends",
-            [],
-            LOADBALANCER,
-            before=Check(closed_check_ports, check_port_problems, LOADBALANCER, timeout=_CHECK_SECONDS),
-        ),
-        Plan("haproxy", virtual_ip_status, partial(plan_load_balancers, timeout=timeout), LOADBALANCER),
-        Stage(
-            "virtual IP",
-            [keepalived],
-            LOADBALANCER,
-            after=Check(virtual_ip_status, virtual_ip_problems, LOADBALANCER, timeout=FAILOVER_SECONDS),
-        ),
-    )
+    backends_answer = Check(closed_check_ports, check_port_problems, LOADBALANCER, timeout=_CHECK_SECONDS)
+    run.stage("backends", [], LOADBALANCER, before=backends_answer)
+
+    balancers = run.read(virtual_ip_status, LOADBALANCER, name="haproxy")
+    tasks = (hosts_file, haproxy, bind(keepalived, join=False))
+    for host in change_order(balancers):
+        others_serve = None
+        if len(balancers.hosts) > 1:
+            others_serve = Check(virtual_ip_status, partial(change_blockers, host=host, before=balancers), LOADBALANCER)
+        backends_are_up = Check(backend_status, backend_problems, hosts(host), timeout=timeout)
+        run.stage(host, tasks, hosts(host), before=others_serve, after=backends_are_up)
+
+    has_one_owner = Check(virtual_ip_status, virtual_ip_problems, LOADBALANCER, timeout=FAILOVER_SECONDS)
+    run.stage("virtual IP", [keepalived], LOADBALANCER, after=has_one_owner)
 
 
 def closed_check_ports(task: Task) -> Result[dict[str, str]]:
@@ -90,23 +88,3 @@ def check_port_problems(survey: Survey[dict[str, str]]) -> list[str]:
         for host, closed in survey.items()
         for name, target in closed.items()
     ]
-
-
-def plan_load_balancers(survey: Survey[VirtualIpStatus], *, timeout: float) -> Chain:
-    """Build a stage for each load balancer."""
-
-    def others_serve(host: str) -> Check[VirtualIpStatus] | None:
-        blockers = partial(change_blockers, host=host, before=survey)
-        return Check(virtual_ip_status, blockers, LOADBALANCER) if len(survey.hosts) > 1 else None
-
-    stages = [
-        Stage(
-            host,
-            [hosts_file, haproxy, bind(keepalived, join=False)],
-            hosts(host),
-            before=others_serve(host),
-            after=Check(backend_status, backend_problems, hosts(host), timeout=timeout),
-        )
-        for host in change_order(survey)
-    ]
-    return Chain("load balancers", *stages)

@@ -283,7 +283,7 @@ def test_change_reaches_one_balancer_at_a_time(twins: Twins) -> None:
     twins.inventory()
     with Holding(twins) as holding, moved(twins, "both reloaded"):
         report = well(twins.run(deploy()))
-    order = [stage.name.rpartition("/")[2] for stage in report.stages if stage.name.startswith("haproxy/")]
+    order = [stage.name for stage in report.stages if stage.name.startswith("lb")]
     assert order == ["lb2", "lb1"]
     assert "leastconn" in inside(twins.lab, "lb2", "cat /etc/haproxy/haproxy.cfg")
     assert [stretch.name for stretch in holding.stretches] == ["lb1"]

@@ -13,7 +13,6 @@ from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.results import Survey
 from nornir_stack.secret import Secret
 from nornir_stack.settings import settings_of
-from nornir_stack.tasks.loadbalancer.deploy import plan_load_balancers
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived import (
     VirtualIpStatus,
@@ -232,8 +231,6 @@ def test_whose_turn_it_is() -> None:
     assert change_order(Survey({"lb1": down, "lb2": down})) == ["lb1", "lb2"]
     assert change_order(Survey({"lb1": replace(HAS, shared=False), "lb2": HELD})) == ["lb1", "lb2"]
     assert change_order(Survey({"lb1": HAS}, {"lb2": "unreachable"})) == ["lb2", "lb1"]
-    chain = plan_load_balancers(Survey({"lb1": HAS, "lb2": HELD}), timeout=1)
-    assert [part.name for part in chain.parts] == ["lb2", "lb1"]
 
 
 def test_nobody_is_changed_once_another_has_stopped() -> None:
