@@ -71,10 +71,15 @@ def on_first_synced(
     after: Check[Any] | None = None,
 ) -> Chain:
     """Run tasks on the first Synced member. Replication brings their changes to the others, which `after` can check."""
+    return Chain(name, Stage("write", tasks, hosts(first_synced(survey)), after=after))
+
+
+def first_synced(survey: Survey[Member]) -> str:
+    """Return the name of the first Synced member. Raise RefusedError if no member is Synced."""
     synced = [host for host, member in survey.items() if member.synced]
     if not synced:
         raise RefusedError("No member is Synced, so no member accepts writes.", run="galera.recover")
-    return Chain(name, Stage("write", tasks, hosts(synced[0]), after=after))
+    return synced[0]
 
 
 def health_stage(selector: Selector) -> Stage:

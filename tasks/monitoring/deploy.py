@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from nornir_stack import Chain, Check, Plan, Stage, shell_hosts
-from nornir_stack.tasks.galera.checks import on_first_synced
+from nornir_stack import Chain, Check, Run, Stage, chain, hosts, shell_hosts
+from nornir_stack.tasks.galera.checks import first_synced
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
@@ -14,10 +12,6 @@ from nornir_stack.tasks.monitoring.exporters import exporter_account, mysqld_exp
 from nornir_stack.tasks.monitoring.prometheus import prometheus
 from nornir_stack.tasks.monitoring.settings import MONITORING
 from nornir_stack.tasks.monitoring.targets import target_problems, target_status
-
-if TYPE_CHECKING:
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member
 
 _SCRAPE_SECONDS = 150.0  # Prometheus reads new targets within a minute, and asks each once a minute by default.
 
@@ -31,7 +25,7 @@ def deploy() -> Chain:
     return Chain(
         "monitoring.deploy",
         Stage("exporters", [open_exporter_ports, node_exporter], shell_hosts),
-        Plan("database account", member_status, create_account, DB),
+        _create_account(),
         Stage("MariaDB exporter", [mysqld_exporter], DB),
         deploy_loadbalancer(),
         Stage(
@@ -43,8 +37,9 @@ def deploy() -> Chain:
     )
 
 
-def create_account(survey: Survey[Member]) -> Chain:
+@chain("database account", hosts=DB)
+def _create_account(run: Run) -> None:
     """Create the exporter's account on one Synced member. Without a cluster, there is nothing to do."""
-    if not survey.hosts:
-        return Chain("no cluster")
-    return on_first_synced(survey, tasks=(exporter_account,), name="database account")
+    members = run.read(member_status, DB, name="members")
+    if members.hosts:
+        run.stage("write", [exporter_account], hosts(first_synced(members)))
