@@ -34,14 +34,15 @@ from nornir_stack.tasks.vm.specs import desired_disks, seed_pool, sizes_of
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from libvirt import virConnect
-    from nornir.core.inventory import Host, Inventory
+    from nornir.core.inventory import Host
     from nornir.core.task import Task
 
     from nornir_stack import Result
     from nornir_stack.tasks.vm.settings import VirtualNetwork
+    from nornir_stack.tasks.vm.volumes import Volume, VolumeSpec
 
 _SEED_SIZE = Size.parse("1M")
 KVM_PROBE = Path(__file__).with_name("kvm_probe.sh").read_text(encoding="utf-8")
@@ -56,7 +57,11 @@ class HypervisorState:
     cpus: int
     memory: int
     domains: Mapping[str, DomainState]
-    volumes: Mapping[str, Mapping[str, volumes.Volume]]
+    volumes: Mapping[str, Mapping[str, Volume]]
+
+    def find_volume(self, disk: VolumeSpec) -> Volume | None:
+        """Return the volume of a declared disk, if it exists."""
+        return self.volumes.get(disk.pool, {}).get(disk.volume_name)
 
 
 def create(task: Task) -> Result[tuple[str, ...]]:
@@ -71,21 +76,27 @@ def create(task: Task) -> Result[tuple[str, ...]]:
     """
     node = Node(task)
     virt = LibvirtClient(node)
-    vms = vms_of(node.name, task.nornir.inventory)
+    inventory = task.nornir.inventory
+    vms = vms_of(node.name, inventory)
     state = virt.read("the state of the hypervisor", _read_state)
-    if not all(name in state.domains and state.domains[name].running for name in vms):
-        check_not_elsewhere(node.name, vms, state.domains, _read_other_hypervisors(node))
-    _check_declarations(node, task.nornir.inventory, vms, state)
+    running = {name for name, domain in state.domains.items() if domain.running}
+    if not running.issuperset(vms):
+        others = _read_other_hypervisors(node)
+        check_not_elsewhere(node.name, vms, domains=state.domains, others=others)
+    _check_declarations(node, vms, state)
+
     for name, vm in vms.items():
-        host, domain = task.nornir.inventory.hosts[name], state.domains.get(name)
+        host = inventory.hosts[name]
+        domain = state.domains.get(name)
         if domain:
             _update_vm(node, host, vm, state)
         else:
             _create_vm(node, host, vm, state)
         if domain is None or domain.autostart != vm.autostart:
             set_autostart(virt, name, autostart=vm.autostart)
-        if domain is None or not domain.running:
-            virt.change(f"start {name}", with_domain(name, lambda found: found.create()), idempotent=True)
+        if name not in running:
+            start = with_domain(name, lambda defined: defined.create())
+            virt.change(f"start {name}", start, idempotent=True)
     return node.result(tuple(vms))
 
 
@@ -96,11 +107,12 @@ def _read_state(link: virConnect) -> HypervisorState:
 
 def _read_other_hypervisors(node: Node) -> dict[str, Mapping[str, DomainState]]:
     """Read the VMs of all other hypervisors. Raises ConnectError: otherwise two VMs could get the same address."""
-    return {
-        name: LibvirtClient(node, host=name).read(f"the VMs of {name}", read_domains)
-        for name, host in node.task.nornir.inventory.hosts.items()
-        if name != node.name and host.has_parent_group("hypervisor")
-    }
+    others: dict[str, Mapping[str, DomainState]] = {}
+    for name, host in node.task.nornir.inventory.hosts.items():
+        if name == node.name or not host.has_parent_group("hypervisor"):
+            continue
+        others[name] = LibvirtClient(node, host=name).read(f"the VMs of {name}", read_domains)
+    return others
 
 
 def check_not_elsewhere(
@@ -118,89 +130,100 @@ def check_not_elsewhere(
         others: The VMs of each other hypervisor.
     """
     for name in vms:
-        for other in (host for host, each in others.items() if name in each):
+        for other, other_domains in others.items():
+            if name not in other_domains:
+                continue
             if name not in domains:
-                raise RefusedError(
-                    f"{name} is on {other}, not on {hypervisor}. To move it: vm.migrate vm={name}", run=f"vm.migrate vm={name}"
-                )
+                command = f"vm.migrate vm={name}"
+                raise RefusedError(f"{name} is on {other}, not on {hypervisor}. To move it: {command}", run=command)
             if not domains[name].running:
                 raise RefusedError(f"{name} is on {other} too, and is off on {hypervisor}. Start the newer one with vm.start.")
 
 
-def _check_declarations(node: Node, inventory: Inventory, vms: Mapping[str, VmSettings], state: HypervisorState) -> None:
+def _check_declarations(node: Node, vms: Mapping[str, VmSettings], state: HypervisorState) -> None:
     """Check everything that can be checked before the first change."""
+    inventory = node.task.nornir.inventory
     settings = settings_of(node.host, HypervisorSettings)
     for name, vm in vms.items():
+        host = inventory.hosts[name]
         domain = state.domains.get(name)
         check_not_nova(name, domain.config if domain else "")
-        if domain and not inventory.hosts[name].get("skip"):  # vm.deploy waits for its answer
+        if domain and not host.get("skip"):  # vm.deploy waits for its answer
             check_not_paused(domain)
-        for kind, names, known in (
-            ("image", [vm.image], settings.images),
-            ("pool", [vm.pool, *vm.disk_pools.values()], settings.pools),
-            ("network", list(vm.networks), settings.networks),
-        ):
-            if missing := [each for each in names if each not in known]:
-                hint = did_you_mean(missing[0], known)
-                raise RefusedError(f"{name}: the inventory declares no {kind} {missing[0]!r} for {node.name}{hint}")
-        disks = desired_disks(inventory.hosts[name], vm, node.host)
-        hotplug.check_disks_unused(name, [_path(node, disk) for disk in disks.values()], state.domains)
+        _check_names(name, vm, node.name, settings)
+        disks = desired_disks(host, vm, node.host)
+        paths = [_path(node, disk) for disk in disks.values()]
+        hotplug.check_disks_unused(name, paths, state.domains)
         hotplug.check_macs_unused(name, vm.networks, state.domains)
-    needed = [each for each in reservations(state.domains) if each.vm not in vms]
-    needed += [_reservation(name, sizes_of(inventory.hosts[name], vm), state.domains.get(name)) for name, vm in vms.items()]
+
+    needed = [reservation for reservation in reservations(state.domains) if reservation.vm not in vms]
+    for name, vm in vms.items():
+        sizes = sizes_of(inventory.hosts[name], vm)
+        needed.append(_reservation(name, sizes, state.domains.get(name)))
     capacity.check_capacity(
         hypervisor=node.name, cpus=state.cpus, memory=state.memory, reserved=settings.reserved, reservations=needed
     )
 
 
+def _check_names(name: str, vm: VmSettings, hypervisor: str, settings: HypervisorSettings) -> None:
+    """Raise RefusedError if a VM names an image, a pool or a network that its hypervisor does not declare."""
+
+    def require_declared(kind: str, wanted: str, declared: Collection[str]) -> None:
+        if wanted not in declared:
+            hint = did_you_mean(wanted, declared)
+            raise RefusedError(f"{name}: the inventory declares no {kind} {wanted!r} for {hypervisor}{hint}")
+
+    require_declared("image", vm.image, settings.images)
+    for pool in (vm.pool, *vm.disk_pools.values()):
+        require_declared("pool", pool, settings.pools)
+    for network in vm.networks:
+        require_declared("network", network, settings.networks)
+
+
 def _reservation(name: str, sizes: capacity.Sizes, domain: DomainState | None) -> capacity.Reservation:
     """Return what a declared VM uses now, or from its next start: the larger."""
-    if domain is None or not domain.running:
-        domain = DomainState(name, domain.config if domain else "<domain/>")
+    if domain is None:
+        domain = DomainState(name, "<domain/>")
+    elif not domain.running:
+        domain = DomainState(name, domain.config)
+    cpus = max(domain.cpus, sizes.cpus)
     memory = 0 if domain.has_huge_pages else max(domain.memory, sizes.memory)
-    return capacity.Reservation(name, max(domain.cpus, sizes.cpus), memory)
+    return capacity.Reservation(name, cpus, memory)
 
 
 def _create_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -> None:
     """Create the disks of a new VM, then its definition. If libvirt refuses one of them, delete the new disks again."""
     virt = LibvirtClient(node)
     settings = settings_of(node.host, HypervisorSettings)
-    image = image_files(settings.images[vm.image], str(settings.pools[settings.image_pool].path))
+    image_folder = str(settings.pools[settings.image_pool].path)
+    image = image_files(settings.images[vm.image], image_folder)
     disks = desired_disks(host, vm, node.host, image)
-    existing = (state.volumes.get(disk.pool, {}).get(disk.volume_name) for disk in disks.values())
-    if found := [volume.path for volume in existing if volume]:
-        raise RefusedError(f"{host.name}: {', '.join(found)} exists already. Move or delete this disk.")
-    check_disk_fits_image(host.name, disks["root"], state.volumes.get(settings.image_pool, {}).values())
-    private, public = hostkeys.generate_host_key()
-    nics = nics_of(host, vm, node.host)
-    dns = declared_dns(host, vm, node.host)
-    identity = GuestIdentity(
-        name=host.name,
-        instance_id=str(uuid.uuid4()),
-        nics=nics,
-        authorized_keys=vm.authorized_keys,
-        host_key=private,
-        host_public_key=public,
-        name_servers=dns.servers or (_name_servers(node, vm) if any(nic.gateway for nic in nics) else ()),
-        search_domains=dns.search,
-    )
+    _check_disks_are_new(host.name, disks.values(), state)
+    image_volumes = state.volumes.get(settings.image_pool, {})
+    check_disk_fits_image(host.name, disks["root"], image_volumes.values())
+
+    identity = _new_identity(node, host, vm)
     seed = volumes.VolumeSpec(seed_pool(settings, vm), volume_of(host.name, "seed"), _SEED_SIZE, raw=True)
-    hotplug.check_disks_unused(host.name, [_path(node, seed)], state.domains)  # an existing file is replaced below
+    seed_path = _path(node, seed)
+    hotplug.check_disks_unused(host.name, [seed_path], state.domains)  # an existing file is replaced below
+    attachments = [DiskAttachment(serial, _path(node, disk), disk.format) for serial, disk in disks.items()]
+    attachments.append(DiskAttachment("seed", seed_path, "raw", readonly=True))
     spec = DomainSpec(
         name=host.name,
         uuid=identity.instance_id,
-        host_key=public,
+        host_key=identity.host_public_key,
         sizes=sizes_of(host, vm),
         image=image,
-        disks=[
-            *(DiskAttachment(serial, _path(node, disk), disk.format) for serial, disk in disks.items()),
-            DiskAttachment("seed", _path(node, seed), "raw", readonly=True),
-        ],
+        disks=attachments,
         nics=list(vm.networks),
         console=vm.console,
         kvm=_has_kvm(node, settings.accelerator, image),
     )
     xml = domain_xml(spec)
+
+    def define(link: virConnect) -> None:
+        link.defineXML(xml)
+
     created = []
     try:
         for disk in disks.values():
@@ -208,48 +231,84 @@ def _create_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
             created.append(disk)
         # An interrupted run may have left a seed disk. It has no data of the VM.
         volumes.create_volume(virt, seed, seed_disk(identity), replace=True)
-        virt.change(f"define {host.name}", lambda link: link.defineXML(xml) and None, diff=_summary(spec))
+        virt.change(f"define {host.name}", define, diff=_summary(spec))
     except LibvirtError:  # the new disks are empty, and would stop the next run
         for disk in created:
             volumes.delete_volume(virt, disk)
         raise
-    hostkeys.add_known_host(node, host, public)
+    hostkeys.add_known_host(node, host, identity.host_public_key)
+
+
+def _check_disks_are_new(vm: str, disks: Iterable[VolumeSpec], state: HypervisorState) -> None:
+    """Raise RefusedError if a disk of a new VM exists. It may have data."""
+    matches = [state.find_volume(disk) for disk in disks]
+    existing = [volume.path for volume in matches if volume]
+    if existing:
+        raise RefusedError(f"{vm}: {', '.join(existing)} exists already. Move or delete this disk.")
+
+
+def _new_identity(node: Node, host: Host, vm: VmSettings) -> GuestIdentity:
+    """Return the name, the addresses and new keys for the seed disk of a VM."""
+    private_key, public_key = hostkeys.generate_host_key()
+    nics = nics_of(host, vm, node.host)
+    dns = declared_dns(host, vm, node.host)
+    name_servers = dns.servers
+    has_gateway = any(nic.gateway for nic in nics)
+    if has_gateway and not name_servers:
+        name_servers = _name_servers(node, vm)
+    return GuestIdentity(
+        name=host.name,
+        instance_id=str(uuid.uuid4()),
+        nics=nics,
+        authorized_keys=vm.authorized_keys,
+        host_key=private_key,
+        host_public_key=public_key,
+        name_servers=name_servers,
+        search_domains=dns.search,
+    )
 
 
 def _name_servers(node: Node, vm: VmSettings) -> tuple[str, ...]:
-    found = node.read(sh(_NAME_SERVERS, label="read the name servers"), ignore_pending=True).lines
-    return usable_name_servers(found, [settings_of(node.host, HypervisorSettings).networks[name] for name in vm.networks])
+    servers = node.read(sh(_NAME_SERVERS, label="read the name servers"), ignore_pending=True).lines
+    networks = settings_of(node.host, HypervisorSettings).networks
+    return usable_name_servers(servers, [networks[name] for name in vm.networks])
 
 
-def usable_name_servers(found: Sequence[str], networks: Iterable[VirtualNetwork]) -> tuple[str, ...]:
+def usable_name_servers(servers: Sequence[str], networks: Iterable[VirtualNetwork]) -> tuple[str, ...]:
     """Return the name servers of a hypervisor that a VM can ask too. A loopback address is the VM's own there.
 
     If the hypervisor asks only itself, the VM asks libvirt's dnsmasq, at the hypervisor's address in their network.
 
     Args:
-        found: The name servers of the hypervisor.
+        servers: The name servers of the hypervisor.
         networks: The virtual networks of the VM.
     """
-    usable = tuple(address for address in found if "%" not in address and not ip_address(address).is_loopback)
-    own = [str(network.address) for network in networks if network.mode in {"nat", "route"}]
-    return usable or tuple(own[:1])
+    usable = tuple(address for address in servers if "%" not in address and not ip_address(address).is_loopback)
+    if usable:
+        return usable
+    for network in networks:
+        if network.mode in {"nat", "route"}:
+            return (str(network.address),)
+    return ()
 
 
-def check_disk_fits_image(vm: str, disk: volumes.VolumeSpec, images: Iterable[volumes.Volume]) -> None:
+def check_disk_fits_image(vm: str, disk: VolumeSpec, images: Iterable[Volume]) -> None:
     """Raise RefusedError if a disk would be smaller than its image. QEMU would cut off the rest."""
     for image in images:
         if image.path in {disk.backing, disk.copy_of} and disk.size < image.capacity:
             raise RefusedError(f"{vm}: its root disk has {disk.size}, and its image has {image.capacity}. Increase 'disk'.")
 
 
-def _path(node: Node, disk: volumes.VolumeSpec) -> str:
-    return f"{settings_of(node.host, HypervisorSettings).pools[disk.pool].folder}/{disk.volume_name}"
+def _path(node: Node, disk: VolumeSpec) -> str:
+    pool = settings_of(node.host, HypervisorSettings).pools[disk.pool]
+    return f"{pool.folder}/{disk.volume_name}"
 
 
 def _summary(spec: DomainSpec) -> str:
     sizes = spec.sizes
-    lines = [f"VM {spec.name}: {sizes.cpus} CPUs, {sizes.memory} of memory, {'KVM' if spec.kvm else 'emulated'}"]
-    lines += [f"disk {each.serial}: {each.source}" for each in spec.disks]
+    accelerator = "KVM" if spec.kvm else "emulated"
+    lines = [f"VM {spec.name}: {sizes.cpus} CPUs, {sizes.memory} of memory, {accelerator}"]
+    lines += [f"disk {disk.serial}: {disk.source}" for disk in spec.disks]
     lines += [f"NIC on {network}: {mac_of(spec.name, network)}" for network in spec.nics]
     return "".join(f"+{line}\n" for line in lines)
 
@@ -261,12 +320,19 @@ def _has_kvm(node: Node, accelerator: str, image: ImageFiles) -> bool:
     """
     if accelerator != "auto":
         return accelerator == "kvm"
-    kernel = image.kernel or f"/boot/vmlinuz-{node.read('uname', '-r', ignore_pending=True).text}"
+    kernel = image.kernel
+    if not kernel:
+        release = node.read("uname", "-r", ignore_pending=True).text
+        kernel = f"/boot/vmlinuz-{release}"
+
+    def read_emulator(link: virConnect) -> str:
+        return emulator_of(link.getCapabilities())
 
     def probe() -> bool:
-        program = LibvirtClient(node).read("its QEMU", lambda link: emulator_of(link.getCapabilities()), ignore_pending=True)
+        program = LibvirtClient(node).read("its QEMU", read_emulator, ignore_pending=True)
         script = sh(KVM_PROBE, kernel, program, label="boot a kernel with KVM")
-        return "Kernel panic" in node.read(script, exit_codes=None, ignore_pending=True, timeout=_KVM_TIMEOUT).stdout
+        output = node.read(script, exit_codes=None, ignore_pending=True, timeout=_KVM_TIMEOUT)
+        return "Kernel panic" in output.stdout
 
     return node.cached(f"hypervisor.kvm {kernel}", probe)
 
@@ -282,16 +348,20 @@ def _update_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
     domain = state.domains[host.name]
     if key := host_key_of(domain.config):
         hostkeys.add_known_host(node, host, key)
-    disks = [
-        hotplug.DesiredDisk(serial, disk, state.volumes.get(disk.pool, {}).get(disk.volume_name), _path(node, disk))
-        for serial, disk in desired_disks(host, vm, node.host).items()
-    ]
+    disks = []
+    for serial, spec in desired_disks(host, vm, node.host).items():
+        volume = state.find_volume(spec)
+        disks.append(hotplug.DesiredDisk(serial, spec, volume, _path(node, spec)))
     for disk in disks:
         hotplug.enlarge_disk(node, domain, disk)
     sizes = sizes_of(host, vm)
     _, lines = resize_xml(domain.config, sizes, vm.console)
     if lines:
-        when = " (from its next start)" if domain.running else hotplug.AFTER_SAVED if domain.saved else ""
+        when = ""
+        if domain.running:
+            when = " (from its next start)"
+        elif domain.saved:
+            when = hotplug.AFTER_SAVED
         diff = "\n".join([f"--- {host.name}", f"+++ {host.name}", *lines, ""])
         virt.change(f"change the definition of {host.name}{when}", _resize(host.name, sizes, vm.console), diff=diff)
     for network in vm.networks:
@@ -306,6 +376,8 @@ def _resize(name: str, sizes: capacity.Sizes, console: str) -> Callable[[virConn
 
         # Only a connection that may change something returns the password of a console.
         flags = libvirt.VIR_DOMAIN_XML_INACTIVE | libvirt.VIR_DOMAIN_XML_SECURE
-        link.defineXML(resize_xml(link.lookupByName(name).XMLDesc(flags), sizes, console)[0])
+        current = link.lookupByName(name).XMLDesc(flags)
+        resized, _ = resize_xml(current, sizes, console)
+        link.defineXML(resized)
 
     return resize
