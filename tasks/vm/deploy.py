@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Selector, Stage, bind, role, settings_of
+from nornir_stack import Node, Run, Selector, bind, chain, role, settings_of
 from nornir_stack.tasks.storage.lvm import volume_groups
 from nornir_stack.tasks.storage.nfs import nfs_exports
 from nornir_stack.tasks.system.ssh_check import ssh_check
@@ -14,7 +13,7 @@ from nornir_stack.tasks.vm.guest_nics import configure_new_nics
 from nornir_stack.tasks.vm.images import image
 from nornir_stack.tasks.vm.install import libvirt
 from nornir_stack.tasks.vm.lifecycle import status
-from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains, misplaced_vms
+from nornir_stack.tasks.vm.migration.location import list_domains, misplaced_vms
 from nornir_stack.tasks.vm.networks import networks
 from nornir_stack.tasks.vm.ovs_bridges import ovs_bridges
 from nornir_stack.tasks.vm.pools import pools
@@ -31,7 +30,8 @@ if TYPE_CHECKING:
 HYPERVISORS, VMS = role("hypervisor"), role("vm")
 
 
-def deploy(*, restart: Sequence[str] = (), timeout: float = 600.0) -> Chain:
+@chain("vm.deploy", hosts=HYPERVISORS)
+def deploy(run: Run, *, restart: Sequence[str] = (), timeout: float = 600.0) -> None:
     """Create the declared networks, pools, images and VMs, and what belongs inside the VMs.
 
     A hypervisor without libvirt gets it first. Existing VMs are adopted. A second run changes nothing.
@@ -40,20 +40,17 @@ def deploy(*, restart: Sequence[str] = (), timeout: float = 600.0) -> Chain:
         restart: Networks that may restart while VMs use them. These VMs lose their connection for a moment.
         timeout: Seconds for new VMs to answer by SSH.
     """
-    answer = ssh_check(VMS, timeout=timeout)
-    return Chain(
-        "vm.deploy",
-        Stage("hypervisors", [libvirt, bind(networks, restart=restart), pools, create_images], HYPERVISORS),
-        Plan("vms", list_domains, partial(plan_vms, after=answer), HYPERVISORS),
-        Plan("guests", status, plan_guests, HYPERVISORS),
-    )
+    run.stage("hypervisors", [libvirt, bind(networks, restart=restart), pools, create_images], HYPERVISORS)
+    run.refuse(misplaced_vms(run.read(list_domains, HYPERVISORS, name="vms")))
+    run.stage("create", [create], HYPERVISORS, after=ssh_check(VMS, timeout=timeout))
 
-
-def plan_vms(survey: Survey[HostDomains], *, after: Check[str]) -> Chain:
-    """Plan the creation of VMs. Raises RefusedError if a VM is on another hypervisor than declared."""
-    if problems := misplaced_vms(survey):
-        raise RefusedError("\n".join(problems))
-    return Chain("create", Stage("create", [create], HYPERVISORS, after=after))
+    # In a dry run, new VMs do not run yet.
+    running = _running_vms(run.read(status, HYPERVISORS, name="guests"))
+    run.explain([f"running VMs: {', '.join(sorted(running)) or 'none'}"])
+    guests = VMS & Selector("running", lambda host: host.name in running)
+    run.stage("nics", [configure_new_nics], guests)
+    run.stage("storage", [volume_groups, nfs_exports], role("storage") & guests)
+    run.stage("network", [ovs_bridges], role("network") & guests)
 
 
 def create_images(task: Task) -> Result[tuple[str, ...]]:
@@ -63,14 +60,8 @@ def create_images(task: Task) -> Result[tuple[str, ...]]:
     return node.result(tuple(each.disk for each in found if each))
 
 
-def plan_guests(survey: Survey[Mapping[str, DomainState]]) -> Chain:
-    """Plan the changes inside running VMs. In a dry run, new VMs do not run yet."""
-    running = frozenset(name for domains in survey.values() for name, domain in domains.items() if domain.running)
-    guests = VMS & Selector("running", lambda host: host.name in running)
-    return Chain(
-        "guests",
-        Stage("nics", [configure_new_nics], guests),
-        Stage("storage", [volume_groups, nfs_exports], role("storage") & guests),
-        Stage("network", [ovs_bridges], role("network") & guests),
-        reasons=[f"running VMs: {', '.join(sorted(running)) or 'none'}"],
-    )
+def _running_vms(survey: Survey[Mapping[str, DomainState]]) -> set[str]:
+    running: set[str] = set()
+    for domains in survey.values():
+        running |= {name for name, domain in domains.items() if domain.running}
+    return running

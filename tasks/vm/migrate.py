@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, LibvirtClient, Node, Plan, RefusedError, Stage, bind, hosts, role
+from nornir_stack import LibvirtClient, Node, RefusedError, Run, bind, chain, hosts, role
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths
 from nornir_stack.tasks.vm.lifecycle import (
@@ -18,7 +17,7 @@ from nornir_stack.tasks.vm.lifecycle import (
     stop,
 )
 from nornir_stack.tasks.vm.migration.copy import import_vm, start_on_target
-from nornir_stack.tasks.vm.migration.live import plan_live
+from nornir_stack.tasks.vm.migration.live import move_running_vm
 from nornir_stack.tasks.vm.migration.location import list_domains, locate
 from nornir_stack.tasks.vm.migration.manifest import ALREADY_THERE, checksum_files
 from nornir_stack.tasks.vm.migration.preflight import preflight_source, preflight_target
@@ -29,15 +28,13 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.vm.migration.location import HostDomains
-    from nornir_stack.tasks.vm.migration.manifest import Manifest
-    from nornir_stack.tasks.vm.migration.preflight import VmFiles
+    from nornir_stack import Result
 
 HYPERVISORS = role("hypervisor")
 
 
-def migrate(*, vm: str, live: bool = False, timeout: float = 600.0, confirm: str = "") -> Chain:
+@chain("vm.migrate", hosts=HYPERVISORS)
+def migrate(run: Run, *, vm: str, live: bool = False, timeout: float = 600.0, confirm: str = "") -> None:
     """Migrate a VM with its disks to the hypervisor that the inventory declares now. Its addresses stay.
 
     Both hypervisors are checked first. Then the VM is shut down, copied, started, and must answer by SSH. The old VM stays on
@@ -50,45 +47,70 @@ def migrate(*, vm: str, live: bool = False, timeout: float = 600.0, confirm: str
         confirm: The token that the last run printed. It deletes the old VM with its disks.
     """
     if live:
-        return Chain("vm.migrate", Plan("live", list_domains, partial(plan_live, vm=vm, timeout=timeout), HYPERVISORS))
-    copy = partial(plan_copy, vm=vm, timeout=timeout)
-    cleanup = partial(plan_cleanup, vm=vm, timeout=timeout, confirm=confirm)
-    return Chain(
-        "vm.migrate",
-        Plan("preflight", list_domains, partial(plan_preflight, vm=vm, timeout=timeout), HYPERVISORS),
-        Plan("copy", bind(checksum_files, vm=vm), copy, HYPERVISORS),
-        Plan("cleanup", list_domains, cleanup, HYPERVISORS),
-    )
+        hypervisors = run.read(list_domains, HYPERVISORS, name="live")
+        move_running_vm(run, hypervisors, vm=vm, timeout=timeout)
+        return
+    # Each part reads the hypervisors again, so an interrupted run continues.
+    _stop_old_vm(run, vm=vm, timeout=timeout)
+    _copy_vm(run, vm=vm, timeout=timeout)
+    _delete_old_vm(run, vm=vm, timeout=timeout, confirm=confirm)
 
 
-def plan_preflight(survey: Survey[HostDomains], *, vm: str, timeout: float) -> Chain:
-    """Plan the checks and the shutdown, unless the VM runs on its declared hypervisor."""
-    target, source = locate(survey, vm)
-    if vm in survey[target].domains and (not source or survey[target].domains[vm].running):
-        return Chain("nothing", reasons=[f"{vm} is on {target}."])
+def _stop_old_vm(run: Run, *, vm: str, timeout: float) -> None:
+    """Check both hypervisors and shut the VM down, unless it runs on its declared hypervisor."""
+    hypervisors = run.read(list_domains, HYPERVISORS, name="preflight")
+    target, source = locate(hypervisors, vm)
+    is_on_target = vm in hypervisors[target].domains
+    if is_on_target and (not source or hypervisors[target].domains[vm].running):
+        run.explain([f"{vm} is on {target}."])
+        return
     if not source:
         raise RefusedError(f"No hypervisor has {vm}. Create it with vm.deploy.", run="vm.deploy")
-    if vm in survey[target].domains and survey[source].domains[vm].running:
+    if is_on_target and hypervisors[source].domains[vm].running:
         raise RefusedError(
             f"{vm} runs on {source}, and {target} has an outdated one that is off. Delete it there: vm.delete vm={vm}"
         )
-    shutdown = partial(plan_shutdown, vm=vm, target=target, timeout=timeout)
-    return Chain(
-        "preflight",
-        Plan("source", bind(preflight_source, vm=vm), shutdown, hosts(source)),
-        reasons=[f"{vm} migrates from {source} to {target}."],
-    )
+    run.explain([f"{vm} migrates from {source} to {target}."])
+
+    files = run.read(bind(preflight_source, vm=vm), hosts(source), name="source")
+    files.require_all()
+    run.stage("target", [bind(preflight_target, vm=vm, files=files[source])], hosts(target))
+    run.stage("stop", [bind(shut_down_for_migration, vm=vm, timeout=timeout)], hosts(source))
 
 
-def plan_shutdown(survey: Survey[VmFiles], *, vm: str, target: str, timeout: float) -> Chain:
-    """Plan the check of the new hypervisor, then the shutdown."""
-    survey.require_all()
-    ((source, files),) = survey.items()
-    return Chain(
-        "shutdown",
-        Stage("target", [bind(preflight_target, vm=vm, files=files)], hosts(target)),
-        Stage("stop", [bind(shut_down_for_migration, vm=vm, timeout=timeout)], hosts(source)),
-    )
+def _copy_vm(run: Run, *, vm: str, timeout: float) -> None:
+    """Copy the VM and start it on the new hypervisor, then wait until it answers by SSH."""
+    manifests = run.read(bind(checksum_files, vm=vm), HYPERVISORS, name="checksums")
+    manifests.require_all()
+    sources = [host for host, manifest in manifests.items() if manifest is not None]
+    if not sources or ALREADY_THERE in manifests.values():
+        return
+    source = sources[0]
+    others = hosts(*[host for host in manifests if host not in sources])
+    run.stage("copy", [bind(import_vm, vm=vm, source=source, manifest=manifests[source])], others)
+    run.stage("start", [bind(start_on_target, vm=vm, source=source)], others, after=ssh_check(hosts(vm), timeout=timeout))
+
+
+def _delete_old_vm(run: Run, *, vm: str, timeout: float, confirm: str) -> None:
+    """Delete the old VM if that is confirmed, and the new one answers by SSH. Without `confirm`, show the token."""
+    hypervisors = run.read(list_domains, HYPERVISORS, name="cleanup")
+    target, source = locate(hypervisors, vm)
+    if not source:
+        run.explain([f"Only {target} has {vm}."])
+        return
+    question = f"{source}: this deletes the old {vm} and all data on its disks:"
+    disks = disk_paths(hypervisors[source].domains[vm].config)
+    if not confirm:
+        token = confirmation_token([question, *disks])
+        kept = f"{source} keeps the old {vm}, switched off, with its disks ({', '.join(disks) or 'none'})."
+        run.explain([f"{kept} To delete it, repeat the command with confirm={token}"])
+        return
+    new_vm = hypervisors[target].domains.get(vm)
+    if new_vm is None or not new_vm.running:
+        raise RefusedError(f"{vm} does not run on {target}. The old one was not deleted.")
+    require_confirmation(confirm, question, disks)
+    new_vm_answers = ssh_check(hosts(vm), timeout=timeout)
+    run.stage("delete", [bind(delete_old, vm=vm, confirmed=disks)], hosts(source), before=new_vm_answers)
 
 
 def shut_down_for_migration(task: Task, *, vm: str, timeout: float) -> Result[None]:
@@ -99,40 +121,6 @@ def shut_down_for_migration(task: Task, *, vm: str, timeout: float) -> Result[No
     if domain.autostart:
         set_autostart(LibvirtClient(node), vm, autostart=False)
     return node.result()
-
-
-def plan_copy(survey: Survey[Manifest | None], *, vm: str, timeout: float) -> Chain:
-    """Plan the copy and the start on the new hypervisor, then wait until the VM answers by SSH."""
-    survey.require_all()
-    sources = [host for host, manifest in survey.items() if manifest is not None]
-    if not sources or ALREADY_THERE in survey.values():
-        return Chain("nothing")
-    source = sources[0]
-    others = hosts(*[host for host in survey if host not in sources])
-    answer = ssh_check(hosts(vm), timeout=timeout)
-    return Chain(
-        "copy",
-        Stage("copy", [bind(import_vm, vm=vm, source=source, manifest=survey[source])], others),
-        Stage("start", [bind(start_on_target, vm=vm, source=source)], others, after=answer),
-    )
-
-
-def plan_cleanup(survey: Survey[HostDomains], *, vm: str, timeout: float, confirm: str) -> Chain:
-    """Plan the deletion of the old VM if it is confirmed, and the new one answers by SSH. Otherwise print the token."""
-    target, source = locate(survey, vm)
-    if not source:
-        return Chain("nothing", reasons=[f"Only {target} has {vm}."])
-    question = f"{source}: this deletes the old {vm} and all data on its disks:"
-    disks = disk_paths(survey[source].domains[vm].config)
-    if not confirm:
-        token = confirmation_token([question, *disks])
-        kept = f"{source} keeps the old {vm}, switched off, with its disks ({', '.join(disks) or 'none'})."
-        return Chain("nothing", reasons=[f"{kept} To delete it, repeat the command with confirm={token}"])
-    if not (vm in survey[target].domains and survey[target].domains[vm].running):
-        raise RefusedError(f"{vm} does not run on {target}. The old one was not deleted.")
-    require_confirmation(confirm, question, disks)
-    answer = ssh_check(hosts(vm), timeout=timeout)
-    return Chain("delete", Stage("delete", [bind(delete_old, vm=vm, confirmed=disks)], hosts(source), before=answer))
 
 
 def delete_old(task: Task, *, vm: str, confirmed: Sequence[str]) -> Result[tuple[str, ...]]:

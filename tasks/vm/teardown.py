@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, LibvirtClient, Node, Plan, RefusedError, Stage, bind, hosts, role, settings_of
+from nornir_stack import LibvirtClient, Node, RefusedError, Run, bind, chain, hosts, role, settings_of
 from nornir_stack.tasks.vm.libvirt_xml.domain import check_not_nova, host_key_of, macs_of, pools_of
 from nornir_stack.tasks.vm.lifecycle import check_disks_not_open, delete_domain, exclusive_disks, extra_state, read_domains
 from nornir_stack.tasks.vm.networks import check_management_path, guests_on, list_bridge_ports, vms_of
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
     from libvirt import virConnect
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Survey
+    from nornir_stack import Result
     from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 
 HYPERVISORS = role("hypervisor")
@@ -50,7 +49,8 @@ class ManagedResources:
         return lines + [f"{host}: pool {name} (other files, and logical volumes, stay)" for name in self.pools]
 
 
-def teardown(*, confirm: str = "") -> Chain:
+@chain("vm.teardown", hosts=HYPERVISORS)
+def teardown(run: Run, *, confirm: str = "") -> None:
     """Delete the declared VMs with their disks, then the declared networks and pools.
 
     Image files stay. So does everything that the inventory does not declare, also instances of Nova.
@@ -58,7 +58,21 @@ def teardown(*, confirm: str = "") -> Chain:
     Args:
         confirm: The token that the refusal shows.
     """
-    return Chain("vm.teardown", Plan("find", find_managed, partial(plan_teardown, confirm=confirm), HYPERVISORS))
+    survey = run.read(find_managed, HYPERVISORS, name="find")
+    survey.require_all()
+    managed = {host: resources for host, resources in survey.items() if resources}
+    if not managed:
+        run.explain(["Nothing of the inventory exists on the hypervisors."])
+        return
+    run.refuse(network_blockers(managed))
+
+    lines = []
+    for host, resources in managed.items():
+        lines += resources.lines(host)
+    require_confirmation(confirm, "This deletes:", lines)
+    run.explain(lines)
+    for host, resources in managed.items():
+        run.stage(host, [bind(tear_down, expected=resources)], hosts(host))
 
 
 def find_managed(task: Task) -> Result[ManagedResources]:
@@ -105,29 +119,16 @@ def find_managed(task: Task) -> Result[ManagedResources]:
     return node.result(replace(found, vms={name: tuple(exclusive_disks(node, domains[name], domains)) for name in found.vms}))
 
 
-def plan_teardown(survey: Survey[ManagedResources], *, confirm: str) -> Chain:
-    """Plan the deletion.
-
-    Raises:
-        RefusedError: Without the right token, if a hypervisor is unreachable, or if a VM that stays uses a network.
-    """
-    survey.require_all()
-    found = {host: each for host, each in survey.items() if each}
-    if not found:
-        return Chain("nothing", reasons=["Nothing of the inventory exists on the hypervisors."])
-    for host, each in found.items():
-        for network, guests in each.networks.items():
-            if others := [name for name in guests if name not in each.vms]:
-                raise RefusedError(
+def network_blockers(managed: Mapping[str, ManagedResources]) -> list[str]:
+    """Name the VMs that stay, and could not start without a network that is deleted."""
+    blockers = []
+    for host, resources in managed.items():
+        for network, guests in resources.networks.items():
+            if others := [name for name in guests if name not in resources.vms]:
+                blockers.append(
                     f"{host}: {', '.join(others)} is not declared, and has a NIC on {network}. Detach that NIC first."
                 )
-    lines = [line for host, each in found.items() for line in each.lines(host)]
-    require_confirmation(confirm, "This deletes:", lines)
-    return Chain(
-        "delete",
-        *(Stage(host, [bind(tear_down, expected=each)], hosts(host)) for host, each in found.items()),
-        reasons=lines,
-    )
+    return blockers
 
 
 def tear_down(task: Task, *, expected: ManagedResources) -> Result[None]:

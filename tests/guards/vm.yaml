@@ -68,8 +68,7 @@ dangerous:
     danger: Shuts down a VM, and deletes it on its old hypervisor.
     tests: [tests/unit/vm/test_migrate_guards.py]
     survivors:
-      "plan_shutdown: no call: survey.require_all()": The survey has one host. Without its answer the next line fails, before any change.
-      "plan_copy: no filter: host not in sources": import_vm and start_on_target do nothing on a hypervisor for which the VM is not declared.
+      "_stop_old_vm: no call: files.require_all()": The survey has one host. Without its answer the next line fails, before any change.
   tasks/vm/migration/copy.py:
     danger: Writes, rebases and deletes copies of disks, and starts a VM that another hypervisor has too.
     tests: [tests/unit/vm/test_migrate_guards.py]
@@ -77,7 +76,7 @@ dangerous:
     danger: Moves a running VM without libvirt's own check of the storage.
     tests: [tests/unit/vm/test_migrate_guards.py]
     survivors:
-      "plan_migration: no call: survey.require_all()": The survey has one host. Without its answer the next line fails, before any change.
+      "move_running_vm: no call: files.require_all()": The survey has one host. Without its answer the next line fails, before any change.
   tasks/vm/migration/location.py:
     danger: Decides which of two VMs is the old one.
     tests: [tests/unit/vm/test_migrate_guards.py]

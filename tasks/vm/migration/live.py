@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, LibvirtClient, Node, Plan, RefusedError, Stage, bind, hosts, sh
+from nornir_stack import LibvirtClient, Node, RefusedError, bind, hosts, sh
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import backing_chain, boot_files, disk_paths, host_key_of
 from nornir_stack.tasks.vm.lifecycle import DISK_LOCKS, check_not_paused, get_domain, read_domains
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Survey
+    from nornir_stack import Result, Run, Survey
     from nornir_stack.tasks.vm.migration.location import HostDomains
 
 
@@ -38,28 +37,29 @@ class SharedFiles:
     read_only: Mapping[str, str]
 
 
-def plan_live(survey: Survey[HostDomains], *, vm: str, timeout: float) -> Chain:
-    """Plan the live migration of a VM to its declared hypervisor. Raises RefusedError if the VM does not run."""
-    target, source = locate(survey, vm)
-    if vm in survey[target].domains:
-        if source and survey[source].domains[vm].running:
+def move_running_vm(run: Run, hypervisors: Survey[HostDomains], *, vm: str, timeout: float) -> None:
+    """Migrate a VM to its declared hypervisor, and wait until it answers by SSH. Refuse if the VM does not run."""
+    target, source = locate(hypervisors, vm)
+    if vm in hypervisors[target].domains:
+        if source and hypervisors[source].domains[vm].running:
             raise RefusedError(
                 f"{vm} runs on {source}, and {target} has an outdated one that is off. Delete that one: vm.delete"
             )
-        return Chain(
-            "finish", Stage("finish", [bind(finish_migration, vm=vm)], hosts(target)), reasons=[f"{vm} is on {target}."]
-        )
+        run.explain([f"{vm} is on {target}."])
+        run.stage("finish", [bind(finish_migration, vm=vm)], hosts(target))
+        return
     if not source:
         raise RefusedError(f"No hypervisor has {vm}. Create it with vm.deploy.", run="vm.deploy")
-    if not survey[source].domains[vm].running:
+    domain = hypervisors[source].domains[vm]
+    if not domain.running:
         raise RefusedError(f"{vm} is off on {source}. Migrate it without live=")
-    check_not_paused(survey[source].domains[vm])
-    migration = partial(plan_migration, vm=vm, target=target, timeout=timeout)
-    return Chain(
-        "live",
-        Plan("files", bind(read_shared_files, vm=vm), migration, hosts(source)),
-        reasons=[f"{vm} migrates from {source} to {target}."],
-    )
+    check_not_paused(domain)
+    run.explain([f"{vm} migrates from {source} to {target}."])
+
+    files = run.read(bind(read_shared_files, vm=vm), hosts(source), name="files")
+    files.require_all()
+    migration = bind(migrate_live, vm=vm, source=source, files=files[source])
+    run.stage("migrate", [migration], hosts(target), after=ssh_check(hosts(vm), timeout=timeout))
 
 
 def read_shared_files(task: Task, *, vm: str) -> Result[SharedFiles]:
@@ -72,14 +72,6 @@ def read_shared_files(task: Task, *, vm: str) -> Result[SharedFiles]:
     paths = [*dict.fromkeys([*written, *others])]
     stamps = dict(zip(paths, node.read("stat", "-L", "-c", STAMP_FORMAT, "--", *paths).lines, strict=True))
     return node.result(SharedFiles(config, {path: stamps[path] for path in written}, {path: stamps[path] for path in others}))
-
-
-def plan_migration(survey: Survey[SharedFiles], *, vm: str, target: str, timeout: float) -> Chain:
-    """Plan the migration, and wait until the VM answers by SSH."""
-    survey.require_all()
-    ((source, files),) = survey.items()
-    migration = bind(migrate_live, vm=vm, source=source, files=files)
-    return Chain("migrate", Stage("migrate", [migration], hosts(target), after=ssh_check(hosts(vm), timeout=timeout)))
 
 
 def migrate_live(task: Task, *, vm: str, source: str, files: SharedFiles) -> Result[None]:

@@ -57,6 +57,23 @@ def test_vm_is_stopped_copied_and_started_and_the_old_one_stays(site: Site, hv1:
     assert hv1.files == hv2.files == {ROOT_DISK: _OLD_DATA}
 
 
+def test_both_hypervisors_are_checked_before_the_shutdown(site: Site, hv2: Hypervisor) -> None:
+    """First the files of the VM are read, then the new hypervisor is checked. Only then the VM stops."""
+    hv2.add_vm()
+    report = site.run(migration())
+    steps = {stage.name: [host.host for host in stage.hosts] for stage in report.stages}
+    assert list(steps) == ["preflight", "source", "target", "stop", "checksums", "copy", "start", "cleanup"]
+    assert (steps["source"], steps["target"], steps["stop"]) == (["hv2"], ["hv1"], ["hv2"])
+
+
+def test_migrated_vm_is_left_alone(site: Site, hv1: Hypervisor, hv2: Hypervisor) -> None:
+    """It runs on its declared hypervisor. The old one stays without a confirmation."""
+    hv1.add_vm()
+    hv2.add_vm(state="off")
+    assert site.run(migration()).stage("preflight").decided == ("vm1 is on hv1.",)
+    assert site.changes == []
+
+
 def test_token_deletes_exactly_the_old_vm(site: Site, hv1: Hypervisor, hv2: Hypervisor) -> None:
     """Its image stays, and so does a disk that another VM has too. A further run has nothing to do."""
     hv2.add_volume(IMAGE)
@@ -65,7 +82,9 @@ def test_token_deletes_exactly_the_old_vm(site: Site, hv1: Hypervisor, hv2: Hype
     hv2.add_vm("web", disk("data", DATA_DISK), state="off")
     hv2.add_volume(ROOT_DISK, backing=IMAGE)
     token = run_until_token(site)
-    assert "this deletes the old vm1" in site.refusal(migration(confirm="other"))
+    refusal = site.refusal(migration(confirm="other"))
+    assert "this deletes the old vm1" in refusal
+    assert f"confirm={token}" in refusal
     for _ in range(2):
         assert reasons(site.run(migration(confirm=token))) == ""
     assert site.changes == ["hv2: delete vm1 with 1 disks"]

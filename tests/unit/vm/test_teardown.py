@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from importlib import import_module
 from unittest.mock import Mock
@@ -10,23 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
-from nornir_stack.tasks.vm.teardown import ManagedResources, _remove_pool, plan_teardown
+from nornir_stack.tasks.vm.teardown import ManagedResources, _remove_pool, network_blockers
 
 teardown = import_module("nornir_stack.tasks.vm.teardown")
-
-
-def test_teardown_needs_the_token_of_everything_shown() -> None:
-    """The refusal lists VMs, disks and networks. With other disks, the token is another."""
-    found = ManagedResources({"vm1": ("/pool/vm1-root.qcow2",)}, {"control": ("vm1",)}, ("default",))
-    with pytest.raises(RefusedError, match=r"(?s)VM vm1 with /pool/vm1-root\.qcow2.*network control") as refusal:
-        plan_teardown(Survey({"hv1": found}), confirm="")
-    token = re.findall(r"confirm=(\w+)", str(refusal.value))[0]
-    assert [part.name for part in plan_teardown(Survey({"hv1": found}), confirm=token).parts] == ["hv1"]
-    with pytest.raises(RefusedError, match="more"):
-        plan_teardown(Survey({"hv1": ManagedResources({"vm1": ("/pool/more",)}, {}, ())}), confirm=token)
-    with pytest.raises(RefusedError, match="snapshot before"):
-        plan_teardown(Survey({"hv1": replace(found, states={"vm1": ("snapshot before",)})}), confirm=token)
 
 
 def test_teardown_refuses_disks_that_were_attached_after_the_confirmation(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -42,8 +27,7 @@ def test_teardown_refuses_disks_that_were_attached_after_the_confirmation(monkey
 def test_teardown_refuses_networks_of_other_vms() -> None:
     """A VM that stays could not start without its network."""
     found = ManagedResources({}, {"control": ("other",)}, ())
-    with pytest.raises(RefusedError, match="other is not declared, and has a NIC on control"):
-        plan_teardown(Survey({"hv1": found}), confirm="")
+    assert network_blockers({"hv1": found}) == ["hv1: other is not declared, and has a NIC on control. Detach that NIC first."]
 
 
 def test_logical_pool_with_volumes_stays() -> None:

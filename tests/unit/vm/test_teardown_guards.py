@@ -41,6 +41,15 @@ def test_only_what_the_inventory_declares_is_deleted(site: Site, hv1: Hypervisor
     assert site.changes == []
 
 
+def test_refusal_shows_everything_that_the_token_confirms(site: Site, hv1: Hypervisor) -> None:
+    """It lists VMs, disks and networks. After a new snapshot, the token is another."""
+    hv1.add_vm()
+    refusal = site.refusal(teardown())
+    assert f"hv1: VM vm1 with {ROOT_DISK}\n  hv1: network control" in refusal
+    hv1.vm().snapshotCreateXML("<domainsnapshot><name>before</name></domainsnapshot>")
+    assert "snapshot before" in site.refusal(teardown(confirm=token_in(refusal)))
+
+
 def test_volume_group_with_volumes_stays_active(site: Site, hv1: Hypervisor) -> None:
     """libvirt would deactivate all its volumes, also those of the hypervisor itself."""
     declare(site, "hv1", networks={}, images={}, pools={"vg": {"volume_group": "vg"}})

@@ -2,29 +2,9 @@
 
 from __future__ import annotations
 
-import pytest
 from nornir.core.inventory import Host
 
-from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
-from nornir_stack.tasks.vm.migration.live import SharedFiles, file_problems, migration_uri, plan_live
-from tests.unit.vm.migration.examples import ARRIVED, DECLARED, NOTHING, OFF, OFF_ON_TARGET, OLD, PAUSED
-
-
-def test_live_migration_needs_a_running_vm() -> None:
-    """A VM that is off, paused, outdated or missing is refused. A migrated one gets its last settings."""
-    (part,) = plan_live(Survey({"hv1": OLD, "hv2": DECLARED}), vm="vm1", timeout=60).parts
-    assert (part.name, str(part.hosts)) == ("files", "hv1")  # type: ignore[union-attr]
-    (rest,) = plan_live(Survey({"hv1": NOTHING, "hv2": ARRIVED}), vm="vm1", timeout=60).parts
-    assert (rest.name, str(rest.hosts)) == ("finish", "hv2")  # type: ignore[union-attr]
-    for source, target, text in (
-        (OLD, OFF_ON_TARGET, "hv2 has an outdated one"),
-        (OFF, DECLARED, "is off on hv1. Migrate it without live="),
-        (PAUSED, DECLARED, "vm1 is paused"),
-        (NOTHING, DECLARED, "No hypervisor has vm1"),
-    ):
-        with pytest.raises(RefusedError, match=text):
-            plan_live(Survey({"hv1": source, "hv2": target}), vm="vm1", timeout=60)
+from nornir_stack.tasks.vm.migration.live import SharedFiles, file_problems, migration_uri
 
 
 def test_both_hypervisors_must_have_the_same_files() -> None:
