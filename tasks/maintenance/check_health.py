@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, bind, hosts, settings_of, shell_hosts
+from nornir_stack import Node, RefusedError, Run, bind, chain, hosts, settings_of, shell_hosts
 from nornir_stack.tasks.galera.vendors import DB, PRODUCTS
 from nornir_stack.tasks.maintenance.archives.status import expected_backups
 from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sample, read_health
@@ -36,7 +35,8 @@ class HostHealth:
     in_cluster: bool = False  # a Galera member
 
 
-def check_health(*, lost: Sequence[str] = (), textfile: str = "") -> Chain:
+@chain("maintenance.check_health", hosts=shell_hosts)
+def check_health(run: Run, *, lost: Sequence[str] = (), textfile: str = "") -> None:
     """Check the health of all hosts, and list their problems.
 
     Nothing is changed. The limits are in the inventory (`maintenance:`). This machine keeps a history of disks and logs, for
@@ -46,12 +46,18 @@ def check_health(*, lost: Sequence[str] = (), textfile: str = "") -> Chain:
         lost: Hosts that are known to be down.
         textfile: The folder of node_exporter's textfile collector on the hosts. Each host gets its metrics in maintenance.prom.
     """
-    parts: list[Stage | Plan[HostHealth]] = [
-        Plan("hosts", host_health, partial(summarize, lost=tuple(lost)), shell_hosts),
-    ]
+    remaining = shell_hosts - hosts(*lost)
     if textfile:
-        parts.append(Stage("metrics", [bind(write_metrics, folder=textfile)], shell_hosts - hosts(*lost), always=True))
-    return Chain("maintenance.check_health", *parts)
+        remaining.resolve(run.inventory)  # an unknown host in `lost` is a usage error
+    try:
+        survey = run.read(host_health, shell_hosts, name="hosts")
+        warnings = summarize(survey, lost=lost)
+        run.warn(warnings)
+        if not warnings:
+            run.explain([f"{len(survey)} hosts, no problems."])
+    finally:
+        if textfile:
+            run.stage("metrics", [bind(write_metrics, folder=textfile)], remaining, always=True)
 
 
 def host_health(task: Task) -> Result[HostHealth]:
@@ -65,8 +71,8 @@ def host_health(task: Task) -> Result[HostHealth]:
     return node.result(HostHealth(readings, find_problems(readings, care, history), in_cluster))
 
 
-def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> Chain:
-    """List the problems of all hosts as warnings.
+def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> list[str]:
+    """List the problems of all hosts, as the lines of a table.
 
     Raises:
         RefusedError: A problem is severe. The message has the whole list.
@@ -82,7 +88,7 @@ def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> Chain:
         first = f"Severe problems on {shorten_list(broken)}.{f' No severe problem on {shorten_list(fine)}.' if fine else ''}"
         remedy = next(filter(None, map(advised_chain, [*advice, *(text for *_, text in severe)])), "")
         raise RefusedError("\n".join([first, *lines, *advice]), run=remedy)
-    return Chain("healthy", warnings=lines, reasons=[] if lines else [f"{len(survey)} hosts, no problems."])
+    return lines
 
 
 def format_table(rows: Sequence[tuple[str, str, str, str]]) -> list[str]:

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping  # noqa: TC003  read at run time, with the dataclass
 from dataclasses import dataclass, field
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, MySqlClient, Node, Plan, RefusedError, Stage, UsageError, bind, hosts, role, sh
+from nornir_stack import MySqlClient, Node, RefusedError, Run, UsageError, bind, chain, hosts, role, sh
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
 from nornir_stack.tasks.openstack.cloud import CLOUD_DB
 from nornir_stack.tasks.openstack.services.registry import SERVICES
@@ -52,7 +51,8 @@ class DeletedRows:
         return sum(self.rows.get(service, {}).values())
 
 
-def purge(*, days: int = 90, services: Sequence[str] = (), rows: int = 1000, batches: int = 100) -> Chain:
+@chain("maintenance.purge", hosts=CLOUD_DB | CONTROLLER)
+def purge(run: Run, *, days: int = 90, services: Sequence[str] = (), rows: int = 1000, batches: int = 100) -> None:
     """Delete the rows that Nova, Cinder, Glance and Heat only marked as deleted.
 
     The services' own commands delete them, at most `rows` times `batches` rows in one run. The run warns about rows that remain.
@@ -69,13 +69,21 @@ def purge(*, days: int = 90, services: Sequence[str] = (), rows: int = 1000, bat
     for name in services:
         if name not in PURGES:
             raise UsageError(f"maintenance.purge: unknown service {name!r}{did_you_mean(name, PURGES)}")
-    decide = partial(plan_purge, services=tuple(services), days=days, rows=rows, batches=batches)
-    look = bind(count_deleted_rows, days=days)
-    return Chain(
-        "maintenance.purge",
-        Plan("count", look, decide, CLOUD_DB | CONTROLLER),
-        Plan("count again", look, partial(report_remaining, services=tuple(services)), CLOUD_DB | CONTROLLER),
-    )
+    wanted = services or list(PURGES)
+    count = bind(count_deleted_rows, days=days)
+
+    survey = run.read(count, CLOUD_DB | CONTROLLER, name="count")
+    deleted = find_counts(survey)
+    purge_hosts = choose_purge_hosts(survey, wanted)
+    reasons = [describe_rows(name, deleted) for name in purge_hosts]
+    run.explain(reasons or [f"There are no deleted rows from before {deleted.day}."])
+    for name, host in purge_hosts.items():
+        description = describe_rows(name, deleted)
+        task = bind(run_purge, service=name, day=deleted.day, days=days, rows=rows, batches=batches, description=description)
+        run.stage(name, [task], hosts(host))
+
+    remaining = find_counts(run.read(count, CLOUD_DB | CONTROLLER, name="count again"))
+    run.warn([f"Rows remain. {describe_rows(name, remaining)}" for name in wanted if remaining.total(name)])
 
 
 def count_deleted_rows(task: Task, *, days: int) -> Result[DeletedRows]:
@@ -120,37 +128,30 @@ def count_query(tables: Sequence[tuple[str, str]]) -> str:
     )
 
 
-def plan_purge(seen: Survey[DeletedRows], *, services: tuple[str, ...], days: int, rows: int, batches: int) -> Chain:
-    """Plan which services purge their rows, and on which host.
+def choose_purge_hosts(survey: Survey[DeletedRows], services: Sequence[str]) -> dict[str, str]:
+    """Return the services that have rows to purge, each with the host that runs its command.
 
     Raises:
         RefusedError: No host counted the rows, or no host has the command of a service.
     """
-    now = _find_counts(seen)
-    stages, reasons = [], []
-    for name in services or PURGES:
-        if not now.total(name):
+    deleted = find_counts(survey)
+    purge_hosts = {}
+    for name in services:
+        total = deleted.total(name)
+        if not total:
             continue
-        able = [host for host, one in seen.items() if PURGES[name].program in one.programs]
+        program = PURGES[name].program
+        able = [host for host, answer in survey.items() if program in answer.programs]
         if not able:
             raise RefusedError(
-                f"{name}: {now.total(name)} deleted rows remain, but no controller that answers has the command {PURGES[name].program}."
+                f"{name}: {total} deleted rows remain, but no controller that answers has the command {program}."
             )
-        reasons.append(describe_rows(name, now))
-        task = bind(run_purge, service=name, day=now.day, days=days, rows=rows, batches=batches, description=reasons[-1])
-        stages.append(Stage(name, [task], hosts(able[0])))
-    return Chain("purge", *stages, reasons=reasons or [f"There are no deleted rows from before {now.day}."])
+        purge_hosts[name] = able[0]
+    return purge_hosts
 
 
-def report_remaining(seen: Survey[DeletedRows], *, services: tuple[str, ...]) -> Chain:
-    """Warn about rows that remain."""
-    now = _find_counts(seen)
-    return Chain(
-        "left", warnings=[f"Rows remain. {describe_rows(name, now)}" for name in services or PURGES if now.total(name)]
-    )
-
-
-def _find_counts(seen: Survey[DeletedRows]) -> DeletedRows:
+def find_counts(seen: Survey[DeletedRows]) -> DeletedRows:
+    """Return the answer of the first host that counted the rows. Raise RefusedError if no host did."""
     for one in seen.values():
         if one.counted:
             return one

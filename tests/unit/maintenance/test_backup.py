@@ -7,13 +7,10 @@ import subprocess
 import tarfile
 from typing import TYPE_CHECKING
 
-import pytest
 from nornir.core.inventory import Defaults, Groups, Host, Hosts, Inventory
 
 from nornir_stack import validation as schema
-from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.secret import Secret
 from nornir_stack.tasks.maintenance.archives.run import STORE
 from nornir_stack.tasks.maintenance.archives.status import (
     CONTENT,
@@ -25,17 +22,14 @@ from nornir_stack.tasks.maintenance.archives.status import (
     parse_archive_status,
     tar_paths,
 )
-from nornir_stack.tasks.maintenance.backup import plan_backup, plan_transport, verify_archives
+from nornir_stack.tasks.maintenance.backup import archive_problems, backup_blockers, hosts_to_archive, storage_host_warnings
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from nornir_stack.chain import Chain
-
 NOW, TIME, DIGEST, OTHER = 1_796_000_000.0, "20261129T030000Z", "0123456789ab", "ba9876543210"
 ON = Archive(storage_host="keep1", keep=2)
-LINE = Secret(literal="a-tls-identity")
 
 
 def kept(node: str, number: int, digest: str = DIGEST, hours: float = 1, mode: str = "600") -> StoredArchive:
@@ -52,43 +46,6 @@ def keeper(*archives: StoredArchive) -> ArchiveStatus:
     return sight("", None, "keep1", *archives)
 
 
-def names(chain: Chain) -> list[str]:
-    return [part.name for part in chain.parts]
-
-
-def decided(**nodes: ArchiveStatus) -> Chain:
-    return plan_backup(Survey(nodes), tls_identity=LINE)
-
-
-def test_changed_host_is_archived() -> None:
-    """A host is archived if it has no archive, or if its newest one has another digest. Older archives do not count."""
-    assert names(decided(ctl=sight(), keep1=keeper())) == ["ctl", "verify"]
-    back = keeper(kept("ctl", 1), kept("ctl", 2, OTHER))
-    chain = decided(ctl=sight(), keep1=back)
-    assert names(chain) == ["ctl", "delete on keep1", "verify"]
-    assert chain.reasons == ("Hosts with changes: ctl (1 of 1).",)
-    assert [part.name for part in chain.parts[0].parts] == ["pack", "receive", "send", "store", "clean up"]  # type: ignore[union-attr]
-
-
-def test_host_that_stores_its_own_archives_sends_nothing() -> None:
-    """Such a host needs neither socat nor an open port."""
-    alone = sight(DIGEST, Archive(), "ctl")
-    chain = decided(ctl=alone)
-    assert [part.name for part in chain.parts[0].parts] == ["pack", "store"]  # type: ignore[union-attr]
-    assert names(plan_transport(Survey({"ctl": alone}))) == ["compare archives"]
-    assert names(plan_transport(Survey({"ctl": sight(), "keep1": keeper()}))) == [
-        "install socat",
-        "prepare keep1",
-        "compare archives",
-    ]
-
-
-def test_unchanged_host_is_confirmed_once_a_night() -> None:
-    """A second run in the same night changes nothing."""
-    assert names(decided(ctl=sight(), keep1=keeper(kept("ctl", 28)))) == []
-    assert names(decided(ctl=sight(), keep1=keeper(kept("ctl", 28, hours=24)))) == ["confirm on keep1"]
-
-
 def test_oldest_archives_are_deleted() -> None:
     """`keep` archives of each host stay, including the new one."""
     archives = [kept("ctl", 1), kept("ctl", 2), kept("net", 1), kept("ctl", 3)]
@@ -97,26 +54,27 @@ def test_oldest_archives_are_deleted() -> None:
     assert expired_archives(archives, {"net": 1}) == []
 
 
-def test_unreachable_host_is_a_warning() -> None:
-    """The others are archived. A skipped host gives no warning. An inventory without archives is refused."""
-    chain = plan_transport(
-        Survey({"ctl": sight()}, {"net": "unreachable: no route", "old": "skipped: disk"}, skipped=frozenset({"old"}))
-    )
-    assert chain.warnings == ("No answer from net: unreachable: no route",)
-    assert decided(ctl=sight()).warnings == ("ctl: no backup, because its storage host keep1 does not answer.",)
-    with pytest.raises(RefusedError, match="No host has 'maintenance: archive:'"):
-        plan_transport(Survey({"ctl": keeper()}))
+def test_host_without_its_storage_host_is_a_warning() -> None:
+    """The others are archived."""
+    survey = Survey({"ctl": sight(), "net": sight(DIGEST, ON, "net")})
+    assert storage_host_warnings(survey) == ["ctl: no backup, because its storage host keep1 does not answer."]
+    assert hosts_to_archive(survey) == {"net": ON}
+
+
+def test_inventory_without_archives_is_refused() -> None:
+    """A host that does not answer may have one."""
+    assert "No host has 'maintenance: archive:'" in backup_blockers(Survey({"ctl": keeper()}))[0]
+    assert backup_blockers(Survey({"ctl": keeper()}, {"net": "unreachable"})) == []
 
 
 def test_missing_archive_is_an_error() -> None:
     """A missing archive is an error, and so is an archive that other users can read."""
     name = kept("ctl", 28).path.rpartition("/")[2]
     wanted = {"ctl": ("keep1", name)}
-    assert verify_archives(Survey({"keep1": keeper(kept("ctl", 28))}), expected=wanted).parts == ()
-    with pytest.raises(RefusedError, match="ctl: its new archive is missing on keep1"):
-        verify_archives(Survey({"keep1": keeper()}), expected=wanted)
-    with pytest.raises(RefusedError, match="has the mode 644 instead of 600"):
-        verify_archives(Survey({"keep1": keeper(kept("ctl", 28, mode="644"))}), expected=wanted)
+    assert archive_problems(Survey({"keep1": keeper(kept("ctl", 28))}), wanted) == []
+    assert archive_problems(Survey({"keep1": keeper()}), wanted) == ["ctl: its new archive is missing on keep1."]
+    (problem,) = archive_problems(Survey({"keep1": keeper(kept("ctl", 28, mode="644"))}), wanted)
+    assert "has the mode 644 instead of 600" in problem
 
 
 def test_parse_archive_status() -> None:

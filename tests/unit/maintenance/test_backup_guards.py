@@ -97,6 +97,42 @@ def test_only_the_oldest_archive_is_deleted(archives: Archives) -> None:
     assert archives.deleted() == [("rm", "-f", "--", archive("ctl", 1))]
 
 
+def test_only_the_newest_archive_counts(archives: Archives) -> None:
+    """An older archive has the present digest of `ctl`. The transport is prepared before the digests are compared."""
+    del archives.files[archive("ctl", 1)]
+    archives.files[archive("ctl", 1, NEW_DIGEST)] = ""
+    report = archives.site.run(backup())
+    transfer = [f"ctl/{name}" for name in ("pack", "receive", "send", "store", "clean up")]
+    start = ["list archives", "install socat", "prepare keep", "compare archives"]
+    assert [stage.name for stage in report.stages] == [*start, *transfer, "delete on keep", "verify"]
+    assert report.stage("compare archives").decided == ("Hosts with changes: ctl (1 of 2).",)
+
+
+def test_host_that_stores_its_own_archives_sends_nothing(archives: Archives) -> None:
+    """It needs neither socat nor an open port. Without older archives, nothing is deleted."""
+    archives.site.nr.inventory.hosts["ctl"].data["maintenance"] = {"archive": {}}
+    report = archives.site.run(backup(), dry_run=True)
+    assert [stage.name for stage in report.stages] == ["list archives", "compare archives", "ctl/pack", "ctl/store", "verify"]
+
+
+def test_unreachable_host_is_a_warning(archives: Archives) -> None:
+    """The others are archived. A skipped host gives no warning."""
+    archives.site["ctl"].reachable = False
+    archives.digests["keep"] = NEW_DIGEST
+    (warning,) = archives.site.run(backup()).stage("list archives").warnings
+    assert warning.startswith("No answer from ctl: ")
+    assert archive("keep", TODAY, NEW_DIGEST) in archives.files
+    archives.site.nr.inventory.hosts["ctl"].data["skip"] = "a new disk"
+    assert archives.site.run(backup()).stage("list archives").warnings == ()
+
+
+def test_inventory_without_archives_is_refused(archives: Archives) -> None:
+    """A nightly job would succeed without a backup."""
+    for host in archives.site.nr.inventory.hosts.values():
+        host.data["maintenance"] = {}
+    assert "No host has 'maintenance: archive:'" in archives.site.refusal(backup())
+
+
 def test_scripts_empty_only_their_own_folders(archives: Archives) -> None:
     """Each of these scripts removes the folder in its first argument."""
     archives.digests["keep"] = NEW_DIGEST

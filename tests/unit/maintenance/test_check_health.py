@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.errors import RefusedError
+from nornir_stack import Node
+from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.results import Report, StageReport, Status, Survey
-from nornir_stack.tasks.maintenance.check_health import HostHealth, format_table, summarize
+from nornir_stack.tasks.maintenance.check_health import HostHealth, check_health, host_health, summarize
 from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS, BackupFiles
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES, Certificate
@@ -31,9 +32,14 @@ from nornir_stack.tasks.maintenance.health.collect import find_problems, parse_r
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import DAY, Sample
 from nornir_stack.tasks.maintenance.settings import Backup, Care
+from tests.unit.fleets import fleet
+from tests.unit.maintenance.models import stand_in
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+
+    from tests.unit.scripted import Script, Site
 
 NOW = 1_700_000_000.0
 GIB = 1 << 30
@@ -197,12 +203,35 @@ def test_a_database_that_is_down(run: str, *, in_cluster: bool) -> None:
     assert (caught.value.run, "galera.recover" in str(caught.value)) == (run, in_cluster)
 
 
-def test_warnings_do_not_fail_the_check() -> None:
-    """The report lists them. Without problems, it only counts the hosts."""
-    assert summarize(Survey({"n1": HostHealth(reading(), (LOOK,))})).warnings == ("warning  n1  kernel  Old.",)
-    well = summarize(Survey({"n1": HostHealth(reading(), ())}))
-    assert (well.warnings, well.reasons) == ((), ("1 hosts, no problems.",))
-    assert format_table([]) == []
+def check_host(scripted: Script, monkeypatch: pytest.MonkeyPatch, *problems: HealthProblem) -> Site:
+    """Return the host n1, which has these problems and the folder /metrics."""
+    site = scripted(fleet({"web": ["n1"]}))
+    site["n1"].folders.add("/metrics")
+    stand_in(monkeypatch, host_health, lambda task: Node(task).result(HostHealth(reading(), problems)))
+    return site
+
+
+def test_metrics_are_written_despite_a_severe_problem(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Prometheus needs them most then. The run still fails with the problem."""
+    site = check_host(scripted, monkeypatch, SEVERE)
+    report = site.run(check_health(textfile="/metrics"))
+    assert report.exit_code == 1
+    assert "Severe problems on n1." in reasons(report)
+    assert 'severity="severe"} 1' in site["n1"].files["/metrics/maintenance.prom"]
+    with pytest.raises(UsageError, match="Unknown host 'n9'"):
+        site.run(check_health(textfile="/metrics", lost=["n9"]))
+
+
+def test_warnings_do_not_fail_the_check(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The report lists them."""
+    report = check_host(scripted, monkeypatch, LOOK).run(check_health())
+    assert (report.exit_code, report.stage("hosts").warnings) == (3, ("warning  n1  kernel  Old.",))
+
+
+def test_healthy_hosts_are_only_counted(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The run has no warning."""
+    report = check_host(scripted, monkeypatch).run(check_health())
+    assert (report.exit_code, report.stage("hosts").decided) == (0, ("1 hosts, no problems.",))
 
 
 def test_numbers_for_prometheus() -> None:
@@ -224,7 +253,5 @@ def test_warnings_have_exit_code_3() -> None:
 
 def test_a_skipped_host_is_not_a_problem() -> None:
     """A skipped host is not reported as unreachable."""
-    assert (
-        summarize(Survey({"n1": HostHealth(reading(), ())}, {"n2": "skipped: a new disk"}, skipped=frozenset({"n2"}))).warnings
-        == ()
-    )
+    survey = Survey({"n1": HostHealth(reading(), ())}, {"n2": "skipped: a new disk"}, skipped=frozenset({"n2"}))
+    assert summarize(survey) == []

@@ -4,24 +4,21 @@ from __future__ import annotations
 
 import pytest
 
-from nornir_stack.chain import Stage
-from nornir_stack.errors import RefusedError, UsageError
+from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.maintenance.purge import (
     PURGES,
     DeletedRows,
+    choose_purge_hosts,
     count_query,
-    plan_purge,
-    purge,
+    describe_rows,
     purgeable_tables,
-    report_remaining,
 )
 
 DAY = "2026-08-30"
 ROWS = {"nova": {"nova.instances": 3, "nova.shadow_instances": 5, "nova_cell0.instances": 1}}
 CTL = DeletedRows(programs=("nova-manage", "glance-manage"))
 DB = DeletedRows(DAY, ROWS, counted=True)
-WORDS = {"days": 90, "rows": 1000, "batches": 100}
 
 
 def test_tables_of_nova_need_a_shadow_table() -> None:
@@ -48,40 +45,21 @@ def test_one_statement_counts_all() -> None:
 
 def test_purge_runs_where_the_command_is() -> None:
     """The databases may be on other hosts. The report has all tables, the largest first."""
-    chain = plan_purge(Survey({"db1": DB, "ctl": CTL}), services=(), **WORDS)
-    (stage,) = chain.parts
-    assert isinstance(stage, Stage)
-    assert (stage.name, str(stage.hosts)) == ("nova", "ctl")
-    assert stage.bound[0].parameters["day"] == DAY
+    survey = Survey({"db1": DB, "ctl": CTL})
+    assert choose_purge_hosts(survey, list(PURGES)) == {"nova": "ctl"}
+    assert choose_purge_hosts(survey, ["glance"]) == {}
     wanted = "nova: 9 rows deleted before 2026-08-30: nova.shadow_instances 5, nova.instances 3, nova_cell0.instances 1"
-    assert chain.reasons == (wanted,)
-    assert plan_purge(Survey({"db1": DB, "ctl": CTL}), services=("glance",), **WORDS).parts == ()
-
-
-def test_no_deleted_rows() -> None:
-    """The report has this as its reason."""
-    chain = plan_purge(Survey({"ctl": DeletedRows(DAY, counted=True)}), services=(), **WORDS)
-    assert (chain.parts, chain.reasons) == ((), (f"There are no deleted rows from before {DAY}.",))
-
-
-def test_remaining_rows_are_a_warning() -> None:
-    """The number of batches was too small."""
-    assert report_remaining(Survey({"ctl": DB}), services=()).warnings[0].startswith("Rows remain. nova: 9 rows")
-    assert report_remaining(Survey({"ctl": DB}), services=("heat",)).warnings == ()
+    assert describe_rows("nova", DB) == wanted
 
 
 def test_refusals() -> None:
-    """No database answers, no host has the command, or a parameter is invalid."""
+    """No database answers, or no host has the command."""
     with pytest.raises(RefusedError, match="No database server answers: db1: unreachable"):
-        plan_purge(Survey({"ctl": CTL}, {"db1": "unreachable"}), services=(), **WORDS)
+        choose_purge_hosts(Survey({"ctl": CTL}, {"db1": "unreachable"}), ["nova"])
     with pytest.raises(
         RefusedError, match="nova: 9 deleted rows remain, but no controller that answers has the command nova-manage"
     ):
-        plan_purge(Survey({"db1": DB}), services=(), **WORDS)
-    with pytest.raises(UsageError, match="Did you mean 'nova'"):
-        purge(services=["nvoa"])
-    with pytest.raises(UsageError, match="must be at least 1"):
-        purge(days=0)
+        choose_purge_hosts(Survey({"db1": DB}), ["nova"])
 
 
 @pytest.mark.parametrize("service", PURGES)

@@ -56,14 +56,19 @@ def test_the_day_is_that_of_the_age(site: Site, monkeypatch: pytest.MonkeyPatch)
 def test_batches_are_limited(site: Site) -> None:
     """Nova's exit code 1 means that more rows remain. Other services stay untouched."""
     site["ctl"].answer("archive_deleted_rows", Reply(exit_code=1))
-    site.run(purge(days=30, services=["nova"], rows=50, batches=3))
+    report = site.run(purge(days=30, services=["nova"], rows=50, batches=3))
     assert site.changes == [ARCHIVE] * 3 + [NOVA]
+    rows = "nova: 7 rows deleted before 2026-08-30: service.shadow_rows 7"
+    assert report.stage("count").decided == (rows,)
+    assert report.stage("count again").warnings == (f"Rows remain. {rows}",)
 
 
 def test_no_command_runs_without_old_rows(site: Site) -> None:
     """The run succeeds."""
     site["db1"].answer_sql("WHERE deleted_at < %s", [{"i": 0, "n": 0}])
-    assert site.run(purge()).ok
+    report = site.run(purge())
+    assert report.exit_code == 0
+    assert report.stage("count").decided == ("There are no deleted rows from before 2026-08-30.",)
     assert site.changes == []
 
 
@@ -75,11 +80,21 @@ def test_a_purge_needs_its_command_and_its_database(site: Site) -> None:
     assert "No database server answers" in site.refusal(purge())
 
 
-@pytest.mark.parametrize("options", [{"days": 0}, {"days": -1}, {"rows": 0}, {"batches": 0}, {"services": ["nvoa"]}])
-def test_invalid_options(options: dict[str, Any]) -> None:
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        ({"days": 0}, "must be at least 1"),
+        ({"days": -1}, "must be at least 1"),
+        ({"rows": 0}, "must be at least 1"),
+        ({"batches": 0}, "must be at least 1"),
+        ({"services": ["nvoa"]}, "Did you mean 'nova'"),
+    ],
+)
+def test_invalid_options(site: Site, options: dict[str, Any], reason: str) -> None:
     """An age of 0 days would purge rows that services still read."""
-    with pytest.raises(UsageError):
-        purge(**options)
+    with pytest.raises(UsageError, match=reason):
+        site.run(purge(**options))
+    assert site.changes == []
 
 
 def test_the_task_alone_refuses_an_unknown_service(site: Site) -> None:
