@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import posixpath
 import time
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Selector, Stage, bind, hosts, role, sh, shell_hosts
+from nornir_stack import Check, Node, RefusedError, Run, Selector, bind, chain, hosts, role, sh, shell_hosts
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.member.observe import read_member as look_at_member
 from nornir_stack.tasks.galera.planning.health import describe_state, stale_membership_problems
@@ -31,6 +32,7 @@ from nornir_stack.text import join_words
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from nornir.core.inventory import Inventory
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
@@ -45,7 +47,8 @@ _VM_STOP_SECONDS = 300.0  # for a VM to switch off. systemd gives each of its se
 _LIST_VMS = "if command -v virsh >/dev/null; then timeout 30 virsh -q -c qemu:///system list --name </dev/null; fi; :"
 
 
-def shutdown(*, off: bool = False, lost: Sequence[str] = ()) -> Chain:
+@chain("maintenance.shutdown", hosts=shell_hosts | _DATABASE_HOSTS)
+def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
     """Stop all services in a safe order, for a power cut.
 
     The order is: OpenStack, web servers, RabbitMQ, database members, load balancers. The member that takes the writes stops last.
@@ -56,170 +59,205 @@ def shutdown(*, off: bool = False, lost: Sequence[str] = ()) -> Chain:
         off: Also switch the hosts off, hypervisors last. The host on which this command runs stays on.
         lost: Hosts that are already off.
     """
-    gone = tuple(lost)
-    there = shell_hosts - hosts(*gone)
-    parts: list[Stage | Plan[RollingTarget] | Plan[Member] | Plan[ServiceState]] = [
-        Plan("check hosts", service_state, partial(check_reachable, lost=gone, off=off), shell_hosts),
-        Plan("check database", observe_target, partial(check_database, lost=gone), _DATABASE_HOSTS),
-    ]
-    parts += [Stage(f"stop {group}", [bind(stop_group, group=group)], there) for group in GROUPS if group != "balancer"]
-    parts += [
-        Plan("database", observe_target, partial(plan_database_stop, lost=gone), _DATABASE_HOSTS),
-        Plan("last member", member_status, partial(find_last_member, lost=gone), DB),
-        Stage("stop balancer", [bind(stop_group, group="balancer")], there),
-    ]
+    remaining = shell_hosts - hosts(*lost)
+    remaining.resolve(run.inventory)  # an unknown host in `lost` is a usage error
+
+    services = run.read(service_state, shell_hosts, name="check hosts")
+    check_reachable(services, lost=lost, off=off)
+    run.explain(describe_running(services))
+    targets = run.read(observe_target, _DATABASE_HOSTS, name="check database")
+    run.explain(check_database(targets, lost=lost))
+
+    for group in GROUPS:
+        if group != "balancer":
+            run.stage(f"stop {group}", [bind(stop_group, group=group)], remaining)
+    run.include(_stop_database(lost=lost))
+    run.stage("stop balancer", [bind(stop_group, group="balancer")], remaining)
     if off:
-        parts += [
-            Stage("power off", [power_off], there - HYPERVISORS),
-            Stage("power off hypervisors", [wait_for_vms, power_off], there & HYPERVISORS),
-        ]
-    return Chain("maintenance.shutdown", *parts)
+        run.stage("power off", [power_off], remaining - HYPERVISORS)
+        run.stage("power off hypervisors", [wait_for_vms, power_off], remaining & HYPERVISORS)
 
 
-def startup() -> Chain:
+# This is a chain of its own, because a dry run stops no member. So it cannot find the last one, and must still continue.
+@chain("database", hosts=_DATABASE_HOSTS)
+def _stop_database(run: Run, *, lost: Sequence[str]) -> None:
+    """Stop the running members one after the other, and find the one that stopped last."""
+    targets = run.read(observe_target, _DATABASE_HOSTS, name="members")
+    order = stop_order(targets, lost=lost)
+    if order:
+        run.explain([f"The members stop in this order: {', '.join(order)}."])
+    elif member_survey(targets):
+        run.explain(["All members have already stopped."])
+    else:
+        run.explain(["The inventory has no database members."])
+    for name in order:
+        has_stopped = Check(member_status, partial(still_running_problems, name=name), hosts(name))
+        run.stage(f"stop {name}", [stop_member], hosts(name), after=has_stopped)
+
+    members = run.read(member_status, DB, name="last member")
+    run.explain(check_last_member(members, lost=lost))
+
+
+@chain("maintenance.startup", hosts=shell_hosts)
+def startup(run: Run) -> None:
     """Start all services that maintenance.shutdown stopped, the database cluster first.
 
     The cluster starts from its most advanced member (galera.recover). After an unplanned power cut the hosts have no list of
     stopped services. Then only the database is recovered. Run maintenance.check_health to find other problems.
     """
-    return Chain("maintenance.startup", Plan("start", service_state, plan_startup, shell_hosts))
+    services = run.read(service_state, shell_hosts, name="start")
+    run.refuse(startup_blockers(services))
+    members = [host for host, state in services.items() if state.is_member]
+    stopped_hosts = [host for host, state in services.items() if any(state.stopped.values())]
+    if members:
+        run.explain([f"The database cluster is recovered first: {join_words(members)}."])
+    run.explain([f"Hosts with stopped services: {', '.join(stopped_hosts) or 'none'}."])
+
+    if members:
+        run.include(recover())
+    for group in reversed(GROUPS):
+        group_hosts = [host for host, state in services.items() if state.stopped.get(group)]
+        if group_hosts:
+            run.stage(f"start {group}", [bind(start_group, group=group)], hosts(*group_hosts))
+    if stopped_hosts:
+        run.stage("delete state file", [delete_state_file], hosts(*stopped_hosts))
 
 
-# Plans
+# Decisions
 
 
-def check_reachable(seen: Survey[ServiceState], *, lost: Sequence[str] = (), off: bool = False) -> Chain:
+def check_reachable(services: Survey[ServiceState], *, lost: Sequence[str] = (), off: bool = False) -> None:
     """Check that all hosts answer, except those that are off. Services on an unreachable host would lose their database.
 
     Raises:
         RefusedError: A host does not answer, or a host in `lost` does.
     """
-    unseen = {host: why for host, why in seen.unreachable.items() if host not in lost}
-    if unseen:
-        gone = f"lost={','.join([*lost, *unseen])}"
+    silent = {host: why for host, why in services.unreachable.items() if host not in lost}
+    if silent:
+        parameter = f"lost={','.join([*lost, *silent])}"
+        command = f"maintenance.shutdown {parameter}"
+        if off:
+            command += " off=yes"
         raise RefusedError(
-            f"Nothing was stopped, because these hosts do not answer: {describe_unreachable(unseen)}. If they are off, add {gone}."
-            " To leave a host out, set 'skip: REASON' in the inventory.",
-            run=f"maintenance.shutdown {gone}{' off=yes' * off}",
+            f"Nothing was stopped, because these hosts do not answer: {describe_unreachable(silent)}."
+            f" If they are off, add {parameter}. To leave a host out, set 'skip: REASON' in the inventory.",
+            run=command,
         )
-    if up := [host for host in lost if host in seen]:
-        raise RefusedError(f"Nothing was stopped. lost= is only for hosts that are off, but these answer: {join_words(up)}.")
-    running = {host: sum(map(len, one.running.values())) for host, one in seen.items()}
-    return Chain("seen", reasons=[f"{host}: {count} running services." for host, count in running.items() if count])
+    answering = [host for host in lost if host in services]
+    if answering:
+        raise RefusedError(
+            f"Nothing was stopped. lost= is only for hosts that are off, but these answer: {join_words(answering)}."
+        )
 
 
-def check_database(seen: Survey[RollingTarget], *, lost: Sequence[str] = ()) -> Chain:
-    """Check that the database can stop, before the services that need it are stopped."""
-    members = member_survey(seen)
-    if members and (problems := stop_blockers(seen, lost)):
-        raise RefusedError(f"Nothing was stopped. {' '.join(problems)}")
+def describe_running(services: Survey[ServiceState]) -> list[str]:
+    """Count the running services of each host that has any."""
+    sentences = []
+    for host, state in services.items():
+        count = sum(len(units) for units in state.running.values())
+        if count:
+            sentences.append(f"{host}: {count} running services.")
+    return sentences
+
+
+def check_database(targets: Survey[RollingTarget], *, lost: Sequence[str] = ()) -> list[str]:
+    """Check that the database can stop, before the services that need it are stopped. Return sentences for the report.
+
+    Raises:
+        RefusedError: No member may stop now, or all have stopped and the last member is unclear.
+    """
+    members = member_survey(targets)
+    if not members:
+        return []
+    if blockers := stop_blockers(targets, lost):
+        raise RefusedError(f"Nothing was stopped. {' '.join(blockers)}")
     # If a member did not answer, it may be the last member.
-    if members and not seen.missing and not any(member.running for _, member in members.items()):
-        return find_last_member(members)
-    return Chain("database")
+    if targets.missing or _running_members(members):
+        return []
+    return check_last_member(members)
 
 
-def plan_database_stop(seen: Survey[RollingTarget], *, lost: Sequence[str] = ()) -> Chain:
-    """Plan to stop the running members one after the other, the member that takes the writes last.
+def stop_order(targets: Survey[RollingTarget], *, lost: Sequence[str] = ()) -> list[str]:
+    """List the running members in the order in which they stop. The member that takes the writes is the last.
 
     Raises:
         RefusedError: A backup or an SST is running, or the members are not one cluster.
     """
-    if not member_survey(seen):
-        return Chain("no database", reasons=["The inventory has no database members."])
-    if problems := stop_blockers(seen, lost):
-        raise RefusedError(f"No member was stopped. {' '.join(problems)}")
-    members = member_survey(seen)
-    order = writer_last(seen, [host for host, member in members.items() if member.running])
-    if not order:
-        return Chain("down", reasons=["All members have already stopped."])
-    stages = [
-        Stage(
-            f"stop {name}",
-            [stop_member],
-            hosts(name),
-            after=Check(member_status, partial(still_running_problems, name=name), hosts(name)),
-        )
-        for name in order
-    ]
-    return Chain("members", *stages, reasons=[f"The members stop in this order: {', '.join(order)}."])
+    members = member_survey(targets)
+    if not members:
+        return []
+    if blockers := stop_blockers(targets, lost):
+        raise RefusedError(f"No member was stopped. {' '.join(blockers)}")
+    return writer_last(targets, _running_members(members))
 
 
-def stop_blockers(seen: Survey[RollingTarget], lost: Sequence[str] = ()) -> list[str]:
+def stop_blockers(targets: Survey[RollingTarget], lost: Sequence[str] = ()) -> list[str]:
     """List why no member may stop now. The other members must not count a member in `lost`."""
-    members = member_survey(seen)
-    problems = [f"No answer from {host}: {why}." for host, why in seen.missing.items() if host not in lost]
-    problems += [
-        f"{host}: a backup is running ({join_words(one.maintenance.backups)})."
-        for host, one in seen.items()
-        if one.maintenance and one.maintenance.backups
-    ]
-    running = {host: member for host, member in members.items() if member.running}
-    problems += [f"{describe_state(host, member)}." for host, member in running.items() if not member.synced]
-    clusters = {member.wsrep.position.uuid for member in running.values() if member.wsrep}
-    if len(clusters) > 1:
-        problems.append("The members have different cluster UUIDs. Run galera.recover first.")
-    return problems + (stale_membership_problems(members) if lost else [])
+    blockers = []
+    for host, why in targets.missing.items():
+        if host not in lost:
+            blockers.append(f"No answer from {host}: {why}.")
+    for host, target in targets.items():
+        if target.maintenance and target.maintenance.backups:
+            blockers.append(f"{host}: a backup is running ({join_words(target.maintenance.backups)}).")
+
+    members = member_survey(targets)
+    cluster_uuids = set()
+    for host in _running_members(members):
+        member = members[host]
+        if not member.synced:
+            blockers.append(f"{describe_state(host, member)}.")
+        if member.wsrep:
+            cluster_uuids.add(member.wsrep.position.uuid)
+    if len(cluster_uuids) > 1:
+        blockers.append("The members have different cluster UUIDs. Run galera.recover first.")
+    if lost:
+        blockers += stale_membership_problems(members)
+    return blockers
 
 
-def still_running_problems(seen: Survey[Member], *, name: str) -> list[str]:
+def still_running_problems(members: Survey[Member], *, name: str) -> list[str]:
     """Check that a member has stopped."""
-    if name not in seen:
-        return seen.missing_problems()
-    return [f"{name} is still running."] if seen[name].running else []
+    if name not in members:
+        return members.missing_problems()
+    if members[name].running:
+        return [f"{name} is still running."]
+    return []
 
 
-def find_last_member(seen: Survey[Member], *, lost: Sequence[str] = ()) -> Chain:
-    """Find the member that stopped last, by Galera's own mark (`safe_to_bootstrap: 1`).
+def check_last_member(members: Survey[Member], *, lost: Sequence[str] = ()) -> list[str]:
+    """Find the member that stopped last, by Galera's own mark (`safe_to_bootstrap: 1`). Return sentences for the report.
 
     Raises:
-        RefusedError: Not exactly one member has the mark.
+        RefusedError: A member still runs, or not exactly one member has the mark.
     """
-    if not seen.hosts:
-        return Chain("no database")
-    running = [host for host, member in seen.items() if member.running]
-    if running:
+    if not members.hosts:
+        return []
+    if running := _running_members(members):
         raise RefusedError(f"These members are still running: {join_words(running)}.")
-    marked = [host for host, member in seen.items() if member.grastate and member.grastate.safe_to_bootstrap]
-    if not marked and (gone := [host for host in seen.missing if host in lost]):
-        return Chain(
-            "last",
-            reasons=[f"The last member is a lost host ({join_words(gone)}). maintenance.startup finds it."],
-        )
+    marked = [host for host, member in members.items() if member.grastate and member.grastate.safe_to_bootstrap]
+    lost_members = [host for host in members.missing if host in lost]
+    if lost_members and not marked:
+        return [f"The last member is a lost host ({join_words(lost_members)}). maintenance.startup finds it."]
     if len(marked) != 1:
         raise RefusedError(
             f"Exactly one member must have 'safe_to_bootstrap: 1' in grastate.dat, but these have it: {join_words(marked) or 'none'}."
             " maintenance.startup will start the cluster from the most advanced member."
         )
-    return Chain(
-        "last", reasons=[f"{marked[0]} stopped last, at {seen[marked[0]].position}. maintenance.startup starts it first."]
-    )
+    last = marked[0]
+    return [f"{last} stopped last, at {members[last].position}. maintenance.startup starts it first."]
 
 
-def plan_startup(seen: Survey[ServiceState]) -> Chain:
-    """Plan the start: the database first, then the saved services, in reverse order.
+def _running_members(members: Survey[Member]) -> list[str]:
+    return [host for host, member in members.items() if member.running]
 
-    Raises:
-        RefusedError: A host does not answer.
-    """
-    if unseen := describe_unreachable(seen.unreachable):
-        raise RefusedError(
-            f"These hosts do not answer: {unseen}. Switch them on first. To leave a host out, set 'skip: REASON' in the inventory."
-        )
-    parts: list[Chain | Stage] = []
-    members = [host for host, one in seen.items() if one.is_member]
-    if members:
-        parts.append(recover())
-    for group in reversed(GROUPS):
-        having = [host for host, one in seen.items() if one.stopped.get(group)]
-        if having:
-            parts.append(Stage(f"start {group}", [bind(start_group, group=group)], hosts(*having)))
-    having = [host for host, one in seen.items() if any(one.stopped.values())]
-    if having:
-        parts.append(Stage("delete state file", [delete_state_file], hosts(*having)))
-    reasons = [f"The database cluster is recovered first: {join_words(members)}."] if members else []
-    reasons.append(f"Hosts with stopped services: {', '.join(having) or 'none'}.")
-    return Chain("up", *parts, reasons=reasons)
+
+def startup_blockers(services: Survey[ServiceState]) -> list[str]:
+    """Name the hosts that do not answer. Their services would stay down unnoticed."""
+    if not services.unreachable:
+        return []
+    remedy = "Switch them on first. To leave a host out, set 'skip: REASON' in the inventory."
+    return [f"These hosts do not answer: {describe_unreachable(services.unreachable)}. {remedy}"]
 
 
 def describe_unreachable(missing: Mapping[str, str]) -> str:
@@ -233,20 +271,21 @@ def describe_unreachable(missing: Mapping[str, str]) -> str:
 def stop_group(task: Task, *, group: Group) -> Result[tuple[str, ...]]:
     """Stop the running services of a group, after their names are saved on the host. Return the saved names."""
     node = Node(task)
-    now = read_service_state(node)
-    note = merge_stopped_services(now, group)
-    if now.running[group]:
-        node.make_directory(STATE_FILE.rpartition("/")[0])
-        node.write_file(STATE_FILE, format_stopped_services(note))
-    for unit in now.running[group]:
+    state = read_service_state(node)
+    saved = merge_stopped_services(state, group)
+    if state.running[group]:
+        node.make_directory(posixpath.dirname(STATE_FILE))
+        node.write_file(STATE_FILE, format_stopped_services(saved))
+    for unit in state.running[group]:
         node.run_task(service, unit=unit, state="stopped")
-    return node.result(tuple(note[group]))
+    return node.result(tuple(saved[group]))
 
 
 def start_group(task: Task, *, group: Group) -> Result[tuple[str, ...]]:
     """Start the saved services of a group, in reverse order. Return their names."""
     node = Node(task)
-    units = tuple(reversed(read_service_state(node).stopped.get(group, ())))
+    saved = read_service_state(node).stopped.get(group, ())
+    units = tuple(reversed(saved))
     for unit in units:
         node.run_task(service, unit=unit, state="started")
     return node.result(units)
@@ -255,8 +294,11 @@ def start_group(task: Task, *, group: Group) -> Result[tuple[str, ...]]:
 def delete_state_file(task: Task) -> Result[None]:
     """Delete the list of stopped services, after all of them run again."""
     node = Node(task)
-    now = read_service_state(node)
-    down = [unit for group, those in now.stopped.items() for unit in those if unit not in now.running.get(group, ())]
+    state = read_service_state(node)
+    down = []
+    for group, units in state.stopped.items():
+        running = state.running.get(group, ())
+        down += [unit for unit in units if unit not in running]
     if down and not node.dry_run:
         raise RefusedError(
             f"These services do not run: {', '.join(down)}. Read their logs, then run maintenance.startup again."
@@ -272,12 +314,12 @@ def stop_member(task: Task) -> Result[Member]:
         RefusedError: The member is neither Synced nor stopped, or it did not stop cleanly.
     """
     node = Node(task)
-    now = look_at_member(node)
-    if not now.running:
-        return node.result(now)
-    if not now.synced:
+    member = look_at_member(node)
+    if not member.running:
+        return node.result(member)
+    if not member.synced:
         raise RefusedError(
-            f"{describe_state(node.name, now)}, so it was not stopped. Wait until it is Synced, then run the command again."
+            f"{describe_state(node.name, member)}, so it was not stopped. Wait until it is Synced, then run the command again."
         )
     _, product = get_member_settings(node)
     units = filter(None, (product.unit, product.bootstrap_unit))
@@ -286,12 +328,12 @@ def stop_member(task: Task) -> Result[Member]:
 
 
 def _read_stopped_member(node: Node) -> Member:
-    now = look_at_member(node)
-    if now.running or not now.position.is_known:
+    member = look_at_member(node)
+    if member.running or not member.position.is_known:
         raise RefusedError(
-            f"{describe_state(node.name, now)}, so it did not stop cleanly. Read its error log before you stop another member."
+            f"{describe_state(node.name, member)}, so it did not stop cleanly. Read its error log before you stop another member."
         )
-    return now
+    return member
 
 
 def wait_for_vms(task: Task) -> Result[None]:
@@ -301,16 +343,30 @@ def wait_for_vms(task: Task) -> Result[None]:
         RefusedError: A VM is still running. Switching the hypervisor off would interrupt it.
     """
     node = Node(task)
-    inventory_hosts = {name: task.nornir.inventory.hosts[name] for name in shell_hosts.resolve(task.nornir.inventory)}
-    vms = {name for name, host in inventory_hosts.items() if not host.get("skip") and host.get("connection") != "local"}
+    if node.dry_run:
+        return node.result()
+    switched_off = _hosts_that_switch_off(task.nornir.inventory)
     end = time.monotonic() + _VM_STOP_SECONDS
-    while not node.dry_run and (up := sorted(vms & set(node.read(sh(_LIST_VMS, label="list running VMs")).lines))):
+    while True:
+        vms = node.read(sh(_LIST_VMS, label="list running VMs")).lines
+        running = sorted(switched_off.intersection(vms))
+        if not running:
+            return node.result()
         if time.monotonic() > end:
             raise RefusedError(
-                f"These VMs are still running: {join_words(up)}. The hypervisor stays on. Stop the VMs, then switch it off by hand."
+                f"These VMs are still running: {join_words(running)}. The hypervisor stays on. Stop the VMs, then switch it off by hand."
             )
         node.gate.wait(2.0, "its VMs to switch off")
-    return node.result()
+
+
+def _hosts_that_switch_off(inventory: Inventory) -> set[str]:
+    """List the hosts that a shutdown switches off. Skipped hosts and this machine stay on."""
+    names = set()
+    for name in shell_hosts.resolve(inventory):
+        host = inventory.hosts[name]
+        if not host.get("skip") and host.get("connection") != "local":
+            names.add(name)
+    return names
 
 
 def power_off(task: Task) -> Result[None]:

@@ -18,9 +18,6 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_power_guards.py
       - tests/unit/maintenance/test_power.py
-    survivors:
-      "check_reachable: no filter: count": It only changes the wording of a report.
-      "plan_database_stop: never: not member_survey(seen)": Without members the order is empty, and the next return also plans no stage.
   tasks/maintenance/service_state.py:
     danger: Lists the services that a shutdown stops, and remembers them.
     tests:

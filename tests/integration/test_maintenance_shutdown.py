@@ -69,7 +69,7 @@ def test_shutdown_and_startup(lab: Lab) -> None:
         down = shutdown().run(nr)
         assert down.ok, down
         assert running(lab) == []
-        (last,) = down.stage("last member").decided
+        (last,) = down.stage("database/last member").decided
         assert last.startswith("db3 stopped last, at ")
         assert "keystone.service" in inside(lab, "ctl1", f"cat {STATE_FILE}")
         again = shutdown().run(nr)

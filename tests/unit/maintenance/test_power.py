@@ -16,12 +16,11 @@ from nornir_stack.selection import hosts
 from nornir_stack.tasks.maintenance import power
 from nornir_stack.tasks.maintenance.power import (
     check_database,
+    check_last_member,
     check_reachable,
-    find_last_member,
-    plan_database_stop,
-    plan_startup,
-    shutdown,
+    describe_running,
     still_running_problems,
+    stop_order,
     wait_for_vms,
 )
 from nornir_stack.tasks.maintenance.service_state import (
@@ -39,42 +38,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 CTL = ServiceState({"services": ("nova-api.service",), "web": (), "messages": (), "balancer": ()})
-
-
-def names(chain: Chain) -> list[str]:
-    return [part.name for part in chain.parts]
-
-
-def test_order_of_shutdown() -> None:
-    """The database stops after the services that need it. The load balancers stop last."""
-    assert names(shutdown(off=True)) == [
-        "check hosts",
-        "check database",
-        "stop services",
-        "stop web",
-        "stop messages",
-        "database",
-        "last member",
-        "stop balancer",
-        "power off",
-        "power off hypervisors",
-    ]
-
-
-def test_skipped_load_balancer_is_left_out() -> None:
-    """The load balancer only shows which member takes the writes. A skipped member may still run, so the plan needs it."""
-    resting = {"skip": "drained"}
-    nr = fleet({"db": ["db1", "db2"], "loadbalancer": ["lb1", "lb2"]}, {"lb2": resting, "db2": resting})
-    plans = [part for part in shutdown().parts if "database" in part.name]
-    assert [part.hosts.resolve(nr.inventory) for part in plans] == [("db1", "db2", "lb1")] * 2  # type: ignore[union-attr]
-
-
-def test_lost_hosts_are_left_out() -> None:
-    """An interrupted shutdown continues with the hosts that are still on, hypervisors too."""
-    nr = fleet({"hypervisor": ["hv1", "hv2"], "db": ["db1", "db2"]})
-    stages = [part for part in shutdown(off=True, lost=["db1", "hv2"]).parts if isinstance(part, Stage)]
-    assert [stage.hosts.resolve(nr.inventory) for stage in stages[-2:]] == [("db2",), ("hv1",)]
-    assert {stage.hosts.resolve(nr.inventory) for stage in stages[:-2]} == {("hv1", "db2")}
 
 
 def test_hypervisor_stays_on_while_vms_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -97,7 +60,6 @@ def test_hypervisor_stays_on_while_vms_run(tmp_path: Path, monkeypatch: pytest.M
     up.write_text("old\nforeign\n")
     assert chain.run(nr).ok
     nr.close_connections()
-    assert shutdown(off=True).parts[-1].tasks[0] is wait_for_vms  # type: ignore[union-attr]
 
 
 def test_services_stop_in_reverse_order() -> None:
@@ -124,9 +86,9 @@ def test_saved_services_of_an_interrupted_run_stay() -> None:
 
 def test_unreachable_host_stops_the_shutdown() -> None:
     """A skipped host does not."""
-    assert check_reachable(Survey({"ctl": CTL}, {"x": "skipped: disk"}, skipped=frozenset({"x"}))).reasons == (
-        "ctl: 1 running services.",
-    )
+    services = Survey({"ctl": CTL, "idle": ServiceState()}, {"x": "skipped: disk"}, skipped=frozenset({"x"}))
+    check_reachable(services)
+    assert describe_running(services) == ["ctl: 1 running services."]
     with pytest.raises(RefusedError, match="cmp: unreachable") as caught:
         check_reachable(Survey({"ctl": CTL}, {"cmp": "unreachable"}), off=True)
     assert caught.value.run == "maintenance.shutdown lost=cmp off=yes"
@@ -135,12 +97,12 @@ def test_unreachable_host_stops_the_shutdown() -> None:
 def test_lost_hosts_must_be_off() -> None:
     """A lost host need not answer. A host that answers is not lost, nor is a member that the others still count."""
     off = {"db3": "unreachable"}
-    assert check_reachable(Survey({"ctl": CTL}, off), lost=["db3"]).reasons == ("ctl: 1 running services.",)
+    check_reachable(Survey({"ctl": CTL}, off), lost=["db3"])
     with pytest.raises(RefusedError, match="lost= is only for hosts that are off, but these answer: ctl"):
         check_reachable(Survey({"ctl": CTL}, off), lost=["db3", "ctl"])
     rest = seen({"db1": "synced A 9", "db2": "synced A 9", "db3": "gone"})
-    assert check_database(rest, lost=["db3"]).parts == ()
-    assert names(plan_database_stop(rest, lost=["db3"])) == ["stop db1", "stop db2"]
+    assert check_database(rest, lost=["db3"]) == []
+    assert stop_order(rest, lost=["db3"]) == ["db1", "db2"]
     alive = seen({"db1": "synced A 9 lists=db1,db2,db3", "db2": "synced A 9", "db3": "gone"})
     with pytest.raises(RefusedError, match=r"Nothing was stopped\. db1 reports wsrep_cluster_size 3 instead of 2"):
         check_database(alive, lost=["db3"])
@@ -149,29 +111,23 @@ def test_lost_hosts_must_be_off() -> None:
 def test_last_member_may_be_lost() -> None:
     """If the last member is lost, no other one has its mark. An unreachable member that is not in `lost` is refused."""
     rows = {"db1": "down A 9", "db2": "down A 9", "db3": "gone"}
-    assert check_database(seen(rows), lost=["db3"]).parts == ()
-    (reason,) = find_last_member(cluster(rows), lost=["db3"]).reasons
+    assert check_database(seen(rows), lost=["db3"]) == []
+    (reason,) = check_last_member(cluster(rows), lost=["db3"])
     assert reason.startswith("The last member is a lost host (db3)")
     with pytest.raises(RefusedError, match="but these have it: none"):
-        find_last_member(cluster(rows), lost=["ctl"])
+        check_last_member(cluster(rows), lost=["ctl"])
 
 
 def test_member_that_takes_the_writes_stops_last() -> None:
     """The others stop in the order of the inventory."""
-    chain = plan_database_stop(seen(lb=balancer()))
-    assert names(chain) == ["stop db2", "stop db3", "stop db1"]
-    assert chain.reasons == ("The members stop in this order: db2, db3, db1.",)
-    assert all(isinstance(part, Stage) and part.after for part in chain.parts)
+    assert stop_order(seen(lb=balancer())) == ["db2", "db3", "db1"]
 
 
 def test_interrupted_shutdown_continues() -> None:
     """Only running members are stopped. An inventory without a database needs no stages."""
-    assert names(plan_database_stop(seen({"db1": "synced A 9", "db2": "down A 8", "db3": "synced A 9"}))) == [
-        "stop db1",
-        "stop db3",
-    ]
-    assert plan_database_stop(seen(dict.fromkeys(("db1", "db2"), "down A 9"))).reasons == ("All members have already stopped.",)
-    assert plan_database_stop(Survey({})).parts == ()
+    assert stop_order(seen({"db1": "synced A 9", "db2": "down A 8", "db3": "synced A 9"})) == ["db1", "db3"]
+    assert stop_order(seen(dict.fromkeys(("db1", "db2"), "down A 9"))) == []
+    assert stop_order(Survey({})) == []
 
 
 @pytest.mark.parametrize(
@@ -186,7 +142,7 @@ def test_interrupted_shutdown_continues() -> None:
 def test_members_that_may_not_stop(rows: dict[str, str], words: str) -> None:
     """During an SST, outside the Primary component, unreachable, in two clusters: the last member might not have all data."""
     with pytest.raises(RefusedError, match=words):
-        plan_database_stop(seen(rows))
+        stop_order(seen(rows))
     with pytest.raises(RefusedError, match=words.replace("No member was", "Nothing was")):
         check_database(seen(rows))
 
@@ -197,40 +153,30 @@ def test_database_is_checked_before_services_stop() -> None:
         check_database(seen(db2=changed(backups=("mariadb-backup",))))
     with pytest.raises(RefusedError, match="but these have it: none"):
         check_database(seen(dict.fromkeys(("db1", "db2"), "down A 9")))
-    for well in (seen(lb=balancer()), seen({"db1": "down A 12 flag", "db2": "down A 9"}), Survey({})):
-        assert check_database(well).parts == ()
+    assert check_database(seen(lb=balancer())) == []
+    assert check_database(Survey({}, {"lb1": "unreachable"})) == []
+    (reason,) = check_database(seen({"db1": "down A 12 flag", "db2": "down A 9"}))
+    assert reason.startswith("db1 stopped last")
 
 
 def test_running_backup_is_not_interrupted() -> None:
     """The error names the host and the program."""
     with pytest.raises(RefusedError, match=r"db2: a backup is running \(mariadb-backup\)"):
-        plan_database_stop(seen(db2=changed(backups=("mariadb-backup",))))
+        stop_order(seen(db2=changed(backups=("mariadb-backup",))))
 
 
 def test_last_member_has_the_mark() -> None:
     """Exactly one member has `safe_to_bootstrap: 1`, and no member is running."""
     down = {"db1": "down A 12 flag", "db2": "down A 9", "db3": "down A 10"}
-    (reason,) = find_last_member(cluster(down)).reasons
+    (reason,) = check_last_member(cluster(down))
     assert reason.startswith("db1 stopped last, at ")
-    assert find_last_member(Survey({})).parts == ()
+    assert check_last_member(Survey({})) == []
     for rows, words in (
         ({**down, "db1": "down A 12"}, "but these have it: none"),
         ({**down, "db2": "down A 9 flag"}, "but these have it: db1 and db2"),
         ({**down, "db2": "synced A 9"}, "These members are still running: db2"),
     ):
         with pytest.raises(RefusedError, match=words):
-            find_last_member(cluster(rows))
+            check_last_member(cluster(rows))
     assert still_running_problems(cluster(down), name="db1") == []
     assert still_running_problems(cluster({"db1": "synced A 9"}), name="db1") == ["db1 is still running."]
-
-
-def test_order_of_startup() -> None:
-    """The database starts first, then the saved services in reverse order. The state files are deleted last."""
-    db = ServiceState(is_member=True)
-    ctl = ServiceState({}, {"services": ("keystone.service",), "messages": ("memcached.service",)})
-    lb = ServiceState({}, {"balancer": ("haproxy.service",), "services": ()})
-    chain = plan_startup(Survey({"db1": db, "ctl": ctl, "lb1": lb}))
-    assert names(chain) == ["galera.recover", "start balancer", "start messages", "start services", "delete state file"]
-    assert names(plan_startup(Survey({"ctl": CTL}))) == []
-    with pytest.raises(RefusedError, match="Switch them on first"):
-        plan_startup(Survey({"ctl": CTL}, {"db1": "unreachable"}))

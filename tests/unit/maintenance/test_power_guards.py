@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Node, Stage, hosts
+from nornir_stack import Chain, Node, Stage, Status, UsageError, hosts
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState, backend_status
 from nornir_stack.tasks.maintenance.power import delete_state_file, shutdown, startup, stop_member
@@ -55,11 +55,61 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Cloud:
 
 def test_services_stop_before_their_database(cloud: Cloud) -> None:
     """The writer is the last member. Other services stay, no host is switched off, and a second run changes nothing."""
-    assert cloud.site.run(shutdown()).ok
+    report = cloud.site.run(shutdown())
+    assert report.ok
+    assert report.stage("database/members").decided == ("The members stop in this order: db2, db3, db1.",)
     assert cloud.sent("systemctl") == [*SERVICES, *DATABASE, BALANCER]
     assert cloud.site.changes.index(f"ctl: write {STATE_FILE}") < cloud.site.changes.index(SERVICES[0])
     assert (cloud.sent("switch off"), cloud.sent("hv1")) == ([], [])
-    assert cloud.site.run(shutdown()).changed == ()
+    again = cloud.site.run(shutdown())
+    assert again.changed == ()
+    assert again.stage("database/members").decided == ("All members have already stopped.",)
+
+
+def test_dry_run_shows_the_whole_shutdown(cloud: Cloud) -> None:
+    """It stops no member, so the last member is unknown. The later stages are still shown."""
+    report = cloud.site.run(shutdown(off=True), dry_run=True)
+    assert [stage.name for stage in report.stages] == [
+        "check hosts",
+        "check database",
+        "stop services",
+        "stop web",
+        "stop messages",
+        "database/members",
+        "database/stop db2",
+        "database/stop db3",
+        "database/stop db1",
+        "database/last member",
+        "stop balancer",
+        "power off",
+        "power off hypervisors",
+    ]
+    assert report.stage("database/last member").status is Status.UNKNOWN
+    assert (report.exit_code, cloud.site.changes) == (3, [])
+
+
+def test_skipped_load_balancer_is_left_out(cloud: Cloud) -> None:
+    """The load balancer only shows which member takes the writes. A skipped member may still run, so the chain needs it."""
+    inventory = cloud.site.nr.inventory
+    inventory.hosts["db2"].data["skip"] = "drained"
+    assert "No answer from db2" in cloud.site.refusal(shutdown())
+    del inventory.hosts["db2"].data["skip"]
+    inventory.hosts["lb1"].data["skip"] = "drained"
+    assert cloud.site.run(shutdown()).ok
+    assert cloud.sent("systemctl") == [*SERVICES, *sorted(DATABASE)]
+
+
+def test_lost_hosts_are_left_out(cloud: Cloud) -> None:
+    """An interrupted shutdown continues with the hosts that are still on. Hypervisors can be lost too."""
+    cloud.site["hv1"].reachable = cloud.site["ctl"].reachable = False
+    assert cloud.site.run(shutdown(off=True, lost=["ctl", "hv1"])).ok
+    assert sorted(cloud.sent("switch off")) == [f"{name}: switch off" for name in (*MEMBERS, "lb1")]
+
+
+def test_unknown_lost_host_is_a_usage_error(cloud: Cloud) -> None:
+    """The error comes before the first read."""
+    with pytest.raises(UsageError, match="Unknown host 'db9'"):
+        cloud.site.run(shutdown(lost=["db9"]))
 
 
 def test_hypervisors_are_switched_off_last(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -150,6 +200,17 @@ def test_exactly_the_stopped_services_start_again(cloud: Cloud) -> None:
     starts = [change.replace("stop", "start") for change in (BALANCER, *reversed(SERVICES))]
     assert cloud.site.changes[:-2] == ["db1: recover", *starts]
     assert sorted(plain_changes(cloud.site)[-2:]) == [f"{name}: remove {STATE_FILE}" for name in ("ctl", "lb1")]
+
+
+def test_site_without_a_database(scripted: Script) -> None:
+    """Its services stop and start. Without a list of stopped services, nothing starts."""
+    site = scripted(fleet({"controller": ["ctl"]}))
+    controller = Systemd(site["ctl"], *UNITS)
+    assert [stage.name for stage in site.run(startup()).stages] == ["start"]
+    assert site.run(shutdown()).ok
+    assert not controller.running
+    assert site.run(startup()).ok
+    assert list(controller.running) == UNITS[::-1]
 
 
 def test_nothing_starts_while_a_host_is_off(cloud: Cloud) -> None:
