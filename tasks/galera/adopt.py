@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, DatabaseError, MySqlClient, Node, Plan, RefusedError
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Run, chain
 from nornir_stack.settings import Size
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.provider_options import provider_problems
@@ -60,13 +60,16 @@ class RunningConfig:
     """The options of the file that `galera.deploy` would write."""
 
 
-def adopt() -> Chain:
+@chain("galera.adopt", hosts=DB)
+def adopt(run: Run) -> None:
     """Propose an inventory for a running cluster that nornir_stack did not deploy. This changes nothing.
 
     The decision lists the settings with which the inventory describes the running servers. Add them to the inventory, and run the command
     again until it lists nothing. Then `galera.deploy` manages the cluster, and a later restart changes no value.
     """
-    return Chain("galera.adopt", Plan("inventory", read_running_config, propose_inventory, DB))
+    configs = run.read(read_running_config, DB, name="inventory")
+    run.refuse(adoption_blockers(configs))
+    run.explain([propose_inventory(configs)])
 
 
 def read_running_config(task: Task) -> Result[RunningConfig]:
@@ -90,29 +93,27 @@ def read_running_config(task: Task) -> Result[RunningConfig]:
     return node.result(RunningConfig(running, next_start, declared))
 
 
-def propose_inventory(survey: Survey[RunningConfig]) -> Chain:
-    """List the settings that the inventory lacks, as YAML. Settings that all members share belong to the group.
-
-    Raises:
-        RefusedError: A member did not answer, or has a port that is not supported.
-    """
+def adoption_blockers(survey: Survey[RunningConfig]) -> list[str]:
+    """Name the members that did not answer, or that have a port that is not supported."""
     problems = survey.missing_problems()
-    problems += [
-        f"{host}: the server listens on port {one.running['port']}. Only port 3306 is supported."
-        for host, one in survey.items()
-        if one.running.get("port", "3306") != "3306"
-    ]
-    if problems:
-        raise RefusedError("\n".join(problems))
+    for host, config in survey.items():
+        port = config.running.get("port", "3306")
+        if port != "3306":
+            problems.append(f"{host}: the server listens on port {port}. Only port 3306 is supported.")
+    return problems
+
+
+def propose_inventory(survey: Survey[RunningConfig]) -> str:
+    """List the settings that the inventory lacks, as YAML. Settings that all members share belong to the group."""
     found = {host: missing_settings(one) for host, one in survey.items()}
     shared, own = split_shared(found)
     lines = ["# groups.yaml", *_yaml({"db": {"data": {"galera": shared}}})] if shared else []
     if own:
         lines += ["# hosts.yaml", *_yaml({host: {"data": {"galera": each}} for host, each in own.items()})]
     if not lines:
-        return Chain("inventory", reasons=["The inventory describes the running servers. Run galera.deploy to manage them."])
+        return "The inventory describes the running servers. Run galera.deploy to manage them."
     text = "The running servers have other values than the inventory. Add these to the inventory, then run galera.adopt again:"
-    return Chain("inventory", reasons=["\n".join([text, *lines])])
+    return "\n".join([text, *lines])
 
 
 def split_shared(found: Mapping[str, Mapping[str, Any]]) -> tuple[dict[str, Any], dict[str, dict[str, Any]]]:

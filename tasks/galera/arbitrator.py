@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, bind, hosts, role, settings_of
+from nornir_stack import Check, Node, RefusedError, Run, bind, chain, hosts, role, settings_of
 from nornir_stack.tasks.galera.checks import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.health import agreement_problems
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result, Secret, Survey
     from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.setup.certificates import CertificateState
 
 ARBITRATOR = role("arbitrator")
 _PORT = "4567/tcp"
@@ -38,23 +37,20 @@ _HEADER = "# Written by nornir_stack (galera.deploy_arbitrator)."
 _FILES = {"debian": ("galera-arbitrator-4", "/etc/default/garb"), "redhat": ("galera-4", "/etc/sysconfig/garb")}
 
 
-def deploy_arbitrator() -> Chain:
+@chain("galera.deploy_arbitrator", hosts=DB)
+def deploy_arbitrator(run: Run) -> None:
     """Deploy Galera arbitrators on the hosts of the role `arbitrator`.
 
     An arbitrator votes and stores no data. With it, a cluster of two members survives the failure of one. Use a host that does not fail
     together with a member. Members must reach the arbitrator at its hostname.
     """
-    return Chain(
-        "galera.deploy_arbitrator",
-        Stage("open ports", [open_ports], DB),
-        Plan("certificates", observe_certificates, _with_authority, DB),
-    )
-
-
-def _with_authority(survey: Survey[CertificateState]) -> Chain:
-    """Continue with the CA of the members, which signs the certificates of arbitrators."""
-    decide = partial(plan_arbitrators, authority=find_authority(survey))
-    return Chain("arbitrators", Plan("arbitrators", observe_garbd, decide, ARBITRATOR))
+    run.stage("open ports", [open_ports], DB)
+    # The CA of the members signs the certificates of arbitrators.
+    authority = find_authority(run.read(observe_certificates, DB, name="certificates"))
+    arbitrators = run.read(observe_garbd, ARBITRATOR, name="arbitrators")
+    for name, votes in expected_votes(arbitrators).items():
+        is_counted = Check(member_status, partial(missing_arbitrators, votes=votes), DB, timeout=AGREE_SECONDS)
+        run.stage(name, [bind(deploy_garbd, authority=authority)], hosts(name), after=is_counted)
 
 
 def observe_garbd(task: Task) -> Result[bool]:
@@ -63,19 +59,14 @@ def observe_garbd(task: Task) -> Result[bool]:
     return node.result(node.read("systemctl", "is-active", _UNIT, exit_codes=None).text == "active")
 
 
-def plan_arbitrators(survey: Survey[bool], *, authority: Secret | None = None) -> Chain:
-    """Build a stage for each arbitrator. After each, the members must count it and those that ran before.
-
-    Args:
-        authority: The CA of the members, if they have one.
-    """
-    stages = []
+def expected_votes(survey: Survey[bool]) -> dict[str, int]:
+    """Return for each arbitrator how many the members must count after its deployment: it and those that ran before."""
     running = {name for name, runs in survey.items() if runs}
+    votes = {}
     for name in survey.hosts:
         running.add(name)
-        counted = Check(member_status, partial(missing_arbitrators, votes=len(running)), DB, timeout=AGREE_SECONDS)
-        stages.append(Stage(name, [bind(deploy_garbd, authority=authority)], hosts(name), after=counted))
-    return Chain("arbitrators", *stages)
+        votes[name] = len(running)
+    return votes
 
 
 def open_ports(task: Task) -> Result[None]:

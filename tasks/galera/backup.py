@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Plan, RefusedError, Stage, Survey, UsageError, bind, hosts
-from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, stop_receiver, stream_plan
+from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, UsageError, bind, chain, hosts
+from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, start_stream, stop_receiver
 from nornir_stack.tasks.galera.backups.bucket import delete_copies, install_rclone, upload_backups
 from nornir_stack.tasks.galera.backups.catalog import (
     BUCKET,
@@ -18,7 +18,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
     BackupStore,
     restore_chain,
 )
-from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS, observe_host
+from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS, backup_hosts, observe_host
 from nornir_stack.tasks.galera.backups.plan import (
     BackupInputs,
     BackupPlan,
@@ -36,11 +36,27 @@ from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.system.transfer import new_tls_identity
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Mapping, Sequence
 
-    from nornir_stack import Secret
 
 _WITHOUT_BACKUP = "To continue without a backup, use backup_first=no. Then you cannot undo a failure."
+
+
+@dataclass(frozen=True)
+class Aftercare:
+    """What follows a verified backup.
+
+    Attributes:
+        expired: The labels of the backups to delete, by host.
+        uploads: The labels that the bucket needs: the new backup and those that it continues. Empty without a bucket.
+        expired_copies: The labels to delete in the bucket.
+        stream: None if the binary logs cannot leave the member.
+    """
+
+    expired: Mapping[str, tuple[str, ...]]
+    uploads: tuple[str, ...]
+    expired_copies: tuple[str, ...]
+    stream: BinlogStream | None
 
 
 def backup(
@@ -64,82 +80,82 @@ def backup(
     """
     if keep_full < 0 or keep_days < 0:
         raise UsageError("keep_full and keep_days cannot be negative. Use 0 for no rule.")
-    decide = partial(
-        plan_backup,
-        folder=folder,
-        storage_host=storage_host,
-        incremental=incremental,
-        keep_full=keep_full,
-        keep_days=keep_days,
-        identity=new_tls_identity(),
-    )
-    return Chain("galera.backup", _preflight("preflight", decide, folder=folder, storage_host=storage_host))
+
+    @chain("galera.backup", hosts=backup_hosts(storage_host))
+    def steps(run: Run, *, incremental: bool) -> None:  # as a parameter, the flag cannot be a text such as "no"
+        survey = _read_hosts(run, "preflight", folder=folder, storage_host=storage_host)
+        plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
+        after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
+        run.explain([*plan.reasons, *describe_aftercare(plan, after)])
+        run.include(backup_chain(survey, plan, folder=folder))
+
+        # A failed upload must not fill the disks, so the hosts delete first.
+        for host, labels in after.expired.items():
+            delete = bind(delete_backups, folder=folder, labels=labels)
+            run.stage(f"delete on {host}", [bind(stop_receiver, folder=folder), delete], hosts(host))
+        storage = hosts(plan.storage_host)
+        if after.uploads:
+            upload = bind(upload_backups, folder=folder, labels=after.uploads)
+            run.stage("copy to the bucket", [install_rclone, upload], storage)
+        if after.stream:
+            start_stream(run, after.stream)
+        if after.expired_copies:
+            run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
+
+    return steps(incremental=incremental)
 
 
-def _preflight(
-    name: str, decide: Callable[[Survey[BackupInputs]], Chain], *, folder: str, storage_host: str
-) -> Plan[BackupInputs]:
+def _read_hosts(run: Run, name: str, *, folder: str, storage_host: str) -> Survey[BackupInputs]:
     observe = bind(observe_host, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
-    return Plan(name, observe, decide, DB | LOADBALANCER | hosts(storage_host) if storage_host else DB | LOADBALANCER)
+    return run.read(observe, backup_hosts(storage_host), name=name)
 
 
-def plan_backup(
-    survey: Survey[BackupInputs],
-    *,
-    folder: str,
-    storage_host: str,
-    incremental: bool,
-    keep_full: int,
-    keep_days: int,
-    identity: Secret,
-) -> Chain:
-    """Build the chain of a backup, and of the deletion of expired ones."""
-    plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
+def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str, keep_full: int, keep_days: int) -> Aftercare:
+    """Decide which backups expire after the planned one, which are copied to the bucket, and where the binary logs go."""
     stores = stores_after(survey, plan)
-    expired = expired_backups(stores, keep_full=keep_full, keep_days=keep_days)
+    expired: dict[str, tuple[str, ...]] = {}
+    for host, old in expired_backups(stores, keep_full=keep_full, keep_days=keep_days):
+        expired[host] = (*expired.get(host, ()), old.label)
+
     store = stores[plan.storage_host]
     needed = restore_chain(store.backups[-1], store.backups) or ()
-    if bucket := bucket_after(store, needed):
-        expired += expired_backups(Survey({BUCKET: bucket}), keep_full=keep_full, keep_days=keep_days)
-    labels: dict[str, list[str]] = {}
-    for host, one in expired:
-        labels.setdefault(host, []).append(one.label)
-    storage = hosts(plan.storage_host)
-    stop = bind(stop_receiver, folder=folder)
-    # A failed upload must not fill the disks, so the hosts delete first.
-    last: list[Stage | Plan[Any]] = [
-        Stage(f"delete on {host}", [stop, bind(delete_backups, folder=folder, labels=tuple(names))], hosts(host))
-        for host, names in labels.items()
-        if host != BUCKET
-    ]
-    stream = _stream_binlogs(survey, plan, folder=folder, to_bucket=bucket is not None)
-    reasons = list(plan.reasons)
-    if bucket:
-        upload = bind(upload_backups, folder=folder, labels=tuple(one.label for one in needed))
-        last.append(Stage("copy to the bucket", [install_rclone, upload], storage))
+    bucket = bucket_after(store, needed)
+    stream = _choose_stream(survey, plan, folder=folder, to_bucket=bucket is not None)
+    if bucket is None:
+        return Aftercare(expired, uploads=(), expired_copies=(), stream=stream)
+    copies = expired_backups(Survey({BUCKET: bucket}), keep_full=keep_full, keep_days=keep_days)
+    return Aftercare(
+        expired,
+        uploads=tuple(copy.label for copy in needed),
+        expired_copies=tuple(copy.label for _, copy in copies),
+        stream=stream,
+    )
+
+
+def describe_aftercare(plan: BackupPlan, after: Aftercare) -> list[str]:
+    """Say where the backup and the later binary logs are stored, and which backups are deleted."""
+    reasons = []
+    if after.uploads:
         reasons.append("The backup is also copied to the bucket.")
-    last += stream
-    if BUCKET in labels:
-        last.append(Stage("delete in the bucket", [bind(delete_copies, labels=tuple(labels[BUCKET]))], storage))
-    if stream:
-        reasons.append(
-            f"From then on, {plan.member} copies its binary logs to {'the bucket' if bucket else plan.storage_host} every ten seconds."
-        )
+    if after.stream:
+        place = "the bucket" if after.stream.to_bucket else plan.storage_host
+        reasons.append(f"From then on, {plan.member} copies its binary logs to {place} every ten seconds.")
     elif plan.member == plan.storage_host:
         reasons.append(
             f"The backup stays on {plan.member}, the member that it protects. Set storage_host=, or galera.backup_bucket in the"
             " inventory."
         )
-    reasons += [f"Afterwards {one.label} on {host} is deleted." for host, one in expired]
-    return Chain("backup", *backup_stages(survey, plan, folder=folder, identity=identity), *last, reasons=reasons)
+    for place, labels in (*after.expired.items(), (BUCKET, after.expired_copies)):
+        reasons += [f"Afterwards {label} on {place} is deleted." for label in labels]
+    return reasons
 
 
-def _stream_binlogs(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str, to_bucket: bool) -> list[Plan[Any]]:
-    """Build the part that streams binary logs after the backup, if they can leave the member."""
+def _choose_stream(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str, to_bucket: bool) -> BinlogStream | None:
+    """Return the stream of binary logs that follows the backup, if they can leave the member."""
     if plan.product != "mariadb" or (plan.member == plan.storage_host and not to_bucket):
-        return []
+        return None
     others = tuple(name for name, one in rolling_targets(survey).items() if one.maintenance and name != plan.member)
-    return [stream_plan(BinlogStream(plan.member, plan.storage_host, plan.label, folder, others, to_bucket))]
+    return BinlogStream(plan.member, plan.storage_host, plan.label, folder, others, to_bucket)
 
 
 def bucket_after(store: BackupStore, copied: Sequence[Backup]) -> BackupStore | None:
@@ -150,13 +166,10 @@ def bucket_after(store: BackupStore, copied: Sequence[Backup]) -> BackupStore | 
     return replace(store.bucket, backups=tuple(copies[name] for name in sorted(copies)), now=store.now)
 
 
-def backup_stages(
-    survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str, identity: Secret, remedy: str = ""
-) -> list[Stage | Plan[Any]]:
+def backup_chain(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str, remedy: str = "") -> Chain:
     """Build the stages that take and verify one backup.
 
     Args:
-        identity: TLS key and certificate for a transfer between hosts.
         remedy: A sentence for the error message: what to do if the tools cannot be installed.
     """
     member, storage = hosts(plan.member), hosts(plan.storage_host)
@@ -165,11 +178,13 @@ def backup_stages(
     bases = tuple(one.label for one in restore_chain(plan.base, store.backups) or ()) if plan.base else ()
     server_start = survey[plan.member].server_start
     stream = BACKUP_TOOLS[plan.product].stream
+    identity = new_tls_identity()
     receive = bind(receive_backup, folder=folder, label=plan.label, identity=identity, stream=stream)
     take = bind(take_backup, plan=plan, folder=folder, server_start=server_start, identity=identity if is_remote else None)
     verify = bind(verify_backup, plan=plan, folder=folder, bases=bases, server_start=server_start, is_remote=is_remote)
     safe = Check(observe_target, partial(backup_blockers, member=plan.member), DB | LOADBALANCER)
-    return [
+    return Chain(
+        "take backup",
         Stage(
             "install tools",
             [bind(install_tools, receiver=plan.storage_host if is_remote else "", remedy=remedy)],
@@ -182,35 +197,36 @@ def backup_stages(
         Stage("verify backup", [verify], storage),
         Stage("wait until Synced", [], member, after=is_ready(plan.member, timeout=AGREE_SECONDS), always=True),
         Stage("clean up", [bind(remove_failed, folder=folder, label=plan.label)], storage, always=True),
-    ]
+        reasons=plan.reasons,
+    )
 
 
 def plan_backup_before_change(
-    survey: Survey[BackupInputs], *, folder: str, storage_host: str, identity: Secret, avoid: Sequence[str] = ()
+    survey: Survey[BackupInputs], *, folder: str, storage_host: str, avoid: Sequence[str] = ()
 ) -> Chain:
     """Build the chain of a full backup before a change that replaces data."""
     try:
         plan = choose_source(survey, storage_host=storage_host, avoid=avoid)
     except RefusedError as error:
         raise RefusedError(f"{error} {_WITHOUT_BACKUP}") from None
-    stages = backup_stages(survey, plan, folder=folder, identity=identity, remedy=_WITHOUT_BACKUP)
-    return Chain("backup", *stages, reasons=plan.reasons)
+    return backup_chain(survey, plan, folder=folder, remedy=_WITHOUT_BACKUP)
 
 
-def backup_before_change(*, folder: str = FOLDER, storage_host: str = "", avoid: Sequence[str] = ()) -> Plan[BackupInputs]:
+def backup_before_change(*, folder: str = FOLDER, storage_host: str = "", avoid: Sequence[str] = ()) -> Chain:
     """Return a full backup as a part of another chain.
 
     Args:
         avoid: Use these members only if no other can take or store the backup.
     """
-    decide = partial(
-        plan_backup_before_change,
-        folder=folder,
-        storage_host=storage_host,
-        identity=new_tls_identity(),
-        avoid=tuple(avoid),
-    )
-    return _preflight("backup", decide, folder=folder, storage_host=storage_host)
+
+    @chain("backup first", hosts=backup_hosts(storage_host))
+    def steps(run: Run) -> None:
+        survey = _read_hosts(run, "backup", folder=folder, storage_host=storage_host)
+        full_backup = plan_backup_before_change(survey, folder=folder, storage_host=storage_host, avoid=tuple(avoid))
+        run.explain(full_backup.reasons)
+        run.include(full_backup)
+
+    return steps()
 
 
 def stores_after(survey: Survey[BackupInputs], plan: BackupPlan) -> Survey[BackupStore]:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, Survey, bind, hosts, settings_of
+from nornir_stack import Chain, Node, RefusedError, Run, Stage, Survey, bind, chain, hosts, settings_of
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
-from nornir_stack.tasks.galera.checks import has_joined, replication_checks
+from nornir_stack.tasks.galera.checks import check_replication, has_joined
 from nornir_stack.tasks.galera.health_endpoint import drain, health_endpoint
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.service import start_service, stop_service
@@ -59,7 +58,8 @@ class AddressState:
     config_is_current: bool = True
 
 
-def change_address(*, member: str) -> Chain:
+@chain("galera.change_address", hosts=DB | LOADBALANCER | ARBITRATOR)
+def change_address(run: Run, *, member: str) -> None:
     """Give a member the address or the name that it has in the inventory now.
 
     The host must have the new address already, next to the old one. Or declare it in `networking`: then this run adds it. With SST by
@@ -69,10 +69,26 @@ def change_address(*, member: str) -> Chain:
     Args:
         member: Host of the member, by its new name.
     """
-    decide = partial(plan_address_change, name=member)
-    return Chain(
-        "galera.change_address", tls_preflight(), Plan("addresses", observe_address, decide, DB | LOADBALANCER | ARBITRATOR)
-    )
+    tls_preflight(run)
+    survey = run.read(observe_address, DB | LOADBALANCER | ARBITRATOR, name="addresses")
+    require_changeable(survey, member)
+    state = survey[member]
+    run.explain(describe_change(member, state))
+
+    run.include(certificates())  # the library's certificate for the new address
+    if state.address not in state.host_addresses:
+        run.stage("add address", [links], hosts(member))
+    old = (state.running_address,) if state.running_address else ()
+    run.stage("update names", [hosts_file], DB | LOADBALANCER)
+    run.stage("open ports", [bind(open_ports_for, also=old)], DB)
+    run.stage("update other members", [bind(update_cluster_address, without="")], DB - hosts(member))
+    run.stage("update arbitrators", [bind(update_members, also=old)], ARBITRATOR)
+
+    if needs_turn(survey, member):
+        run.include(address_chain(member, state))
+    run.stage("forget old address", [open_galera_ports], DB)
+    run.stage("forget old address on arbitrators", [update_members], ARBITRATOR)
+    run.include(check_replication())
 
 
 def observe_address(task: Task) -> Result[AddressState]:
@@ -98,15 +114,12 @@ def observe_address(task: Task) -> Result[AddressState]:
     )
 
 
-def plan_address_change(survey: Survey[AddressState], *, name: str) -> Chain:
-    """Build the chain for the present state. Raise RefusedError if the others are not healthy, or if the address is missing."""
+def require_changeable(survey: Survey[AddressState], name: str) -> None:
+    """Raise RefusedError if the other members are not healthy, or if the new address is missing or in use."""
     if name not in survey or survey[name].target.maintenance is None:
         raise RefusedError(f"{name} is not a member that answers ({survey.missing.get(name, 'it does not have the role db')}).")
-    targets = Survey(
-        {host: one.target for host, one in survey.items()}, survey.missing, survey.hosts, connect_reasons=survey.connect_reasons
-    )
-    drained = left_drained(targets)
-    if others := [host for host in drained if host != name]:
+    targets = _targets(survey)
+    if others := [host for host in left_drained(targets) if host != name]:
         raise RefusedError(
             f"Other members are drained: {join_words(others)}. Run galera.rolling_restart to return them to service.",
             run="galera.rolling_restart",
@@ -122,25 +135,22 @@ def plan_address_change(survey: Survey[AddressState], *, name: str) -> Chain:
         raise RefusedError(
             f"{name}: the host does not have the address {state.address}. Add it next to the old one, or declare it in `networking`."
         )
-    old = (state.running_address,) if state.running_address else ()
+
+
+def needs_turn(survey: Survey[AddressState], name: str) -> bool:
+    """Return whether the member has an old address, name or configuration, or is still drained."""
+    state = survey[name]
     is_done = state.config_is_current and state.running_address == state.address and state.running_name == name
-    return Chain(
-        "change address",
-        certificates(),  # the library's certificate for the new address
-        *([Stage("add address", [links], hosts(name))] if state.address not in state.host_addresses else []),
-        Stage("update names", [hosts_file], DB | LOADBALANCER),
-        Stage("open ports", [bind(open_ports_for, also=old)], DB),
-        Stage("update other members", [bind(update_cluster_address, without="")], DB - hosts(name)),
-        Stage("update arbitrators", [bind(update_members, also=old)], ARBITRATOR),
-        *([] if is_done and name not in drained else [_member_chain(name, state)]),
-        Stage("forget old address", [open_galera_ports], DB),
-        Stage("forget old address on arbitrators", [update_members], ARBITRATOR),
-        *replication_checks(),
-        reasons=_plan_reasons(name, state),
-    )
+    return not is_done or name in left_drained(_targets(survey))
 
 
-def _plan_reasons(name: str, state: AddressState) -> list[str]:
+def _targets(survey: Survey[AddressState]) -> Survey[RollingTarget]:
+    targets = {host: state.target for host, state in survey.items()}
+    return Survey(targets, survey.missing, survey.hosts, connect_reasons=survey.connect_reasons)
+
+
+def describe_change(name: str, state: AddressState) -> list[str]:
+    """Say what changes for the member and its clients."""
     found = []
     if state.running_address != state.address:
         found.append(f"{name}: the address changes from {state.running_address or 'none'} to {state.address}.")
@@ -150,7 +160,7 @@ def _plan_reasons(name: str, state: AddressState) -> list[str]:
     return [*found, "Update clients that use this address or name directly."]
 
 
-def _member_chain(name: str, state: AddressState) -> Chain:
+def address_chain(name: str, state: AddressState) -> Chain:
     """Drain the member under the name that load balancers know, restart it, and return it under the new name."""
     safe = safe_to_stop(name)
     drain_old = bind(drain_by_name, server=state.running_name or name)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Plan, RefusedError, Stage, hosts
+from nornir_stack import Check, RefusedError, Run, Stage, chain, hosts
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.health import (
@@ -18,9 +18,9 @@ from nornir_stack.tasks.galera.setup.accounts import check_replication_probe, wr
 from nornir_stack.tasks.galera.vendors import DB
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
-    from nornir_stack import BoundTask, Result, Selector, Survey
+    from nornir_stack import Selector, Survey
     from nornir_stack.tasks.galera.planning.member import Member
 
 AGREE_SECONDS = 120.0  # until all members list a new member, after its server is ready
@@ -51,11 +51,13 @@ def is_ready(name: str, *, timeout: float = 0.0) -> Check[Member]:
     return Check(member_status, partial(readiness_problems, name=name), hosts(name), timeout=timeout)
 
 
-def replication_checks(lost: Sequence[str] = ()) -> tuple[Stage | Plan[Any], ...]:
+@chain("replication", hosts=DB)
+def check_replication(run: Run, lost: Sequence[str] = ()) -> None:
     """Write a row on one member, read it on all others, and check the whole cluster."""
+    members = run.read(member_status, DB, name="write test row")
     replicated = Check(check_replication_probe, replication_problems, members_except(lost))
-    write = partial(on_first_synced, tasks=(write_replication_probe,), name="write test row", after=replicated)
-    return Plan("write test row", member_status, write, DB), Stage("verify", [], members_except(lost), after=is_complete(lost))
+    run.stage("write", [write_replication_probe], first_synced(members), after=replicated)
+    run.stage("verify", [], members_except(lost), after=is_complete(lost))
 
 
 def replication_problems(survey: Survey[str]) -> list[str]:
@@ -63,23 +65,12 @@ def replication_problems(survey: Survey[str]) -> list[str]:
     return [f"{host}: {why.removeprefix(f'{host}: ')}" for host, why in survey.unreachable.items()]
 
 
-def on_first_synced(
-    survey: Survey[Member],
-    *,
-    tasks: Sequence[Callable[..., Result[Any]] | BoundTask],
-    name: str,
-    after: Check[Any] | None = None,
-) -> Chain:
-    """Run tasks on the first Synced member. Replication brings their changes to the others, which `after` can check."""
-    return Chain(name, Stage("write", tasks, hosts(first_synced(survey)), after=after))
-
-
-def first_synced(survey: Survey[Member]) -> str:
-    """Return the name of the first Synced member. Raise RefusedError if no member is Synced."""
+def first_synced(survey: Survey[Member]) -> Selector:
+    """Select the first Synced member. Replication brings its changes to the others. Raise RefusedError if there is none."""
     synced = [host for host, member in survey.items() if member.synced]
     if not synced:
         raise RefusedError("No member is Synced, so no member accepts writes.", run="galera.recover")
-    return synced[0]
+    return hosts(synced[0])
 
 
 def health_stage(selector: Selector) -> Stage:

@@ -6,9 +6,9 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Plan, RefusedError, Stage, bind, hosts
+from nornir_stack import RefusedError, Run, bind, chain
 from nornir_stack.tasks.galera.alive_check import lost_member_stages
-from nornir_stack.tasks.galera.checks import health_stage, is_complete, members_except, on_first_synced, replication_checks
+from nornir_stack.tasks.galera.checks import check_replication, first_synced, health_stage, is_complete, members_except
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status, member_status_for_start
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
@@ -24,8 +24,8 @@ from nornir_stack.tasks.galera.setup.install import (
     open_galera_ports,
     write_config,
 )
-from nornir_stack.tasks.galera.setup.lost_clients import observe_new_config, refuse_lost_clients
-from nornir_stack.tasks.galera.stages import PlanContext, build_chain
+from nornir_stack.tasks.galera.setup.lost_clients import client_blockers, describe_untested_systems, observe_new_config
+from nornir_stack.tasks.galera.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.hostnames import hosts_file
@@ -38,7 +38,8 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.plan import Decision
 
 
-def deploy(*, lost: Sequence[str] = ()) -> Chain:
+@chain("galera.deploy", hosts=DB)
+def deploy(run: Run, *, lost: Sequence[str] = ()) -> None:
     """Create the Galera cluster, or complete it.
 
     The members of the role `db` are installed and configured. One is bootstrapped, and the others join. A running
@@ -47,41 +48,55 @@ def deploy(*, lost: Sequence[str] = ()) -> Chain:
     Args:
         lost: Members that are lost. The cluster starts without them. The run stops if one of them is alive.
     """
-    lost = tuple(lost)
+    prepare_members(run, tuple(lost))
+    form_cluster(run, tuple(lost))
+
+
+def prepare_members(run: Run, lost: tuple[str, ...]) -> None:
+    """Run the first half of `galera.deploy`: refuse what cannot work, then install the servers."""
     members = members_except(lost)
-    context = PlanContext(partial(_plan_prepared, lost=lost), lost, keeps_data=True, final_checks=replication_checks(lost))
-    return Chain(
-        "galera.deploy",
-        Plan("preflight", member_status, partial(_preflight, lost=lost), DB),
-        tls_preflight(lost),
-        Plan("clients", observe_new_config, refuse_lost_clients, members),
-        Stage(
-            "prepare",
-            [last_member_status, check_secrets, check_percona_release, hosts_file, install_packages, open_galera_ports],
-            members,
-        ),
-        certificates(lost),
-        Stage("configure", [write_config], members),
-        Plan("cluster", member_status_for_start, partial(build_chain, context=context), DB),
-        Plan("databases", last_member_status, _sync_databases, DB),
-        health_stage(members),
-        Stage("verify", [enable_service], members, after=replace(is_complete(lost), observe=last_member_status)),
-    )
+    members.resolve(run.inventory)  # an unknown host is a usage error
+    survey = run.read(member_status, DB, name="preflight")
+    require_possible_start(survey, lost)
+    has_primary = any(member.primary for member in survey.values())
+    if not has_primary and set(survey.missing) <= set(lost):
+        for stage in lost_member_stages(lost, confirm=""):
+            run.include(stage)
+
+    tls_preflight(run, lost)
+    configs = run.read(observe_new_config, members, name="clients")
+    run.refuse(client_blockers(configs))
+    run.explain(describe_untested_systems(configs))
+
+    checks = [last_member_status, check_secrets, check_percona_release]
+    run.stage("prepare", [*checks, hosts_file, install_packages, open_galera_ports], members)
 
 
-def _sync_databases(survey: Survey[Member]) -> Chain:
-    versions = [parse_version(member.version) for _, member in survey.items()]
+def form_cluster(run: Run, lost: tuple[str, ...]) -> None:
+    """Run the second half of `galera.deploy`: configure and start the members, and create databases and users."""
+    members = members_except(lost)
+    run.include(certificates(lost))
+    run.stage("configure", [write_config], members)
+    context = PlanContext(partial(_plan_prepared, lost=lost), lost, keeps_data=True, final_checks=(check_replication(lost),))
+    start_members(run, "cluster", context, observe=member_status_for_start)
+    run.include(_sync_databases())
+    run.include(health_stage(members))
+    run.stage("verify", [enable_service], members, after=replace(is_complete(lost), observe=last_member_status))
+
+
+@chain("accounts", hosts=DB)
+def _sync_databases(run: Run) -> None:
+    """Create databases and users. The dry run of a new cluster finds no Synced member, which ends only this chain."""
+    members = run.read(last_member_status, DB, name="databases")
+    writer = first_synced(members)
+    versions = [parse_version(member.version) for member in members.values()]
     has_parsec = all(version and version.release >= PARSEC_RELEASE for version in versions)
-    chain = on_first_synced(survey, tasks=(bind(sync_accounts, has_parsec=has_parsec),), name="databases")
-    writer = next(host for host, member in survey.items() if member.synced)
-    return Chain("databases", *chain.parts, Plan("differences", account_differences, _name_differences, hosts(writer)))
+    run.stage("write", [bind(sync_accounts, has_parsec=has_parsec)], writer)
+    for remarks in run.read(account_differences, writer, name="differences").values():
+        run.explain(remarks)
 
 
-def _name_differences(survey: Survey[tuple[str, ...]]) -> Chain:
-    return Chain("differences", reasons=[remark for _, remarks in survey.items() for remark in remarks])
-
-
-def _preflight(survey: Survey[Member], *, lost: tuple[str, ...]) -> Chain:
+def require_possible_start(survey: Survey[Member], lost: tuple[str, ...]) -> None:
     """Stop before any change if a start is impossible already. Otherwise `prepare` would write configuration on foreign servers.
 
     If a member does not answer, `prepare` runs on the others, and `cluster` stops.
@@ -89,10 +104,6 @@ def _preflight(survey: Survey[Member], *, lost: tuple[str, ...]) -> Chain:
     plan = _plan_prepared(survey, lost=(*lost, *survey.missing))
     if isinstance(plan, Blocked) and len(survey):
         raise RefusedError(plan.reason, run=plan.run)
-    if set(survey.missing) - set(lost):
-        return Chain("preflight")
-    has_primary = any(member.primary for _, member in survey.items())
-    return Chain("preflight", *([] if has_primary else lost_member_stages(lost, confirm="")))
 
 
 def _plan_prepared(survey: Survey[Member], *, lost: tuple[str, ...]) -> Decision:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, Survey, hosts, settings_of
-from nornir_stack.tasks.galera.checks import replication_checks
+from nornir_stack import Chain, Node, RefusedError, Run, Survey, chain, hosts, settings_of
+from nornir_stack.tasks.galera.checks import check_replication
 from nornir_stack.tasks.galera.planning.restart_order import left_drained, plan_restart_order
 from nornir_stack.tasks.galera.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.rolling import member_chain
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result
+    from nornir_stack.tasks.galera.planning.restart_order import RestartStep
 
 COMMAND = "galera.enable_tls"
 
@@ -52,12 +53,47 @@ def enable_tls() -> Chain:
     members that do not. After the second restart it accepts only members with a certificate. If a run was interrupted, run the command
     again. The library creates the certificates, unless `galera.tls` names files.
     """
-    selector = DB | LOADBALANCER
-    return Chain(
-        COMMAND,
-        Plan("encrypt", observe_conversion, plan_encryption, selector),
-        Plan("refuse unencrypted", observe_conversion, plan_enforcement, selector),
-    )
+    return Chain(COMMAND, _encrypt(), _refuse_unencrypted())
+
+
+@chain("first restart", hosts=DB | LOADBALANCER)
+def _encrypt(run: Run) -> None:
+    """Restart each member that does not encrypt yet."""
+    survey = run.read(observe_conversion, DB | LOADBALANCER, name="encrypt")
+    members = _tls_states(survey)
+    plain = plain_members(members)
+    if not plain:
+        survey.require_all()  # a member without an answer may not encrypt
+        run.explain(["All members encrypt replication traffic."])
+        return
+    steps = restart_steps(survey, plain)
+    run.refuse(certificate_problems(members))
+    run.explain(["All members restart twice, one at a time."])
+
+    managed = _managed_certificates(survey)
+    authority = find_authority(managed) or new_authority()
+    run.stage("accept both", [accept_plain], hosts(*members))
+    if managed:
+        run.include(certificate_stage(list(managed), authority))
+    run.stage("configure", [write_config], hosts(*members))
+    for step in steps:
+        run.include(member_chain(step, command=COMMAND))
+
+
+@chain("second restart", hosts=DB | LOADBALANCER)
+def _refuse_unencrypted(run: Run) -> None:
+    """Restart each member that still accepts connections without a certificate."""
+    survey = run.read(observe_conversion, DB | LOADBALANCER, name="refuse unencrypted")
+    members = _tls_states(survey)
+    run.refuse(enforcement_blockers(members))
+    if is_enforced(survey):
+        return
+    steps = restart_steps(survey, accepting_members(members))
+
+    run.stage("configure", [refuse_plain, write_config], hosts(*members))
+    for step in steps:
+        run.include(member_chain(step, command=COMMAND))
+    run.include(check_replication())
 
 
 def observe_conversion(task: Task) -> Result[ConversionState]:
@@ -71,56 +107,40 @@ def observe_conversion(task: Task) -> Result[ConversionState]:
     return node.result(ConversionState(target, observe_tls(task).value, observe_certificates(task).value))
 
 
-def plan_encryption(survey: Survey[ConversionState]) -> Chain:
-    """Plan the first restart of each member that does not encrypt yet.
+def plain_members(members: Survey[TlsState]) -> list[str]:
+    """List the members that do not encrypt, or that are stopped."""
+    return [host for host, tls in members.items() if not tls.encrypted]
 
-    Raises:
-        RefusedError: A host does not answer, the cluster is not healthy, or the certificates of the operator have problems.
-    """
-    members = {host: one for host, one in survey.items() if one.tls}
-    plain = [host for host, one in members.items() if one.tls and not one.tls.encrypted]
+
+def accepting_members(members: Survey[TlsState]) -> list[str]:
+    """List the members whose running server also accepts members without a certificate."""
+    return [host for host, tls in members.items() if tls.dynamic]
+
+
+def enforcement_blockers(members: Survey[TlsState]) -> list[str]:
+    """Name the members that the second restart of the others would lock out."""
+    plain = plain_members(members)
     if not plain:
-        survey.require_all()  # a member without an answer may not encrypt
-        return Chain("no change", reasons=["All members encrypt replication traffic."])
-    restarts = _restart_chains(survey, plain)
-    if problems := certificate_problems(Survey({host: one.tls for host, one in members.items() if one.tls})):
-        raise RefusedError("\n".join(problems))
-    managed = {host: one.certificates for host, one in members.items() if one.certificates and one.certificates.managed}
-    authority = find_authority(Survey(managed)) or new_authority()
-    return Chain(
-        "encrypt",
-        Stage("accept both", [accept_plain], hosts(*members)),
-        *([certificate_stage(list(managed), authority)] if managed else []),
-        Stage("configure", [write_config], hosts(*members)),
-        *restarts,
-        reasons=["All members restart twice, one at a time."],
-    )
+        return []
+    return [f"{join_words(plain)} would lose the cluster, because they do not encrypt yet. Run {COMMAND} again."]
 
 
-def plan_enforcement(survey: Survey[ConversionState]) -> Chain:
-    """Plan the second restart: members stop accepting connections without a certificate.
+def is_enforced(survey: Survey[ConversionState]) -> bool:
+    """Return whether no member accepts unencrypted connections, now or after its next start, and none is still drained."""
+    accepts_plain = any(tls.dynamic or tls.accepts_plain for tls in _tls_states(survey).values())
+    return not accepts_plain and not left_drained(_targets(survey))
 
-    Raises:
-        RefusedError: The cluster is not healthy, or a member does not encrypt yet.
-    """
-    members = {host: one for host, one in survey.items() if one.tls}
-    if plain := [host for host, one in members.items() if one.tls and not one.tls.encrypted]:
-        raise RefusedError(f"{join_words(plain)} would lose the cluster, because they do not encrypt yet. Run {COMMAND} again.")
-    open_members = [host for host, one in members.items() if one.tls and one.tls.dynamic]
-    targets = _targets(survey)
-    if (
-        not open_members
-        and not left_drained(targets)
-        and not any(one.tls and one.tls.accepts_plain for one in members.values())
-    ):
-        return Chain("no change")
-    restarts = _restart_chains(survey, open_members)
-    return Chain(
-        "refuse unencrypted",
-        Stage("configure", [refuse_plain, write_config], hosts(*members)),
-        *restarts,
-        *replication_checks(),
-    )
+
+def _tls_states(survey: Survey[ConversionState]) -> Survey[TlsState]:
+    return Survey({host: state.tls for host, state in survey.items() if state.tls})
+
+
+def _managed_certificates(survey: Survey[ConversionState]) -> Survey[CertificateState]:
+    managed = {}
+    for host, state in survey.items():
+        if state.certificates and state.certificates.managed:
+            managed[host] = state.certificates
+    return Survey(managed)
 
 
 def _targets(survey: Survey[ConversionState]) -> Survey[RollingTarget]:
@@ -129,8 +149,12 @@ def _targets(survey: Survey[ConversionState]) -> Survey[RollingTarget]:
     )
 
 
-def _restart_chains(survey: Survey[ConversionState], names: Sequence[str]) -> list[Chain]:
-    """Restart these members. Without names, complete what an interrupted run left: drained members, or a new configuration."""
+def restart_steps(survey: Survey[ConversionState], names: Sequence[str]) -> tuple[RestartStep, ...]:
+    """Order the restarts of these members. Without names, complete what an interrupted run left: drained members, or a new configuration.
+
+    Raises:
+        RefusedError: A host does not answer, the cluster is not healthy, or it has an arbitrator.
+    """
     targets = _targets(survey)
     members = [one.maintenance.member for _, one in targets.items() if one.maintenance]
     if names and any(member.wsrep and member.wsrep.arbitrators for member in members):
@@ -139,4 +163,4 @@ def _restart_chains(survey: Survey[ConversionState], names: Sequence[str]) -> li
             "The cluster has an arbitrator. Stop it during the conversion (systemctl disable --now garb), run this command again, and"
             " then run galera.deploy_arbitrator, which gives the arbitrator a certificate."
         )
-    return [member_chain(step, command=COMMAND) for step in plan_restart_order(targets, members=names)]
+    return plan_restart_order(targets, members=names)

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, UsageError, bind, hosts
+from nornir_stack import Chain, Node, Run, UsageError, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
 from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket
@@ -45,9 +44,17 @@ def list_backups(*, folder: str = FOLDER, storage_host: str = "", max_age: str =
         max_age: Maximum age of the newest backup, such as 26h or 2d.
     """
     max_seconds = parse_age(max_age) if max_age else None
-    show = partial(_show_backups, max_seconds=max_seconds)
     places = hosts(storage_host) if storage_host else DB
-    return Chain("galera.list_backups", Plan("backups", bind(list_store, folder=folder), show, places))
+
+    @chain("galera.list_backups", hosts=places)
+    def steps(run: Run) -> None:
+        stores = add_bucket(run.read(bind(list_store, folder=folder), places, name="backups"))
+        lines = describe_windows(find_windows(stores)) + describe_backups(stores)
+        if max_seconds is not None and (problems := age_problems(stores, max_seconds)):
+            run.refuse([*problems, *lines])
+        run.explain(lines or [f"{', '.join(stores.hosts)}: no backups."])
+
+    return steps()
 
 
 def list_store(task: Task, *, folder: str) -> Result[BackupStore]:
@@ -75,13 +82,11 @@ def local_backups(task: Task) -> Result[BackupStore]:
     return node.result(replace(store, streamed={**store.streamed, **stream.streamed}))
 
 
-def check_place(survey: Survey[BackupStore]) -> Chain:
-    """Warn if the newest backup is on the member that it protects, or if the binary logs after it are no longer copied."""
-    return Chain("backups", warnings=place_problems(survey))
-
-
 def place_problems(survey: Survey[BackupStore]) -> list[str]:
-    """Return the warnings of `check_place`. Binary logs follow only a backup that has left its member."""
+    """Warn if the newest backup is on the member that it protects, or if the binary logs after it are no longer copied.
+
+    Binary logs follow only a backup that has left its member.
+    """
     found = newest_backup(survey)
     if found is None or any(label >= found[1].label for store in survey.values() for label in store.streamed):
         return stream_problems(survey)
@@ -90,14 +95,6 @@ def place_problems(survey: Survey[BackupStore]) -> list[str]:
         f"The newest backup is only on {host}, the member that it protects. Set schedule.backup_host or galera.backup_bucket."
     )
     return [text] if host == backup.member else []
-
-
-def _show_backups(survey: Survey[BackupStore], *, max_seconds: int | None) -> Chain:
-    survey = add_bucket(survey)
-    lines = describe_windows(find_windows(survey)) + describe_backups(survey)
-    if max_seconds is not None and (problems := age_problems(survey, max_seconds)):
-        raise RefusedError("\n".join([*problems, *lines]))
-    return Chain("listed", reasons=lines or [f"{', '.join(survey.hosts)}: no backups."])
 
 
 def describe_backups(survey: Survey[BackupStore]) -> list[str]:

@@ -6,13 +6,12 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, ConnectReason, Plan
-from nornir_stack.tasks.galera.checks import replication_checks
-from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack import ConnectReason, Run, chain
+from nornir_stack.tasks.galera.checks import check_replication
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.plan import Blocked, Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
-from nornir_stack.tasks.galera.stages import PlanContext, build_chain
+from nornir_stack.tasks.galera.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import join_words
@@ -24,9 +23,10 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.member import Member
 
 
+@chain("galera.recover", hosts=DB)
 def recover(
-    *, lost: Sequence[str] = (), keep_data_of: str | None = None, backup_first: bool = True, confirm: str = ""
-) -> Chain:
+    run: Run, *, lost: Sequence[str] = (), keep_data_of: str | None = None, backup_first: bool = True, confirm: str = ""
+) -> None:
     """Restart the cluster after a failure.
 
     The run finds the member with the latest data, bootstraps it if no Primary component exists, and lets the others join. It saves
@@ -43,19 +43,16 @@ def recover(
         confirm: The token that the refusal shows. Necessary if a lost member ran longer than all others.
     """
     lost = tuple(lost)
+    tls_preflight(run, lost)
     context = PlanContext(
         partial(plan_recover, lost=lost, keep_data_of=keep_data_of),
         lost,
         saves_state=True,
         keeps_data=backup_first,
-        final_checks=replication_checks(lost),
+        final_checks=(check_replication(lost),),
         confirm=confirm,
     )
-    return Chain(
-        "galera.recover",
-        tls_preflight(lost),
-        Plan("recover", member_status, partial(build_chain, context=context), DB),
-    )
+    start_members(run, "recover", context)
 
 
 def plan_recover(survey: Survey[Member], *, lost: tuple[str, ...], keep_data_of: str | None) -> Decision:

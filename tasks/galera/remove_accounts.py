@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, MySqlClient, Node, Plan, RefusedError, bind
-from nornir_stack.tasks.galera.checks import on_first_synced
+from nornir_stack import MySqlClient, Node, RefusedError, Run, bind, chain
+from nornir_stack.tasks.galera.checks import first_synced
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.setup.account_record import (
     definer_problems,
@@ -25,7 +24,8 @@ if TYPE_CHECKING:
     from nornir_stack import Result
 
 
-def remove_accounts(*, confirm: str = "") -> Chain:
+@chain("galera.remove_accounts", hosts=DB)
+def remove_accounts(run: Run, *, confirm: str = "") -> None:
     """Drop the database users, and revoke the grants, that were removed from `galera.users`.
 
     The first run only lists them, and the token that confirms them. Users and grants that were never in the inventory stay.
@@ -33,8 +33,8 @@ def remove_accounts(*, confirm: str = "") -> Chain:
     Args:
         confirm: The token. It is valid until the list changes.
     """
-    change = partial(on_first_synced, tasks=(bind(drop_former_accounts, confirm=confirm),), name="accounts")
-    return Chain("galera.remove_accounts", Plan("accounts", member_status, change, DB))
+    members = run.read(member_status, DB, name="accounts")
+    run.stage("write", [bind(drop_former_accounts, confirm=confirm)], first_synced(members))
 
 
 def drop_former_accounts(task: Task, *, confirm: str) -> Result[tuple[str, ...]]:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Plan, RefusedError, Stage, bind, hosts
+from nornir_stack import Chain, Check, Node, RefusedError, Run, Stage, bind, chain, hosts
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
@@ -25,15 +25,14 @@ from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
     from nornir_stack.tasks.galera.restart_preflight import RollingTarget
 
 
-def remove_member(*, member: str, backup_first: bool = True, folder: str = FOLDER, storage_host: str = "") -> Chain:
+@chain("galera.remove_member", hosts=DB | LOADBALANCER)
+def remove_member(run: Run, *, member: str, backup_first: bool = True, folder: str = FOLDER, storage_host: str = "") -> None:
     """Remove a member from the running cluster.
 
     The member is drained, stopped and disabled, and the others forget its address. Its data stays on its disk. Afterwards remove the
@@ -45,17 +44,26 @@ def remove_member(*, member: str, backup_first: bool = True, folder: str = FOLDE
         folder: Folder of the backup.
         storage_host: Host that stores the backup. The default is the member that it is from.
     """
-    backups = [backup_before_change(folder=folder, storage_host=storage_host, avoid=[member])] if backup_first else []
-    decide = partial(plan_removal, name=member, backups=backups)
-    return Chain("galera.remove_member", Plan("members", observe_target, decide, DB | LOADBALANCER))
+    survey = run.read(observe_target, DB | LOADBALANCER, name="members")
+    require_removable(survey, member)
+    run.explain(describe_removal(survey, member))
+    if backup_first and _is_running(survey, member):
+        run.include(backup_before_change(folder=folder, storage_host=storage_host, avoid=[member]))
+    run.include(removal_chain(survey, member))
+    run.stage("update other members", [bind(update_cluster_address, without=member)], DB - hosts(member))
+    run.stage("update arbitrators", [bind(update_members, without=member)], ARBITRATOR)
 
 
-def plan_removal(survey: Survey[RollingTarget], *, name: str, backups: Sequence[Plan[Any]] = ()) -> Chain:
-    """Build the chain that removes a member. Raise RefusedError if the others are not healthy."""
+def require_removable(survey: Survey[RollingTarget], name: str) -> None:
+    """Raise RefusedError if the host is not a member, or if the others are not healthy."""
     if name not in survey.hosts or (name in survey and survey[name].maintenance is None):
         raise RefusedError(f"{name} is not a member of the cluster.")
     if problems := stop_blockers(survey, name):
         raise RefusedError(f"{name} cannot be removed: {' '.join(problems)}", run=start_command(survey, name))
+
+
+def describe_removal(survey: Survey[RollingTarget], name: str) -> list[str]:
+    """Say which members remain, and whether the number of their votes is even."""
     members = {host: target.maintenance.member for host, target in survey.items() if target.maintenance}
     remaining = [host for host in members if host != name]
     reasons = [
@@ -64,26 +72,30 @@ def plan_removal(survey: Survey[RollingTarget], *, name: str, backups: Sequence[
     votes = len(remaining) + max((one.wsrep.arbitrators for one in members.values() if one.wsrep), default=0)
     if votes % 2 == 0:
         reasons.append(f"The cluster then has {votes} votes. If the network splits it into halves, both stop.")
+    return reasons
+
+
+def _is_running(survey: Survey[RollingTarget], name: str) -> bool:
+    if name not in survey:
+        return False
+    state = survey[name].maintenance
+    return state is not None and state.member.running
+
+
+def removal_chain(survey: Survey[RollingTarget], name: str) -> Chain:
+    """Drain a member in the load balancers that know it, and stop it. The first Ctrl-C does not interrupt this."""
     balancers = [
         host for host, one in survey.items() if one.haproxy and name in {backend.name for backend in one.haproxy.backends}
     ]
     is_removed = Check(member_status, partial(removal_problems, name=name), DB, timeout=AGREE_SECONDS)
     safe = safe_to_stop(name)
-    removal = Chain(
+    return Chain(
         name,
         Stage("drain in load balancers", [bind(set_server, server=name, state="drain")], hosts(*balancers), before=safe),
         Stage("set drain flag", [bind(drain, drained=True)], hosts(name)),
         Stage("stop", [stop_and_disable], hosts(name), before=safe, after=is_removed),
         uninterruptible=True,
         unfinished=f"{still_drained(name, 'galera.remove_member')} Or run galera.rolling_restart to return it to service.",
-    )
-    return Chain(
-        "remove",
-        *(backups if name in members and members[name].running else ()),
-        removal,
-        Stage("update other members", [bind(update_cluster_address, without=name)], DB - hosts(name)),
-        Stage("update arbitrators", [bind(update_members, without=name)], ARBITRATOR),
-        reasons=reasons,
     )
 
 

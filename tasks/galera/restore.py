@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Plan, Stage, Survey, bind, hosts
+from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.alive_check import lost_member_stages
 from nornir_stack.tasks.galera.backup import plan_backup_before_change
 from nornir_stack.tasks.galera.backups.binlogs import parse_time
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, FOLDER
-from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS
-from nornir_stack.tasks.galera.backups.restore_observe import observe_restore
+from nornir_stack.tasks.galera.backups.observe import backup_hosts
+from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import (
     LATEST,
     RestoreInputs,
@@ -30,7 +30,7 @@ from nornir_stack.tasks.galera.backups.restore_run import (
     transfer_stages,
 )
 from nornir_stack.tasks.galera.backups.run import install_tools
-from nornir_stack.tasks.galera.checks import members_except, replication_checks
+from nornir_stack.tasks.galera.checks import check_replication, members_except
 from nornir_stack.tasks.galera.member.datadir import stop_and_discard
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.health import describe_state
@@ -44,17 +44,16 @@ from nornir_stack.tasks.galera.setup.install import (
     open_galera_ports,
     write_config,
 )
-from nornir_stack.tasks.galera.stages import PlanContext, build_chain, build_stages
+from nornir_stack.tasks.galera.stages import PlanContext, build_stages, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.galera.vendors import DB
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.transfer import new_tls_identity
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
-    from nornir_stack import Result, Secret
+    from nornir_stack.tasks.galera.backups.plan import BackupInputs
     from nornir_stack.tasks.galera.planning.member import Member
 
 
@@ -96,66 +95,81 @@ def restore(
         lost=tuple(lost),
         backup_first=backup_first,
     )
-    decide = partial(plan_restore, request=request, folder=folder, identity=new_tls_identity())
-    observe = bind(observe_restore, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
-    selector = DB | LOADBALANCER | hosts(storage_host) if storage_host else DB | LOADBALANCER
-    return Chain("galera.restore", tls_preflight(request.lost), Plan("preflight", observe, decide, selector))
+
+    @chain("galera.restore", hosts=backup_hosts(storage_host))
+    def steps(run: Run) -> None:
+        tls_preflight(run, request.lost)
+        survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
+        plan = decide_restore(survey, request)
+        if plan.phase == "done":
+            run.explain(plan.reasons)
+            run.include(check_replication(request.lost))
+            return
+        first_backup = None
+        if plan.backup_first:  # this can refuse too
+            first_backup = plan_backup_before_change(_backup_inputs(survey), folder=folder, storage_host=storage_host)
+        run.explain(plan.reasons)
+
+        members = member_survey(survey)
+        for stage in lost_member_stages(request.lost):
+            run.include(stage)
+        if first_backup:
+            run.include(first_backup)
+        # An interrupted run continues after the phase that it reached.
+        if not plan.phase:
+            _prepare_stopped_members(run, members, request.lost)
+            _prepare_data(run, plan, folder=folder)
+        if plan.phase != "placed":
+            run.include(replace_chain(plan, members, request.lost))
+        _start_cluster(run, plan, members, request.lost)
+
+    return steps()
 
 
-def plan_restore(survey: Survey[RestoreInputs], *, request: RestoreRequest, folder: str, identity: Secret) -> Chain:
-    """Build the chain of a restore, from the point that an earlier run reached."""
-    plan = decide_restore(survey, request)
-    members = member_survey(survey)
-    if plan.phase == "done":
-        return Chain("no change", *replication_checks(request.lost), reasons=plan.reasons)
-    parts: list[Any] = [*lost_member_stages(request.lost)]
-    if plan.backup_first:
-        inputs = Survey(
-            {host: one.inputs for host, one in survey.items()},
-            survey.missing,
-            survey.hosts,
-            connect_reasons=survey.connect_reasons,
-        )
-        parts.append(plan_backup_before_change(inputs, folder=folder, storage_host=request.storage_host, identity=identity))
-    if not plan.phase:
-        parts += _prepare_stages(plan, members, request, folder=folder, identity=identity)
-    if plan.phase != "placed":
-        parts.append(_replace_chain(plan, members, request))
-    parts += _start_parts(plan, members, request)
-    return Chain("restore", *parts, reasons=plan.reasons)
+def _backup_inputs(survey: Survey[RestoreInputs]) -> Survey[BackupInputs]:
+    inputs = {host: state.inputs for host, state in survey.items()}
+    return Survey(inputs, survey.missing, survey.hosts, connect_reasons=survey.connect_reasons)
 
 
-def _prepare_stages(
-    plan: RestorePlan, members: Survey[Member], request: RestoreRequest, *, folder: str, identity: Secret
-) -> list[Stage | Plan[Any]]:
+def _prepare_stopped_members(run: Run, members: Survey[Member], lost: Sequence[str]) -> None:
+    """Install and configure the members that do not run. They may be empty hosts."""
+    stopped = [host for host, member in members.items() if not member.running and host not in lost]
+    if not stopped:
+        return
+    run.stage("prepare members", [check_secrets, hosts_file, install_packages, open_galera_ports], hosts(*stopped))
+    run.include(certificates(lost))
+    run.stage("configure members", [write_config], hosts(*stopped))
+
+
+def _prepare_data(run: Run, plan: RestorePlan, *, folder: str) -> None:
     """Prepare the data next to the data directory. All checks happen here, before any member stops."""
-    stopped = [host for host, one in members.items() if not one.running and host not in request.lost]
-    setup: list[Callable[..., Result[Any]]] = [check_secrets, hosts_file, install_packages, open_galera_ports]
+    senders = {plan.member, plan.storage_host, plan.binlog_host} - {"", BUCKET}
+    run.stage("install tools", [bind(install_tools, receiver=plan.member)], hosts(*senders))
+    run.stage("create staging folder", [create_staging], hosts(plan.member))
+    for stage in fetch_stages(plan, folder=folder):
+        run.include(stage)
+    run.stage("prepare data", [bind(prepare_data, plan=plan)], hosts(plan.member))
+
+
+def fetch_stages(plan: RestorePlan, *, folder: str) -> list[Stage]:
+    """Build the stages that bring the backups and the binary logs to the staging folder, and decrypt them."""
     paths = [f"{one.label}/{name}" for one in plan.backups for name in (f"{DATA}*", "files.sha256")]
-    paths += [*(f"{path}*" for path in plan.binlogs.stored), *([plan.binlogs.stream] if plan.binlogs.stream else [])]
-    senders = hosts(*({plan.member, plan.storage_host, plan.binlog_host} - {"", BUCKET}))
-    prepare: list[Stage | Plan[Any]] = [
-        Stage("prepare members", setup, hosts(*stopped)),
-        certificates(request.lost),
-        Stage("configure members", [write_config], hosts(*stopped)),
-    ]
-    found: list[Stage | Plan[Any]] = [
-        *(prepare if stopped else []),
-        Stage("install tools", [bind(install_tools, receiver=plan.member)], senders),
-        Stage("create staging folder", [create_staging], hosts(plan.member)),
-        *transfer_stages(plan.storage_host, plan.member, "backup", identity, folder=folder, paths=tuple(paths)),
-        *decrypt_stages(plan.member, plan.sources),
-    ]
+    paths += [f"{path}*" for path in plan.binlogs.stored]
+    if plan.binlogs.stream:
+        paths.append(plan.binlogs.stream)
+    identity = new_tls_identity()
+    stages = transfer_stages(plan.storage_host, plan.member, "backup", identity, folder=folder, paths=tuple(paths))
+    stages += decrypt_stages(plan.member, plan.sources)
     if plan.binlog_host:
-        found += transfer_stages(
+        stages += transfer_stages(
             plan.binlog_host, plan.member, "binary logs", identity, folder=folder, first_binlog=plan.binlogs.live
         )
-    return [*found, Stage("prepare data", [bind(prepare_data, plan=plan)], hosts(plan.member))]
+    return stages
 
 
-def _replace_chain(plan: RestorePlan, members: Survey[Member], request: RestoreRequest) -> Chain:
+def replace_chain(plan: RestorePlan, members: Survey[Member], lost: Sequence[str]) -> Chain:
     """Stop all members, and replace the data of one. The first Ctrl-C does not interrupt this."""
-    old = {host: one for host, one in members.items() if host not in request.lost and has_data(one)}
+    old = {host: one for host, one in members.items() if host not in lost and has_data(one)}
     stops = [Stage(f"stop {host}", [bind(stop_and_discard, seen=one.position)], hosts(host)) for host, one in old.items()]
     all_stopped = Check(member_status, running_problems, DB)
     swap = Stage("replace data directory", [swap_datadir], hosts(plan.member), before=all_stopped)
@@ -168,21 +182,20 @@ def running_problems(survey: Survey[Member]) -> list[str]:
     return [f"{describe_state(host, one)}. It must stop before the restore." for host, one in survey.items() if one.running]
 
 
-def _start_parts(plan: RestorePlan, members: Survey[Member], request: RestoreRequest) -> list[Stage | Plan[Any]]:
+def _start_cluster(run: Run, plan: RestorePlan, members: Survey[Member], lost: tuple[str, ...]) -> None:
     """Bootstrap the restored member, and let the others join by SST."""
-    lost = request.lost
-    must_bootstrap = plan.phase != "placed" or members[plan.member].position.is_undefined
-    leftovers = tuple(host for host, one in members.items() if one.bootstrap_leftovers)
-    start = StartPlan(target=BootstrapTarget(plan.member), clear_leftovers=leftovers)
+    if plan.phase != "placed" or members[plan.member].position.is_undefined:
+        leftovers = tuple(host for host, member in members.items() if member.bootstrap_leftovers)
+        start = StartPlan(target=BootstrapTarget(plan.member), clear_leftovers=leftovers)
+        for stage in build_stages(start, members, lost):
+            run.include(stage)
+
     context = PlanContext(
         partial(plan_recovery, lost=lost, keep=plan.member),
         lost,
-        final_checks=replication_checks(lost),
+        final_checks=(check_replication(lost),),
         has_changed=True,
     )
-    return [
-        *(build_stages(start, members, lost) if must_bootstrap else []),
-        Plan("join", member_status, partial(build_chain, context=context), DB),
-        Stage("in service", [enable_service], members_except(lost)),
-        Stage("mark as complete", [mark_complete], hosts(plan.member)),
-    ]
+    start_members(run, "join", context)
+    run.stage("in service", [enable_service], members_except(lost))
+    run.stage("mark as complete", [mark_complete], hosts(plan.member))

@@ -3,30 +3,27 @@
 from __future__ import annotations
 
 import re
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, UsageError, bind, hosts, sh
+from nornir_stack import Node, RefusedError, Run, UsageError, bind, chain, hosts, sh
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from nornir_stack.tasks.galera.backups.private_restore import (
     PrivateRestore,
     choose_private_restore,
-    private_preflight,
     private_restore_stages,
     remove_staging,
 )
+from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import least_space
 from nornir_stack.tasks.galera.backups.restore_run import PRIVATE_SERVER, UNIT, prepare_backups, staging_folder
 from nornir_stack.tasks.galera.vendors import DB
-from nornir_stack.tasks.system.transfer import new_tls_identity
 from nornir_stack.tasks.system.transient_unit import run_transient_unit
 
 if TYPE_CHECKING:
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Secret, Survey
-    from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs
+    from nornir_stack import BoundTask, Result, Survey
 
 _COPY = PRIVATE_SERVER + (Path(__file__).parent / "backups" / "copy_tables.sh").read_text()
 _NAME = re.compile(r"[A-Za-z0-9_$-]{1,64}")
@@ -37,9 +34,10 @@ mariadb --user=root -N -B -e "SELECT CONCAT('comment ', schema_comment) FROM inf
 """
 
 
+@chain("galera.restore_database", hosts=DB)
 def restore_database(
-    *, database: str, target: str, table: str = "", backup: str = "", folder: str = FOLDER, storage_host: str = ""
-) -> Chain:
+    run: Run, *, database: str, target: str, table: str = "", backup: str = "", folder: str = FOLDER, storage_host: str = ""
+) -> None:
     """Restore one database or table into a new database, next to the present one.
 
     The cluster continues to serve. A member without writes restores the backup to a private server, and copies the tables and views
@@ -58,37 +56,14 @@ def restore_database(
         if not _NAME.fullmatch(name):
             raise UsageError(f"{name!r} is not a plain name: up to 64 letters, digits, _, $ and -.")
     source = f"{database}.{table}" if table else database
-    plan = partial(
-        plan_copy, database=database, target=target, table=table, label=backup, folder=folder, identity=new_tls_identity()
-    )
-    preflight = private_preflight(plan, folder=folder, storage_host=storage_host)
-    decide = partial(check_target, preflight=preflight, target=target, source=source, label=backup)
-    return Chain("galera.restore_database", Plan("target", bind(read_comment, database=target), decide, DB))
 
+    comments = run.read(bind(read_comment, database=target), DB, name="target")
+    if comment := find_complete_copy(comments, target=target, source=source, label=backup):
+        run.explain([f"The database {target} exists already. It has {comment}."])
+        return
 
-def read_comment(task: Task, *, database: str) -> Result[str | None]:
-    """Return the comment of a database, or None if the database does not exist or the server does not answer."""
-    node = Node(task)
-    output = node.read(sh(_READ_COMMENT, database, label=f"look for the database {database}"), exit_codes=None).text
-    return node.result(output.removeprefix("comment ").strip() if output.startswith("comment") else None)
-
-
-def check_target(survey: Survey[str | None], *, preflight: Plan[RestoreInputs], target: str, source: str, label: str) -> Chain:
-    """Continue if the new database does not exist, or is the rest of an interrupted run."""
-    comment = next((one for _, one in survey.items() if one is not None), UNFINISHED)
-    if comment == UNFINISHED:
-        return Chain("restore", preflight)
-    if comment.startswith(f"{source} from {label}"):
-        return Chain("no change", reasons=[f"The database {target} exists already. It has {comment}."])
-    raise RefusedError(f"The database {target} exists already. Use another target=, or delete the database.")
-
-
-def plan_copy(
-    survey: Survey[RestoreInputs], *, database: str, target: str, table: str, label: str, folder: str, identity: Secret
-) -> Chain:
-    """Build the chain that restores the backup to a private server, and copies tables from there."""
-    plan = choose_private_restore(survey, label)
-    source = f"{database}.{table}" if table else database
+    survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
+    plan = choose_private_restore(survey, backup)
     copy = bind(
         copy_tables,
         plan=plan,
@@ -98,14 +73,43 @@ def plan_copy(
         comment=f"{source} from {plan.label}",
         least=least_space(survey, plan.member, plan.backups),
     )
-    return Chain(
-        "copy",
-        *private_restore_stages(plan, folder=folder, identity=identity),
-        Stage("copy tables", [copy], hosts(plan.member)),
-        Plan("warnings", read_warnings, _warn, hosts(plan.member)),
-        Stage("clean up", [clean_up], hosts(plan.member), always=True),
-        reasons=[f"Restore {source} from {plan.label} on {plan.place} into the new database {target}, by {plan.member}."],
-    )
+    run.explain([f"Restore {source} from {plan.label} on {plan.place} into the new database {target}, by {plan.member}."])
+    run.include(_copy_and_clean_up(plan, copy, folder=folder))
+
+
+@chain("copy", hosts=DB)
+def _copy_and_clean_up(run: Run, plan: PrivateRestore, copy: BoundTask, *, folder: str) -> None:
+    """Copy the tables through the staging folder. As a chain of its own, it deletes nothing after Ctrl-C in the preflight."""
+    member = hosts(plan.member)
+    try:
+        for stage in private_restore_stages(plan, folder=folder):
+            run.include(stage)
+        run.stage("copy tables", [copy], member)
+        warnings = run.read(read_warnings, member, name="warnings")
+        run.warn([f"{plan.member}: {line}" for line in warnings.get(plan.member, ())])
+    finally:
+        run.stage("clean up", [clean_up], member, always=True)
+
+
+def read_comment(task: Task, *, database: str) -> Result[str | None]:
+    """Return the comment of a database, or None if the database does not exist or the server does not answer."""
+    node = Node(task)
+    output = node.read(sh(_READ_COMMENT, database, label=f"look for the database {database}"), exit_codes=None).text
+    return node.result(output.removeprefix("comment ").strip() if output.startswith("comment") else None)
+
+
+def find_complete_copy(comments: Survey[str | None], *, target: str, source: str, label: str) -> str:
+    """Return the comment of the new database if it is the wanted copy, or '' if it is missing or the rest of an interrupted run.
+
+    Raises:
+        RefusedError: The database has other data.
+    """
+    comment = next((text for text in comments.values() if text is not None), UNFINISHED)
+    if comment == UNFINISHED:
+        return ""
+    if comment.startswith(f"{source} from {label}"):
+        return comment
+    raise RefusedError(f"The database {target} exists already. Use another target=, or delete the database.")
 
 
 def copy_tables(
@@ -129,10 +133,6 @@ def read_warnings(task: Task) -> Result[tuple[str, ...]]:
     node = Node(task)
     text = node.read_file(f"{staging_folder(node)}/warnings.txt", ignore_pending=True) or ""
     return node.result(tuple(text.splitlines()))
-
-
-def _warn(survey: Survey[tuple[str, ...]]) -> Chain:
-    return Chain("warnings", warnings=[f"{host}: {line}" for host, lines in survey.items() for line in lines])
 
 
 def clean_up(task: Task) -> Result[None]:

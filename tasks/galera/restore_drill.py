@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, Survey, bind, hosts
+from nornir_stack import Chain, Node, RefusedError, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.catalog import FOLDER, Backup
+from nornir_stack.tasks.galera.backups.observe import backup_hosts
 from nornir_stack.tasks.galera.backups.private_restore import (
     PrivateRestore,
     choose_private_restore,
-    private_preflight,
     private_restore_stages,
     remove_staging,
 )
+from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_run import (
     PRIVATE_SERVER,
     UNIT,
@@ -23,14 +23,13 @@ from nornir_stack.tasks.galera.backups.restore_run import (
     staging_folder,
 )
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
-from nornir_stack.tasks.system.transfer import new_tls_identity
+from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.transient_unit import RUN_DIRECTORY, run_transient_unit
 
 if TYPE_CHECKING:
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Secret
-    from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs
+    from nornir_stack import Result
 
 _QUERY = PRIVATE_SERVER + (Path(__file__).parent / "backups" / "query_tables.sh").read_text()
 _RECORD = "tables/results.txt"
@@ -61,23 +60,28 @@ def test_restore(*, folder: str = FOLDER, storage_host: str = "") -> Chain:  # n
         folder: Folder of the backups.
         storage_host: Host that stores the backups, if that is not a member. Backups in the bucket are always found.
     """
-    decide = partial(plan_test, folder=folder, identity=new_tls_identity())
-    return Chain("galera.test_restore", private_preflight(decide, folder=folder, storage_host=storage_host))
+
+    @chain("galera.test_restore", hosts=backup_hosts(storage_host))
+    def steps(run: Run) -> None:
+        plan = choose_private_restore(read_restore_inputs(run, folder=folder, storage_host=storage_host))
+        run.explain([f"Restore {plan.label} on {plan.place} to a private server on {plan.member}."])
+        run.include(_query_and_compare(plan, folder=folder))
+
+    return steps()
 
 
-def plan_test(survey: Survey[RestoreInputs], *, folder: str, identity: Secret) -> Chain:
-    """Build the chain of a test."""
-    plan = choose_private_restore(survey)
-    return Chain(
-        "test",
-        *private_restore_stages(plan, folder=folder, identity=identity),
-        Plan(
-            "record", bind(lacks_record, label=plan.label), partial(check_record, backup=plan.backups[-1]), hosts(plan.member)
-        ),
-        Stage("query tables", [bind(query_tables, plan=plan)], hosts(plan.member)),
-        Stage("compare and clean up", [bind(compare_tables, label=plan.label)], hosts(plan.member), always=True),
-        reasons=[f"Restore {plan.label} on {plan.place} to a private server on {plan.member}."],
-    )
+@chain("test", hosts=DB)
+def _query_and_compare(run: Run, plan: PrivateRestore, *, folder: str) -> None:
+    """Query the tables in the staging folder. As a chain of its own, it deletes nothing after Ctrl-C in the preflight."""
+    member = hosts(plan.member)
+    try:
+        for stage in private_restore_stages(plan, folder=folder):
+            run.include(stage)
+        is_missing = run.read(bind(lacks_record, label=plan.label), member, name="record")
+        run.warn(record_warnings(is_missing, backup=plan.backups[-1]))
+        run.stage("query tables", [bind(query_tables, plan=plan)], member)
+    finally:
+        run.stage("compare and clean up", [bind(compare_tables, label=plan.label)], member, always=True)
 
 
 def lacks_record(task: Task, *, label: str) -> Result[bool]:
@@ -87,14 +91,14 @@ def lacks_record(task: Task, *, label: str) -> Result[bool]:
     return node.result(node.file_state(backup) is not None and node.file_state(f"{backup}/{_RECORD}") is None)
 
 
-def check_record(survey: Survey[bool], *, backup: Backup) -> Chain:
+def record_warnings(survey: Survey[bool], *, backup: Backup) -> list[str]:
     """Warn if no table can be compared. Without binary logs a backup never has a record."""
     if not backup.logs or not any(missing for _, missing in survey.items()):
-        return Chain("record")
+        return []
     text = (
         f"{backup.label} has no record of its tables, so their rows are not compared. {backup.member} has the reason in {_LOG}."
     )
-    return Chain("record", warnings=[text])
+    return [text]
 
 
 def query_tables(task: Task, *, plan: PrivateRestore) -> Result[None]:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, bind
-from nornir_stack.tasks.galera.checks import replication_checks
+from nornir_stack import Node, Run, bind, chain
+from nornir_stack.tasks.galera.checks import check_replication
 from nornir_stack.tasks.galera.member.observe import read_member, require_no_leftovers
 from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
 from nornir_stack.tasks.galera.planning.restart_order import plan_restart_order
@@ -29,7 +28,8 @@ if TYPE_CHECKING:
 _PREFLIGHT_SECONDS = 180.0  # package managers may answer slowly
 
 
-def rolling_restart(*, members: Sequence[str] = (), upgrade: bool = False, only_changed: bool = True) -> Chain:
+@chain("galera.rolling_restart", hosts=DB | LOADBALANCER)
+def rolling_restart(run: Run, *, members: Sequence[str] = (), upgrade: bool = False, only_changed: bool = True) -> None:
     """Restart members one at a time, if their configuration or their server's binary changed.
 
     Each member is drained, restarted, and returned to service. The member that takes the writes is last. Before each step all
@@ -41,30 +41,28 @@ def rolling_restart(*, members: Sequence[str] = (), upgrade: bool = False, only_
         upgrade: Also install newer packages of the same MariaDB release.
         only_changed: False restarts all members.
     """
-    decide = partial(plan_restarts, members=tuple(members), upgrade=upgrade, only_changed=only_changed)
+    tls_preflight(run)
+    if upgrade:
+        run.stage("package lists", [refresh_package_lists], DB)
+
     observe = bind(observe_target, upgrade=upgrade).with_timeout(_PREFLIGHT_SECONDS)
-    refresh = [Stage("package lists", [refresh_package_lists], DB)] if upgrade else []
-    return Chain("galera.rolling_restart", tls_preflight(), *refresh, Plan("members", observe, decide, DB | LOADBALANCER))
-
-
-def plan_restarts(survey: Survey[RollingTarget], *, members: Sequence[str], upgrade: bool, only_changed: bool) -> Chain:
-    """Drain, restart and undrain each member that needs a restart, the writer last. Check all members before each stop."""
-    steps = plan_restart_order(survey, members=members, only_changed=only_changed)
-    known = {name: target.maintenance for name, target in survey.items() if target.maintenance}
-    if upgrade and (problems := _release_problems(survey)):
-        raise RefusedError(f"No member restarts: {' '.join(problems)}")
+    survey = run.read(observe, DB | LOADBALANCER, name="members")
+    steps = plan_restart_order(survey, members=tuple(members), only_changed=only_changed)
+    if upgrade and (problems := release_problems(survey)):
+        run.refuse([f"No member restarts: {' '.join(problems)}"])
     if not steps:
-        return Chain("no change", reasons=["No member needs a restart."])
-    chains = [
-        member_chain(
-            step, command="galera.rolling_restart", upgrade=upgrade_member if upgrade and known[step.name].pending else None
-        )
-        for step in steps
-    ]
-    return Chain("restart", *chains, *replication_checks(), reasons=[f"{step.why}." for step in steps])
+        run.explain(["No member needs a restart."])
+        return
+    run.explain([f"{step.why}." for step in steps])
+
+    for step in steps:
+        state = survey[step.name].maintenance
+        has_packages = upgrade and state and state.pending
+        run.include(member_chain(step, command="galera.rolling_restart", upgrade=upgrade_member if has_packages else None))
+    run.include(check_replication())
 
 
-def _release_problems(survey: Survey[RollingTarget]) -> list[str]:
+def release_problems(survey: Survey[RollingTarget]) -> list[str]:
     """Find members whose newer packages are from another release. `galera.upgrade` has the checks for that."""
     known = {name: target.maintenance for name, target in survey.items() if target.maintenance}
     releases = {name: pending_other_release(one.member.version, one.pending) for name, one in known.items()}

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import json
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Chain, MySqlClient, Node, Plan, RefusedError, bind
-from nornir_stack.tasks.galera.checks import on_first_synced
+from nornir_stack import MySqlClient, Node, RefusedError, Run, bind, chain
+from nornir_stack.tasks.galera.checks import first_synced
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.setup.accounts import require_hashes_accepted
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
@@ -25,7 +24,8 @@ _NEW = "only the new password"
 _BOTH = "the new and the old password. Update the clients, then run this again with drop_old_password=yes"
 
 
-def rotate_password(*, user: str, drop_old_password: bool = False) -> Chain:
+@chain("galera.rotate_password", hosts=DB)
+def rotate_password(run: Run, *, user: str, drop_old_password: bool = False) -> None:
     """Change the password of a database user in two steps.
 
     1. Write the new password into the inventory, and run this command. Both passwords work now. Do not run `galera.deploy` between the
@@ -38,9 +38,8 @@ def rotate_password(*, user: str, drop_old_password: bool = False) -> Chain:
         user: Name of the user. All its hosts in the inventory are included.
         drop_old_password: True removes the old password.
     """
-    task = bind(set_password, user=user, drop_old_password=drop_old_password)
-    change = partial(on_first_synced, tasks=(task,), name="password")
-    return Chain("galera.rotate_password", Plan("password", member_status, change, DB))
+    members = run.read(member_status, DB, name="password")
+    run.stage("write", [bind(set_password, user=user, drop_old_password=drop_old_password)], first_synced(members))
 
 
 def set_password(task: Task, *, user: str, drop_old_password: bool) -> Result[dict[str, str]]:

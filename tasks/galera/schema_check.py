@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, MySqlClient, Node, Plan, RefusedError
+from nornir_stack import MySqlClient, Node, RefusedError, Run, chain
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import join_words
@@ -60,7 +59,8 @@ class Schema:
     settings: Mapping[str, str]
 
 
-def check_schema(*, ignore: Sequence[str] = ()) -> Chain:
+@chain("galera.check_schema", hosts=DB)
+def check_schema(run: Run, *, ignore: Sequence[str] = ()) -> None:
     """Find tables, events and settings that Galera does not replicate reliably.
 
     The command fails with exit code 1 and a sentence for each problem.
@@ -68,8 +68,9 @@ def check_schema(*, ignore: Sequence[str] = ()) -> Chain:
     Args:
         ignore: Known tables to accept, as database.table.
     """
-    decide = partial(_check_schemas, ignore=frozenset(ignore))
-    return Chain("galera.check_schema", Plan("databases", read_schema, decide, DB))
+    schemas = run.read(read_schema, DB, name="databases")
+    run.refuse(schema_problems(schemas, frozenset(ignore)))
+    run.explain(["All tables use InnoDB and have a primary key."])
 
 
 def read_schema(task: Task) -> Result[Schema]:
@@ -91,13 +92,6 @@ def read_schema(task: Task) -> Result[Schema]:
             settings={name.lower(): value for name, value in sql.pairs(_VARIABLES).items()},
         )
     )
-
-
-def _check_schemas(survey: Survey[Schema], *, ignore: frozenset[str]) -> Chain:
-    problems = schema_problems(survey, ignore)
-    if problems:
-        raise RefusedError("\n".join(problems))
-    return Chain("healthy", reasons=["All tables use InnoDB and have a primary key."])
 
 
 def schema_problems(survey: Survey[Schema], ignore: frozenset[str] = frozenset()) -> list[str]:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Plan, RefusedError, Stage, bind, hosts
+from nornir_stack import Chain, Check, RefusedError, Run, Stage, bind, hosts
+from nornir_stack.chain import Plan
 from nornir_stack.tasks.galera.alive_check import lost_member_stages, nothing_is_alive
 from nornir_stack.tasks.galera.checks import AGREE_SECONDS, has_joined, is_ready, members_except
 from nornir_stack.tasks.galera.member import actions, datadir
@@ -47,7 +48,7 @@ from nornir_stack.text import join_words
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from nornir_stack import Survey
+    from nornir_stack import Result, Survey
     from nornir_stack.tasks.galera.planning.compatibility import Version
     from nornir_stack.tasks.galera.planning.member import Member
 
@@ -72,7 +73,7 @@ class PlanContext:
     lost: tuple[str, ...] = ()
     saves_state: bool = False
     keeps_data: bool = False
-    final_checks: tuple[Stage | Plan[Any], ...] = ()
+    final_checks: tuple[Chain, ...] = ()
     confirm: str = ""
     last_plan: Decision | None = None
     rounds: int = 0
@@ -95,6 +96,17 @@ class PlanContext:
             *([] if has_primary else lost_member_stages(self.lost, confirm=self.confirm)),
             *([save] if self.saves_state else []),
         ]
+
+
+def start_members(run: Run, name: str, context: PlanContext, *, observe: Callable[..., Result[Member]] = member_status) -> None:
+    """Bootstrap, join and restart members, in as many rounds as `context.decide` needs.
+
+    Args:
+        name: For the report.
+        observe: Reads the members for the first round.
+    """
+    first_round = Plan(name, observe, partial(build_chain, context=context), DB)
+    run.include(first_round)  # type: ignore[arg-type]  # the engine runs a Plan, but it is not public
 
 
 def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:

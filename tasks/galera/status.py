@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, RefusedError, Stage, Survey, bind, hosts
-from nornir_stack.tasks.galera.list_backups import check_place, local_backups, place_problems
+from nornir_stack import Node, RefusedError, Run, Survey, bind, chain, hosts
+from nornir_stack.tasks.galera.list_backups import local_backups, place_problems
 from nornir_stack.tasks.galera.member.ist_window import describe_ist_window
 from nornir_stack.tasks.galera.member.metrics import (
     MemberMetrics,
@@ -33,7 +32,9 @@ if TYPE_CHECKING:
 METRICS_FILE = "galera.prom"
 
 
+@chain("galera.status", hosts=DB)
 def status(
+    run: Run,
     *,
     lost: Sequence[str] = (),
     flow_control: float = 0.1,
@@ -44,7 +45,7 @@ def status(
     join: float = 1800.0,
     window: float = 2.0,
     textfile: str = "",
-) -> Chain:
+) -> None:
     """Check the health of all members. Fail with exit code 1 and a sentence for each problem.
 
     `nornir-stack check galera.status` needs no lock, so it works during other runs. Exit code 3 means warnings: the newest backup is
@@ -62,15 +63,27 @@ def status(
         textfile: Folder of node_exporter's textfile collector on the members. Each member writes its metrics to galera.prom there.
     """
     thresholds = Thresholds(flow_control, receive_queue, certification_failures, disk_free, clock, join)
-    decide = partial(_check_members, thresholds=thresholds, lost=tuple(lost))
-    export = partial(_plan_metrics, folder=textfile, window=window, thresholds=thresholds, lost=tuple(lost))
-    return Chain(
-        "galera.status",
-        # First, because a problem ends the chain.
-        *([Plan("metrics", bind(read_status, window=window), export, DB)] if textfile else []),
-        Plan("backups", local_backups, check_place, DB),
-        Plan("members", bind(metrics, window=window), decide, DB),
-    )
+    if textfile:  # first, because a problem ends the chain
+        states = run.read(bind(read_status, window=window), DB, name="metrics")
+        problems = count_problems(states, thresholds=thresholds, lost=lost)
+        write = bind(write_metrics, folder=textfile, problems=problems, window=window)
+        # If a member cannot write, for example on a full disk, the checks must still follow.
+        run.stage("write", [write], hosts(*states) - hosts(*lost), max_failures=len(states))
+
+    stores = run.read(local_backups, DB, name="backups")
+    run.warn(place_problems(stores))
+
+    members = run.read(bind(metrics, window=window), DB, name="members")
+    require_health(members, thresholds=thresholds, lost=lost)
+    run.explain(describe_health(members, thresholds))
+    ist_window, is_too_short = _ist_window(members)
+    if is_too_short:
+        run.warn([ist_window])
+    elif ist_window:
+        run.explain([ist_window])
+
+    lines = {name: format_metrics(member) for name, member in members.items()}
+    run.stage("summary", [bind(show_summary, lines=lines)], hosts(*lines))  # the report ends with these lines
 
 
 def read_status(task: Task, *, window: float) -> Result[tuple[MemberMetrics, BackupStore]]:
@@ -78,27 +91,23 @@ def read_status(task: Task, *, window: float) -> Result[tuple[MemberMetrics, Bac
     return Node(task).result((metrics(task, window=window).value, local_backups(task).value))
 
 
-def _plan_metrics(
-    survey: Survey[tuple[MemberMetrics, BackupStore]],
-    *,
-    folder: str,
-    window: float,
-    thresholds: Thresholds,
-    lost: Sequence[str],
-) -> Chain:
-    """Count the problems and warnings of the cluster. Each member that answers writes this number with its own metrics.
-
-    If a member cannot write, for example on a full disk, the checks must still follow.
-    """
+def count_problems(survey: Survey[tuple[MemberMetrics, BackupStore]], *, thresholds: Thresholds, lost: Sequence[str]) -> int:
+    """Count the problems and warnings of the cluster. Each member that answers writes this number with its own metrics."""
     members = Survey({name: one for name, (one, _) in survey.items()}, survey.missing, survey.hosts, survey.skipped)
     stores = Survey({name: store for name, (_, store) in survey.items()})
-    _, too_short = describe_ist_window(one.counters for one in members.values() if one.counters)
-    count = len(metric_problems(members, thresholds=thresholds, lost=lost)) + len(place_problems(stores)) + too_short
-    write = bind(write_metrics, folder=folder, problems=count, window=window)
-    return Chain("metrics", Stage("write", [write], hosts(*survey) - hosts(*lost), max_failures=len(survey)))
+    problems = metric_problems(members, thresholds=thresholds, lost=lost) + place_problems(stores)
+    ist_window, is_too_short = _ist_window(members)
+    if is_too_short:
+        problems.append(ist_window)
+    return len(problems)
 
 
-def _check_members(survey: Survey[MemberMetrics], *, thresholds: Thresholds, lost: Sequence[str]) -> Chain:
+def _ist_window(survey: Survey[MemberMetrics]) -> tuple[str, bool]:
+    return describe_ist_window(member.counters for member in survey.values() if member.counters)
+
+
+def require_health(survey: Survey[MemberMetrics], *, thresholds: Thresholds, lost: Sequence[str]) -> None:
+    """Raise RefusedError if the cluster has problems. The message begins with the members that still serve clients."""
     if not survey.hosts:
         raise RefusedError(NO_MEMBERS)
     problems = metric_problems(survey, thresholds=thresholds, lost=lost)
@@ -106,15 +115,15 @@ def _check_members(survey: Survey[MemberMetrics], *, thresholds: Thresholds, los
         advice = _start_advice(survey, lost)
         text = "\n".join([_describe_service(survey), *problems, *advice])
         raise RefusedError(text, run="galera.recover" if advice else "")
-    lines = {name: format_metrics(one) for name, one in survey.items()}
-    summary = Stage("summary", [bind(show_summary, lines=lines)], hosts(*lines))  # the report ends with these lines
+
+
+def describe_health(survey: Survey[MemberMetrics], thresholds: Thresholds) -> list[str]:
+    """Describe a cluster without problems: how many members are Synced, which are donors, and which were not checked."""
     ignored = [f"{name} was not checked: {why}." for name, why in survey.missing.items()]
     donors = [f"{describe_state(name, one.member)}." for name, one in survey.items() if is_busy_donor(one, thresholds)]
     complete = f"{len(survey) - len(donors)} members are Synced"
     first = f"{complete}." if ignored else f"The cluster is complete: {complete}."
-    away, too_short = describe_ist_window(one.counters for one in survey.values() if one.counters)
-    reasons = [first, *donors, *ignored, *([away] if away and not too_short else [])]
-    return Chain("healthy", summary, reasons=reasons, warnings=[away] if too_short else [])
+    return [first, *donors, *ignored]
 
 
 def _describe_service(survey: Survey[MemberMetrics]) -> str:

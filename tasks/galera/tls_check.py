@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, DatabaseError, MySqlClient, Node, Plan, RefusedError, hosts, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, Run, chain, sh
+from nornir_stack.tasks.galera.checks import members_except
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.certificates import (
@@ -85,27 +85,26 @@ class TlsState:
     renewal: Secret | None = None
 
 
-def check_tls() -> Chain:
+@chain("galera.check_tls", hosts=DB)
+def check_tls(run: Run) -> None:
     """Find certificates that prevent a member from joining. Fail with exit code 1 and a sentence for each problem."""
-    return Chain("galera.check_tls", Plan("certificates", observe_tls, partial(_check_certificates, needs_all=True), DB))
+    survey = run.read(observe_tls, DB, name="certificates")
+    run.refuse(tls_problems(survey) + survey.missing_problems())
+    run.explain(expiring_certificates(survey))
 
 
-def tls_preflight(lost: Sequence[str] = ()) -> Plan[TlsState]:
+def tls_preflight(run: Run, lost: Sequence[str] = ()) -> None:
     """Stop before a member joins if the others would reject it, or if its SST would never begin. Renew certificates of this library.
 
     The next step of each command decides about members that do not answer.
     """
-    return Plan("certificates", observe_tls, _check_certificates, DB - hosts(*lost) if lost else DB)
-
-
-def _check_certificates(survey: Survey[TlsState], *, needs_all: bool = False) -> Chain:
-    """Refuse certificates that other members would reject. Renew those of this library that expire soon."""
-    problems = tls_problems(survey) + (survey.missing_problems() if needs_all else [])
-    if problems:
-        raise RefusedError("\n".join(problems))
-    due = {host: one.renewal for host, one in survey.items() if one.renewal and not needs_all}
-    renewal = [certificate_stage(list(due), next(iter(due.values())))] if due else []
-    return Chain("certificates", *renewal, reasons=expiring_certificates(survey))
+    survey = run.read(observe_tls, members_except(lost), name="certificates")
+    run.refuse(tls_problems(survey))
+    run.explain(expiring_certificates(survey))
+    due = {host: state.renewal for host, state in survey.items() if state.renewal}
+    if due:
+        authority = next(iter(due.values()))
+        run.include(certificate_stage(list(due), authority, name="renew certificates"))
 
 
 def observe_tls(task: Task) -> Result[TlsState]:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, MySqlClient, Node, Plan, Stage, UsageError, bind
+from nornir_stack import MySqlClient, Node, Run, UsageError, bind, chain
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
-from nornir_stack.tasks.galera.checks import replication_checks
+from nornir_stack.tasks.galera.checks import check_replication
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.planning.compatibility import (
     downgrade_problems,
@@ -43,6 +42,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result, Survey
     from nornir_stack.tasks.galera.planning.member import Member
+    from nornir_stack.tasks.galera.planning.restart_order import RestartStep
 
 _PREFLIGHT_SECONDS = 300.0  # package managers may answer slowly
 # innodb_fast_shutdown: 0 merges the change buffer and purges everything, 1 writes all pages. Never 2: a new release cannot read the
@@ -50,7 +50,8 @@ _PREFLIGHT_SECONDS = 300.0  # package managers may answer slowly
 _MERGE_ALL, _WRITE_PAGES = 0, 1
 
 
-def upgrade(*, backup_first: bool = True, folder: str = FOLDER, storage_host: str = "") -> Chain:
+@chain("galera.upgrade", hosts=DB | LOADBALANCER)
+def upgrade(run: Run, *, backup_first: bool = True, folder: str = FOLDER, storage_host: str = "") -> None:
     """Upgrade the cluster to the release in the inventory, one member at a time.
 
     Set the release first: `galera: release: {version: '11.8'}`. The preflight of all members checks their options, plugins, tables,
@@ -63,10 +64,33 @@ def upgrade(*, backup_first: bool = True, folder: str = FOLDER, storage_host: st
         folder: Folder of the backup.
         storage_host: Host that stores the backup. The default is the member that it is from.
     """
-    backups = [backup_before_change(folder=folder, storage_host=storage_host)] if backup_first else []
+    tls_preflight(run)
     observe = bind(observe_upgrade).with_timeout(_PREFLIGHT_SECONDS)
-    decide = partial(plan_upgrade, backups=backups)
-    return Chain("galera.upgrade", tls_preflight(), Plan("members", observe, decide, DB | LOADBALANCER))
+    survey = run.read(observe, DB | LOADBALANCER, name="members")
+    early = before_repositories(survey)
+    is_due = bool(plan_upgrade_order(early))  # it refuses before the first change
+    needs_backup = backup_first and is_due and none_upgraded(survey)
+    backup = backup_before_change(folder=folder, storage_host=storage_host)
+
+    if is_due and not all(preflight.has_repository for preflight in member_preflights(early).values()):
+        run.explain(["First configure the package repositories of the new release."])
+        if needs_backup:  # now, because it uses the tools of the old release
+            run.include(backup)
+            needs_backup = False
+        run.stage("repositories", [configure_repository], DB)
+        survey = run.read(observe, DB | LOADBALANCER, name="check again")
+
+    steps = plan_upgrade_order(survey)
+    if not steps:
+        run.explain(["All members run the release in the inventory."])
+        return
+    run.explain(describe_upgrade(steps, survey))
+    if needs_backup:
+        run.include(backup)
+    for position, step in enumerate(steps):
+        waiting = down_until_upgrade(steps[position + 1 :], survey)
+        run.include(member_chain(step, command="galera.upgrade", upgrade=upgrade_release, waiting=waiting))
+    run.include(check_replication())
 
 
 def observe_upgrade(task: Task) -> Result[UpgradeState]:
@@ -87,42 +111,11 @@ def declared_release(node: Node) -> tuple[int, int]:
     return int(major), int(minor)
 
 
-def plan_upgrade(survey: Survey[UpgradeState], *, backups: Sequence[Plan[Any]]) -> Chain:
-    """Check all members before the first change, then plan the backup and the package repositories.
-
-    The backup uses the tools of the old release, so it is first. If the repositories change, a second preflight follows.
-    """
-    early = before_repositories(survey)
-    if not plan_upgrade_order(early):
-        return plan_members(survey)
-    first = backups if none_upgraded(survey) else ()
-    if all(one.has_repository for one in member_preflights(early).values()):
-        return plan_members(survey, first=first)
-    again = Plan("check again", bind(observe_upgrade).with_timeout(_PREFLIGHT_SECONDS), plan_members, DB | LOADBALANCER)
-    repositories = Stage("repositories", [configure_repository], DB)
-    return Chain(
-        "repositories", *first, repositories, again, reasons=["First configure the package repositories of the new release."]
-    )
-
-
-def plan_members(survey: Survey[UpgradeState], *, first: Sequence[Plan[Any]] = ()) -> Chain:
-    """Build a chain for each member that is not on the new release."""
-    steps = plan_upgrade_order(survey)
-    if not steps:
-        return Chain("no change", reasons=["All members run the release in the inventory."])
-    release = next(one.release for one in survey.values() if one.release)
-    warnings = upgrade_warnings(member_preflights(survey), release)
-    chains = [
-        member_chain(
-            step,
-            command="galera.upgrade",
-            upgrade=upgrade_release,
-            waiting=down_until_upgrade(steps[position + 1 :], survey),
-        )
-        for position, step in enumerate(steps)
-    ]
-    reasons = [*(f"{step.why}." for step in steps), *warnings]
-    return Chain("upgrade", *first, *chains, *replication_checks(), reasons=reasons)
+def describe_upgrade(steps: Sequence[RestartStep], survey: Survey[UpgradeState]) -> list[str]:
+    """Say why each member gets its turn, and what changes with the new release."""
+    release = next(state.release for state in survey.values() if state.release)
+    reasons = [f"{step.why}." for step in steps]
+    return [*reasons, *upgrade_warnings(member_preflights(survey), release)]
 
 
 def upgrade_release(task: Task) -> Result[Member]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nornir_stack import Chain, Check, Run, Stage, chain, hosts, shell_hosts
+from nornir_stack import Chain, Check, Run, Stage, chain, shell_hosts
 from nornir_stack.tasks.galera.checks import first_synced
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.vendors import DB
@@ -42,4 +42,4 @@ def _create_account(run: Run) -> None:
     """Create the exporter's account on one Synced member. Without a cluster, there is nothing to do."""
     members = run.read(member_status, DB, name="members")
     if members.hosts:
-        run.stage("write", [exporter_account], hosts(first_synced(members)))
+        run.stage("write", [exporter_account], first_synced(members))

@@ -5,8 +5,8 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, Stage
-from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
+from nornir_stack import Chain, Check, Node, Run, Stage, chain
+from nornir_stack.tasks.galera.deploy import form_cluster, prepare_members
 from nornir_stack.tasks.galera.listener_probe import listener_problems, probe_listeners, read_listeners
 from nornir_stack.tasks.galera.member.observe import read_last_member
 from nornir_stack.tasks.galera.planning.health import describe_state
@@ -36,21 +36,25 @@ def deploy_database(*, lost: Sequence[str] = ()) -> Chain:
         lost: Members that are lost. The cluster starts without them.
     """
     members_answer = Check(probe_listeners, listener_problems, LOADBALANCER, timeout=_PROBE_SECONDS)
-    galera = deploy_galera(lost=lost)
-    # After Galera's checks, which refuse before any change. A host that fails here stops the chain only at its later stage.
-    at = [part.name for part in galera.parts].index("prepare") + 1
-    others = Stage(
-        "install on other hosts", [install_early], (LOADBALANCER | WEB) - DB, background=True, max_failures=sys.maxsize
-    )
     return Chain(
         "site.deploy_database",
-        Chain(galera.name, *galera.parts[:at], others, *galera.parts[at:]),
+        _deploy_galera(lost=lost),
         deploy_loadbalancer(),
         Stage("listeners", [], LOADBALANCER, after=members_answer),
         deploy_web(),
         # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
         Stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1),
     )
+
+
+@chain("galera.deploy", hosts=DB | LOADBALANCER | WEB)
+def _deploy_galera(run: Run, *, lost: Sequence[str]) -> None:
+    """Deploy the cluster, and install the other hosts meanwhile."""
+    prepare_members(run, tuple(lost))
+    # After Galera's checks, which refuse before any change. A host that fails here stops the chain only at its later stage.
+    others = (LOADBALANCER | WEB) - DB
+    run.stage("install on other hosts", [install_early], others, background=True, max_failures=sys.maxsize)
+    form_cluster(run, tuple(lost))
 
 
 def install_early(task: Task) -> Result[None]:

@@ -68,13 +68,6 @@ dangerous:
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_recover_guards.py
-    survivors:
-      "_sync_databases: no step: Plan('differences', account_differences, _name_differences, hosts(writer))":
-        The step only adds remarks to the report.
-      "_sync_databases: no filter: member.synced":
-        It chooses the member that is read for these remarks. on_first_synced chooses the one that writes.
-      "_preflight: never: set(survey.missing) - set(lost)":
-        The mutant only checks more, and earlier. The step `cluster` refuses a member without an answer.
   tasks/galera/recover.py:
     danger: Bootstraps a cluster, and gives up the data of members.
     tests:
@@ -91,9 +84,6 @@ dangerous:
     tests:
       - tests/unit/galera/test_rolling_restart_guards.py
       - tests/unit/galera/test_rolling_guards.py
-    survivors:
-      "plan_restarts: no filter: target.maintenance":
-        Only members are looked up in the mapping.
   tasks/galera/restart_preflight.py:
     danger: Reads what forbids a restart.
     tests:
@@ -103,11 +93,6 @@ dangerous:
     tests:
       - tests/unit/galera/test_upgrade_guards.py
       - tests/unit/galera/test_rolling_guards.py
-    survivors:
-      "plan_upgrade: never: all((one.has_repository for one in member_preflights(early).values()))":
-        A shortcut. The mutant finds the repositories configured, and repeats the preflight.
-      "plan_members: no filter: one.release":
-        The release is only used for the warnings of the report.
   tasks/galera/upgrade_preflight.py:
     danger: Reads what forbids an upgrade.
     tests:
@@ -122,9 +107,6 @@ dangerous:
     tests:
       - tests/unit/galera/test_remove_member_guards.py
       - tests/unit/galera/test_rolling_guards.py
-    survivors:
-      "plan_removal: no filter: host != name":
-        The list is only used for the sentences of the report.
   tasks/galera/change_address.py:
     danger: Restarts a member with another address, and closes ports for the old one.
     tests:
@@ -135,9 +117,6 @@ dangerous:
     tests:
       - tests/unit/galera/test_enable_tls_guards.py
       - tests/unit/galera/test_rolling_guards.py
-    survivors:
-      "plan_encryption: no filter: one.tls (2)":
-        The members were selected by the same condition. It only narrows the type.
   tasks/galera/tls_check.py:
     danger: Refuses a start after which a member could not connect.
     tests:

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
     from nornir_stack.results import Report
 
-CHECKED = ["cluster/write test row", "cluster/write test row/write", "cluster/verify"]
+CHECKED = ["cluster/replication/write test row", "cluster/replication/write", "cluster/replication/verify"]
 # A member that somebody configured by hand: in another file, with the names that the inventory has for cluster and members.
 BY_HAND = """
 cat >/etc/mysql/mariadb.conf.d/70-by-hand.cnf <<END
@@ -111,7 +111,7 @@ def refused(report: Report) -> str:
     assert report.exit_code == 1
     stages = [stage for stage in report.stages if stage.status is Status.FAILED]
     assert [stage.name for stage in stages] in (["preflight"], ["cluster/check again"])
-    assert report.stage("databases").status is Status.NOT_REACHED
+    assert report.stages[-1] is stages[0]
     return " ".join(stages[0].problems)
 
 
@@ -237,8 +237,8 @@ def test_a_dry_run_on_empty_nodes_changes_no_file(empty: Cluster) -> None:
         "certificates",
         "clients",
         "prepare",
-        "encryption",
-        "encryption/certificates",
+        "tls/encryption",
+        "tls/certificates",
         "configure",
         "cluster",
         "cluster/bootstrap db1",
@@ -302,8 +302,7 @@ def test_an_unreachable_member_stops_the_forming_and_not_the_preparing(fresh: Cl
     }
     assert report.stage("preflight").status is Status.OK
     assert report.hosts["db3"] is Status.UNREACHABLE
-    begun = {"preflight", "certificates", "clients", "prepare"}
-    assert {stage.status for stage in report.stages if stage.name not in begun} == {Status.NOT_REACHED}
+    assert [stage.name for stage in report.stages] == ["preflight", "certificates", "clients", "prepare"]
     assert {said["unit"] for said in fresh.seen().values()} == {"inactive"}
 
     report = told(fresh.form(missing=["db3"]))

@@ -119,7 +119,7 @@ def under_load(cluster: Balanced, change: Callable[[], Report], what: str, *, me
 
 def restarted(report: Report) -> list[str]:
     """Return the names of the restarted members, in order."""
-    return [stage.name.split("/")[1] for stage in report.stages if stage.name.endswith("/restart")]
+    return [stage.name.split("/")[-2] for stage in report.stages if stage.name.endswith("/restart")]
 
 
 def transferred(cluster: Balanced, name: str) -> str:

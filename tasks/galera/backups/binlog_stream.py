@@ -9,11 +9,10 @@ from __future__ import annotations
 import json
 import shlex
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Plan, Secret, Stage, bind, hosts, sh
+from nornir_stack import Node, Run, Secret, Stage, bind, hosts, sh
 from nornir_stack.tasks.galera.backups.binlogs import next_binlog
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access
 from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest
@@ -31,7 +30,7 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack import Result, Survey
+    from nornir_stack import Result
 
 PORT = 4570
 UNIT, RECEIVER = "galera-binlogs", "galera-binlogs-receiver"
@@ -114,10 +113,19 @@ class StreamInputs:
     other_cluster: str = ""
 
 
-def stream_plan(stream: BinlogStream) -> Plan[StreamInputs]:
-    """Return the part of a chain that lets a member stream its binary logs after a backup."""
+def start_stream(run: Run, stream: BinlogStream) -> None:
+    """Let a member stream its binary logs after a backup, if the backup has any and their receiver is free."""
+    host = stream.storage_host
     read = bind(read_logs, folder=stream.folder, label=stream.label)
-    return Plan("binary logs", read, partial(plan_stream, stream=stream), hosts(stream.storage_host))
+    source = run.read(read, hosts(host), name="binary logs")[host]
+    if not source.logs:
+        return
+    if source.other_cluster and not stream.to_bucket:
+        text = f"{host} already receives the binary logs of the cluster {source.other_cluster!r}, so those of {stream.member} stay there."
+        run.explain([f"{text} Use galera.backup_bucket."])
+        return
+    for stage in stream_stages(stream, source):
+        run.include(stage)
 
 
 def read_logs(task: Task, *, folder: str, label: str) -> Result[StreamInputs]:
@@ -141,14 +149,9 @@ def received_cluster(script: str) -> str:
     return PurePosixPath(words[2]).parts[-3] if words else ""
 
 
-def plan_stream(survey: Survey[StreamInputs], *, stream: BinlogStream) -> Chain:
-    """Build the chain that starts a stream. The old streams end last, so that there is no gap."""
-    host, label, source = stream.storage_host, stream.label, survey[stream.storage_host]
-    if not source.logs:
-        return Chain("no binary logs")
-    if source.other_cluster and not stream.to_bucket:
-        text = f"{host} already receives the binary logs of the cluster {source.other_cluster!r}, so those of {stream.member} stay there."
-        return Chain("no stream", reasons=[f"{text} Use galera.backup_bucket."])
+def stream_stages(stream: BinlogStream, source: StreamInputs) -> list[Stage]:
+    """Build the stages that start a stream after the last log of the backup. The old streams end last, so that there is no gap."""
+    host, label = stream.storage_host, stream.label
     log = next_binlog(source.logs[-1])
     stages = []
     if stream.to_bucket:
@@ -161,7 +164,7 @@ def plan_stream(survey: Survey[StreamInputs], *, stream: BinlogStream) -> Chain:
     stages.append(Stage("stream binary logs", [start], hosts(stream.member)))
     if stream.others:
         stages.append(Stage("stop other streams", [stop_stream], hosts(*stream.others)))
-    return Chain("stream", *stages)
+    return stages
 
 
 def stream_to_bucket(task: Task, *, label: str, log: str) -> Result[None]:

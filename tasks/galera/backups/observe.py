@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, Selector, hosts, sh
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
 from nornir_stack.tasks.galera.backups.catalog import read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
@@ -33,6 +33,13 @@ if [ "${pid:-0}" -gt 0 ] && read -r stat <"/proc/$pid/stat"; then
     echo "$boot:${20}"
 fi
 """
+
+
+def backup_hosts(storage_host: str) -> Selector:
+    """Select the hosts that a backup or a restore reads: members, load balancers, and the storage host if there is one."""
+    if storage_host:
+        return DB | LOADBALANCER | hosts(storage_host)
+    return DB | LOADBALANCER
 
 
 def observe_host(task: Task, *, folder: str, storage_host: str = "") -> Result[BackupInputs]:

@@ -5,23 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Plan, RefusedError, Stage, Survey, bind, hosts, sh
+from nornir_stack import Node, RefusedError, Stage, Survey, bind, hosts, sh
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, Backup, newest_backup, restore_chain
-from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS
 from nornir_stack.tasks.galera.backups.plan import rolling_targets
-from nornir_stack.tasks.galera.backups.restore_observe import observe_restore
 from nornir_stack.tasks.galera.backups.restore_plan import backup_places, member_survey, require_password, require_space
 from nornir_stack.tasks.galera.backups.restore_run import UNIT, create_staging, decrypt_stages, staging_folder, transfer_stages
 from nornir_stack.tasks.galera.backups.run import install_tools
 from nornir_stack.tasks.galera.planning.restart_order import current_writers
-from nornir_stack.tasks.galera.vendors import DB
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.system.transfer import RECEIVE_UNIT
+from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, new_tls_identity
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir_stack import Chain, Secret
     from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs
 
 _REMOVE = 'systemctl stop -- "$2" "$3" 2>/dev/null; rm -rf -- "$1"'
@@ -43,14 +36,6 @@ class PrivateRestore:
     @property
     def label(self) -> str:
         return self.backups[-1].label
-
-
-def private_preflight(
-    decide: Callable[[Survey[RestoreInputs]], Chain], *, folder: str, storage_host: str
-) -> Plan[RestoreInputs]:
-    """Read what a restore needs to know, and decide."""
-    observe = bind(observe_restore, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
-    return Plan("preflight", observe, decide, DB | LOADBALANCER | hosts(storage_host) if storage_host else DB | LOADBALANCER)
 
 
 def choose_private_restore(survey: Survey[RestoreInputs], label: str = "") -> PrivateRestore:
@@ -75,8 +60,9 @@ def choose_private_restore(survey: Survey[RestoreInputs], label: str = "") -> Pr
     return PrivateRestore(backups, place, member)
 
 
-def private_restore_stages(plan: PrivateRestore, *, folder: str, identity: Secret) -> list[Stage]:
+def private_restore_stages(plan: PrivateRestore, *, folder: str) -> list[Stage]:
     """Bring the backups to the staging folder of the member."""
+    identity = new_tls_identity()
     bases = [f"{one.label}/{name}" for one in plan.backups[:-1] for name in (f"{DATA}*", "files.sha256")]
     return [
         Stage("install tools", [bind(install_tools, receiver=plan.member)], hosts(*({plan.member, plan.place} - {BUCKET}))),

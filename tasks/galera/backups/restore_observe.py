@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, sh
-from nornir_stack.tasks.galera.backups.observe import observe_host
+from nornir_stack import Node, RefusedError, Run, Survey, bind, sh
+from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS, backup_hosts, observe_host
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs, parse_marker
 from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings
 from nornir_stack.tasks.galera.vendors import DB, get_product
@@ -20,6 +20,12 @@ if TYPE_CHECKING:
 PLACED = "/var/lib/nornir-stack/galera-restored.json"
 STAGED = "staged.json"
 _OBSERVE = Path(__file__).with_name("restore_observe.sh").read_text()
+
+
+def read_restore_inputs(run: Run, *, folder: str, storage_host: str) -> Survey[RestoreInputs]:
+    """Read what a restore needs to know from members, load balancers and the storage host."""
+    observe = bind(observe_restore, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
+    return run.read(observe, backup_hosts(storage_host), name="preflight")
 
 
 def observe_restore(task: Task, *, folder: str, storage_host: str = "") -> Result[RestoreInputs]:

@@ -10,10 +10,11 @@ from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, MySqlClient, Node, Plan, Secret, Stage, bind, hosts, settings_of
+from nornir_stack import MySqlClient, Node, Run, Secret, Stage, bind, chain, hosts, settings_of
 from nornir_stack.tasks.galera.checks import members_except
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
+from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.authority import (
     is_valid,
     new_authority,
@@ -69,9 +70,20 @@ def with_library_tls(node: Node, galera: Galera) -> Galera:
     return galera
 
 
-def certificates(lost: Sequence[str] = ()) -> Plan[CertificateState]:
+@chain("tls", hosts=DB)
+def certificates(run: Run, lost: Sequence[str] = ()) -> None:
     """Create the certificates of a new cluster, and renew those that expire soon. A running cluster keeps its mode."""
-    return Plan("encryption", observe_certificates, plan_certificates, members_except(lost))
+    survey = run.read(observe_certificates, members_except(lost), name="encryption")
+    managed = [host for host, state in survey.items() if state.managed]
+    authority = find_authority(survey)
+    if not managed or (authority is None and survey.missing):  # the missing member may have the CA. The run stops later.
+        return
+    if authority is None and any(survey[host].in_use for host in managed):
+        run.explain(["Replication traffic is not encrypted. Run galera.enable_tls, or set galera.tls to false to keep it so."])
+        return
+    if any(survey[host].accepts_plain for host in managed):
+        run.stage("accept unencrypted", [accept_plain], hosts(*managed))
+    run.include(certificate_stage(managed, authority or new_authority()))
 
 
 def observe_certificates(task: Task) -> Result[CertificateState]:
@@ -96,23 +108,9 @@ def find_authority(survey: Survey[CertificateState]) -> Secret | None:
     return next((one.authority for _, one in survey.items() if one.authority), None)
 
 
-def plan_certificates(survey: Survey[CertificateState]) -> Chain:
-    """Build the stage that writes the certificates. A cluster in use that has no CA keeps its unencrypted connections."""
-    managed = [host for host, one in survey.items() if one.managed]
-    authority = find_authority(survey)
-    if not managed or (authority is None and survey.missing):  # the missing member may have the CA. The run stops later.
-        return Chain("encryption")
-    if authority is None and any(survey[host].in_use for host in managed):
-        text = "Replication traffic is not encrypted. Run galera.enable_tls, or set galera.tls to false to keep it so."
-        return Chain("encryption", reasons=[text])
-    converting = any(survey[host].accepts_plain for host in managed)
-    first = [Stage("accept unencrypted", [accept_plain], hosts(*managed))] if converting else []
-    return Chain("encryption", *first, certificate_stage(managed, authority or new_authority()))
-
-
-def certificate_stage(names: Sequence[str], authority: Secret) -> Stage:
+def certificate_stage(names: Sequence[str], authority: Secret, *, name: str = "certificates") -> Stage:
     """Build the stage that writes the certificates of these members."""
-    return Stage("certificates", [bind(write_certificates, authority=authority)], hosts(*names))
+    return Stage(name, [bind(write_certificates, authority=authority)], hosts(*names))
 
 
 def accept_plain(task: Task) -> Result[None]:

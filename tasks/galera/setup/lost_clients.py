@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, DatabaseError, MySqlClient, Node, RefusedError, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, sh
 from nornir_stack.tasks.galera.setup.install import declared_config, read_config_options
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.text import join_words
@@ -141,14 +141,12 @@ def observe_new_config(task: Task) -> Result[NewConfig]:
     return node.result(NewConfig(tuple(lost), f"{known.os} {known.version}"))
 
 
-def refuse_lost_clients(survey: Survey[NewConfig]) -> Chain:
-    """Stop before the first change if a member would lose clients at its next start.
+def client_blockers(survey: Survey[NewConfig]) -> list[str]:
+    """Name the clients that a member would lose at its next start."""
+    return [f"{host}: at the next start {problem}" for host, config in survey.items() for problem in config.lost_clients]
 
-    Raises:
-        RefusedError: The message names the clients.
-    """
-    problems = [f"{host}: at the next start {problem}" for host, found in survey.items() for problem in found.lost_clients]
-    if problems:
-        raise RefusedError("\n".join(problems))
-    untested = sorted({found.system for _, found in survey.items()} - TESTED_SYSTEMS)
-    return Chain("clients", reasons=[f"Galera is not tested on {system}." for system in untested])
+
+def describe_untested_systems(survey: Survey[NewConfig]) -> list[str]:
+    """Name the operating systems of members on which Galera is not tested."""
+    untested = {config.system for config in survey.values()} - TESTED_SYSTEMS
+    return [f"Galera is not tested on {system}." for system in sorted(untested)]

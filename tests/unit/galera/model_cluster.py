@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Chain, Command, Result
     from nornir_stack.execution.events import Event
+    from nornir_stack.results import Report
     from tests.unit.scripted import Script, ScriptedHost, Site
 
 # In the package, these names are the commands.
@@ -156,10 +157,11 @@ class Cluster:
         """Call `event` once: after an entry of the log (`db2: stop`), or before a step (`step db2/restart`)."""
         self._events[moment] = event
 
-    def succeed(self, chain: Chain) -> None:
+    def succeed(self, chain: Chain) -> Report:
         report = self.site.run(chain, listeners=[self._listen])
         assert report.exit_code == 0, reasons(report)
         assert not self._events, "This moment did not come."
+        return report
 
     def fail(self, chain: Chain) -> str:
         """Run a chain that fails. Return the reasons."""
@@ -439,3 +441,9 @@ def restarted(*names: str) -> list[str]:
     for name in names:
         actions += [f"{name}: drain", f"{name}: restart while drained", f"{name}: undrain"]
     return actions
+
+
+def steps(report: Report) -> list[str]:
+    """Return the names of the outermost steps of a run, in order."""
+    names = [stage.name.partition("/")[0] for stage in report.stages]
+    return list(dict.fromkeys(names))

@@ -9,22 +9,24 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.errors import RefusedError
+from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.add_member import _plan_backup, add_member, replace_member
-from nornir_stack.tasks.galera.backup import backup_before_change
+from nornir_stack.tasks.galera.add_member import add_member, has_old_data, replace_member
 from nornir_stack.tasks.galera.member.disk_space import DiskSpace, join_blockers, sst_space_problems
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.health import removal_problems
 from nornir_stack.tasks.galera.planning.plan import StartPlan
-from nornir_stack.tasks.galera.remove_member import plan_removal
+from nornir_stack.tasks.galera.remove_member import describe_removal, removal_chain, remove_member, require_removable
 from nornir_stack.tasks.galera.setup.cluster_address import WRITE_KEEPING_TIME, with_option
 from nornir_stack.tasks.galera.stages import build_stages
+from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_rolling_restart import WELL, balancer, seen
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from tests.unit.galera.model_cluster import NewCluster
 
 GIB = 1 << 30
 
@@ -105,20 +107,18 @@ def test_remove_member() -> None:
 
     The plan warns if only two votes remain. A load balancer drains the member only if it has this backend.
     """
-    chain = plan_removal(seen(lb=balancer()), name="db3")
-    assert [part.name for part in chain.parts] == ["db3", "update other members", "update arbitrators"]
-    assert "has 2 votes" in " ".join(chain.reasons)
-    voted = plan_removal(seen(dict.fromkeys(WELL, "synced A 9 garbd")), name="db3")
-    assert "votes" not in " ".join(voted.reasons)
-    drain = chain.parts[0].parts[0]  # type: ignore[union-attr]
+    assert "has 2 votes" in " ".join(describe_removal(seen(lb=balancer()), "db3"))
+    assert "votes" not in " ".join(describe_removal(seen(dict.fromkeys(WELL, "synced A 9 garbd")), "db3"))
+    drain = removal_chain(seen(lb=balancer()), "db3").parts[0]
     assert str(getattr(drain, "hosts", "")) == "lb1"
-    nowhere = plan_removal(seen(), name="db3").parts[0].parts[0]  # type: ignore[union-attr]
+    nowhere = removal_chain(seen(), "db3").parts[0]
     assert str(getattr(nowhere, "hosts", "")) == "no host"
+    require_removable(seen(lb=balancer()), "db3")
     with pytest.raises(RefusedError, match="db2"):
-        plan_removal(seen({**WELL, "db2": "down A 9"}), name="db3")
+        require_removable(seen({**WELL, "db2": "down A 9"}), "db3")
     for nobody in ("db9", "lb1"):
         with pytest.raises(RefusedError, match="is not a member"):
-            plan_removal(seen(lb=balancer()), name=nobody)
+            require_removable(seen(lb=balancer()), nobody)
 
 
 def test_the_address_in_a_configuration() -> None:
@@ -129,13 +129,13 @@ def test_the_address_in_a_configuration() -> None:
     assert with_option(once, "wsrep_cluster_address", "gcomm://a,b,c") == once
 
 
-def test_other_members_get_the_address_first() -> None:
+def test_other_members_get_the_address_first(galera: NewCluster) -> None:
     """The other members get the address of a new member, or of a replacement, before it joins."""
     parts = [
         "certificates",
         "preflight",
         "prepare",
-        "encryption",
+        "tls",
         "configure",
         "update other members",
         "open ports for arbitrators",
@@ -144,36 +144,36 @@ def test_other_members_get_the_address_first() -> None:
         "health endpoint",
         "in service",
     ]
-    assert [part.name for part in add_member(member="db4").parts] == parts
-    assert [part.name for part in replace_member(member="db3", backup_first=False).parts] == parts
-    assert [part.name for part in replace_member(member="db3").parts] == [*parts[:2], "old data", *parts[2:]]
+    members = galera("synced A 9", "empty")
+    assert steps(members.succeed(add_member(member="db2"))) == parts
+    assert steps(members.succeed(replace_member(member="db2", backup_first=False))) == parts
+    assert steps(members.succeed(replace_member(member="db2"))) == [*parts[:2], "old data", *parts[2:]]
 
 
-def test_backup_before_a_removal() -> None:
+def test_an_unknown_host_cannot_join(galera: NewCluster) -> None:
+    """It is a mistake in the command, so no host is read."""
+    members = galera()
+    with pytest.raises(UsageError, match="db9"):
+        members.site.run(add_member(member="db9"))
+    assert members.site["db1"].sent == []
+
+
+def test_backup_before_a_removal(galera: NewCluster) -> None:
     """A backup comes before the removal of a running member. A second run, with this member down, makes no backup."""
-    first = [backup_before_change()]
-    assert [part.name for part in plan_removal(seen(), name="db3", backups=first).parts] == [
-        "backup",
-        "db3",
-        "update other members",
-        "update arbitrators",
-    ]
-    left = seen({"db1": "synced A 9", "db2": "synced A 9", "db3": "down A 9"})
-    assert [part.name for part in plan_removal(left, name="db3", backups=first).parts] == [
-        "db3",
-        "update other members",
-        "update arbitrators",
-    ]
+    members = galera()
+    removal = ["db3", "update other members", "update arbitrators"]
+    assert steps(members.succeed(remove_member(member="db3"))) == ["members", "backup", *removal]
+    assert steps(members.succeed(remove_member(member="db3"))) == ["members", *removal]
 
 
 @pytest.mark.parametrize(
-    ("line", "parts"),
-    [("down A 8", ["backup"]), ("crashed A", ["backup"]), ("empty", []), ("synced A 9", []), ("gone", [])],
+    ("line", "needs_backup"),
+    [("down A 8", True), ("crashed A", True), ("empty", False), ("synced A 9", False), ("gone", False)],
 )
-def test_backup_before_a_replacement(line: str, parts: list[str]) -> None:
+def test_backup_before_a_replacement(line: str, *, needs_backup: bool) -> None:
     """If the old member is down and has data, a backup comes before the SST that replaces the data."""
     members = cluster({"db1": "synced A 9", "db2": "synced A 9", "db3": line})
-    assert [part.name for part in _plan_backup(members, name="db3", backups=[backup_before_change()]).parts] == parts
+    assert has_old_data(members, "db3") is needs_backup
 
 
 def test_a_configuration_with_a_password_stays_private(tmp_path: Path) -> None:

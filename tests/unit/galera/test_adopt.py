@@ -3,14 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.adopt import RunningConfig, missing_settings, normalize, propose_inventory
+from nornir_stack.tasks.galera.adopt import (
+    RunningConfig,
+    adopt,
+    adoption_blockers,
+    missing_settings,
+    normalize,
+    propose_inventory,
+)
 from nornir_stack.tasks.galera.setup.install import overridden_options
 from nornir_stack.tasks.galera.setup.lost_clients import ServerUse, lost_clients
+
+if TYPE_CHECKING:
+    from tests.unit.galera.model_cluster import NewCluster
 
 DECLARED = {
     "bind_address": "127.0.0.1,10.0.0.1",
@@ -110,21 +120,21 @@ def test_shared_settings_belong_to_the_group() -> None:
     """The proposal is YAML for the inventory. A value of a single member belongs to that host."""
     more = replace(SAME, running={**SAME.running, "max_connections": "9"})
     both = {name: replace(more, running={**more.running, "wsrep_slave_threads": name[2]}) for name in ("db1", "db2")}
-    (text,) = propose_inventory(Survey(both)).reasons
+    text = propose_inventory(Survey(both))
     assert text.splitlines()[1:] == [
         "# groups.yaml", "db:", "  data:", "    galera:", "      max_connections: 9",
         "# hosts.yaml", "db1:", "  data:", "    galera:", "      applier_threads: 1",
         "db2:", "  data:", "    galera:", "      applier_threads: 2",
     ]  # fmt: skip
-    assert "Run galera.deploy" in propose_inventory(Survey({"db1": SAME})).reasons[0]
+    assert "Run galera.deploy" in propose_inventory(Survey({"db1": SAME}))
 
 
-def test_what_cannot_be_proposed() -> None:
+def test_what_cannot_be_proposed(galera: NewCluster) -> None:
     """A member without an answer may have other values. Other ports are not supported."""
-    with pytest.raises(RefusedError, match="db2"):
-        propose_inventory(Survey({"db1": SAME}, {"db2": "unreachable"}, ("db1", "db2")))
-    with pytest.raises(RefusedError, match="port 3307"):
-        propose_inventory(Survey({"db1": replace(SAME, running={**SAME.running, "port": "3307"})}))
+    assert adoption_blockers(Survey({"db1": SAME})) == []
+    assert "No answer from db1" in galera("gone").refuse(adopt())
+    (blocker,) = adoption_blockers(Survey({"db1": replace(SAME, running={**SAME.running, "port": "3307"})}))
+    assert "port 3307" in blocker
 
 
 def test_options_that_another_file_overrides() -> None:

@@ -9,12 +9,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Plan
 from nornir_stack.errors import RefusedError
 from nornir_stack.execution.threads import survey
 from nornir_stack.results import Result, Survey
 from nornir_stack.tasks.galera import alive_check
-from nornir_stack.tasks.galera.deploy import deploy
+from nornir_stack.tasks.galera.deploy import require_possible_start
 from nornir_stack.tasks.galera.member.probe import SCRIPT, build_member, parse_probe
 from nornir_stack.tasks.galera.planning.alive import alive_problems, later_writes_problems, listed_servers, served_problems
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
@@ -83,13 +82,11 @@ def test_a_server_in_a_container_uses_the_ports_of_its_host(line: str, occupants
 
 def test_a_foreign_cluster_is_not_prepared_although_a_member_is_silent() -> None:
     """A used port of Galera refuses the plan. Otherwise it would install packages next to a cluster in containers."""
-    preflight = deploy().parts[0]
-    assert isinstance(preflight, Plan)
     seen = cluster({"db1": "empty", "db2": "gone"})
-    assert preflight.decide(seen).parts == ()
+    require_possible_start(seen, ())
     occupied = replace(seen["db1"], occupants=("mysqld (PID 8) on port 4567",))
     with pytest.raises(RefusedError, match="cluster in containers"):
-        preflight.decide(replace(seen, answers={"db1": occupied}))
+        require_possible_start(replace(seen, answers={"db1": occupied}), ())
 
 
 @pytest.mark.parametrize(

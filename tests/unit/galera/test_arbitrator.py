@@ -10,7 +10,7 @@ from nornir_stack.chain import Chain, Stage
 from nornir_stack.results import Survey
 from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.galera import arbitrator
-from nornir_stack.tasks.galera.arbitrator import deploy_garbd, missing_arbitrators, plan_arbitrators
+from nornir_stack.tasks.galera.arbitrator import deploy_garbd, expected_votes, missing_arbitrators
 from tests.unit.galera.shorthand import cluster
 
 if TYPE_CHECKING:
@@ -46,12 +46,7 @@ def test_every_arbitrator_is_counted(votes: int) -> None:
 )
 def test_one_arbitrator_after_the_other(runs: dict[str, bool], enough: list[int]) -> None:
     """After each stage the members must count this arbitrator and those that ran before."""
-    stages = [part for part in plan_arbitrators(Survey(runs)).parts if isinstance(part, Stage)]
-    assert [stage.name for stage in stages] == ["arb1", "arb2"]
-    for stage, votes in zip(stages, enough, strict=True):
-        assert stage.after
-        assert stage.after.find_problems(members(votes)) == []
-        assert stage.after.find_problems(members(votes - 1))
+    assert list(expected_votes(Survey(runs)).items()) == [("arb1", enough[0]), ("arb2", enough[1])]
 
 
 def test_an_arbitrator_of_another_cluster_stays(nr: Nornir, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -12,7 +12,14 @@ import pytest
 from nornir_stack.chain import Chain, Stage
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.backup import backup, bucket_after, plan_backup, plan_backup_before_change
+from nornir_stack.tasks.galera.backup import (
+    backup,
+    backup_chain,
+    bucket_after,
+    describe_aftercare,
+    plan_aftercare,
+    plan_backup_before_change,
+)
 from nornir_stack.tasks.galera.backups import run as backup_take
 from nornir_stack.tasks.galera.backups.bucket import copies_folder, parse_bucket
 from nornir_stack.tasks.galera.backups.catalog import (
@@ -37,10 +44,10 @@ from nornir_stack.tasks.galera.backups.plan import (
 from nornir_stack.tasks.galera.backups.verify import build_manifest
 from nornir_stack.tasks.galera.list_backups import (
     age_problems,
-    check_place,
     describe_backups,
     format_age,
     parse_age,
+    place_problems,
 )
 from nornir_stack.tasks.galera.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.galera.vendors import PRODUCTS
@@ -138,10 +145,10 @@ def test_a_member_that_will_be_removed_is_the_last_choice() -> None:
     assert choose_source(seen(), avoid=["db3"]).member == "db2"
     assert choose_source(seen({"db1": "synced A 9"}), avoid=["db1"]).member == "db1"
     assert choose_source(seen(writer="db1"), avoid=["db2", "db3"]).member == "db1"
-    first = plan_backup_before_change(seen(), folder=FOLDER, storage_host="", identity=new_tls_identity(), avoid=["db3"])
+    first = plan_backup_before_change(seen(), folder=FOLDER, storage_host="", avoid=["db3"])
     assert first.reasons == ("Full backup from db2 to db2.",)
     with pytest.raises(RefusedError, match=r"No backup is possible: no member is Synced.*use backup_first=no"):
-        plan_backup_before_change(seen({"db1": "down A 9"}), folder=FOLDER, storage_host="", identity=new_tls_identity())
+        plan_backup_before_change(seen({"db1": "down A 9"}), folder=FOLDER, storage_host="")
 
 
 def test_the_error_names_the_way_without_a_backup(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -152,10 +159,8 @@ def test_the_error_names_the_way_without_a_backup(monkeypatch: pytest.MonkeyPatc
 
     monkeypatch.setattr(backup_take, "install_without_server_upgrade", newer)
     monkeypatch.setattr(backup_take, "get_member_settings", lambda _: (None, PRODUCTS["mariadb", "debian"]))
-    first = plan_backup_before_change(seen(), folder=FOLDER, storage_host="", identity=new_tls_identity(), avoid=["db3"])
-    alone = plan_backup(
-        seen(), folder=FOLDER, storage_host="", incremental=False, keep_full=0, keep_days=0, identity=new_tls_identity()
-    )
+    first = plan_backup_before_change(seen(), folder=FOLDER, storage_host="", avoid=["db3"])
+    alone = backup_chain(seen(), choose_source(seen()), folder=FOLDER)
     said = []
     for chain in (first, alone):
         stage = next(part for part in chain.parts if isinstance(part, Stage) and part.name == "install tools")
@@ -300,25 +305,24 @@ def test_increments_without_their_base_expire() -> None:
     assert gone(expired_backups(rows_of(FULL, TWO), keep_full=3)) == [TWO.label]
 
 
+def aftercare_of(survey: Survey[BackupInputs], *, storage_host: str = "store", incremental: bool = False) -> list[str]:
+    """Return the sentences about what follows a backup with keep_full=1."""
+    plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
+    return describe_aftercare(plan, plan_aftercare(survey, plan, folder="/b", keep_full=1, keep_days=0))
+
+
 def test_the_plan_names_expired_backups() -> None:
     """The plan counts the new backup, which is the newest. A new increment keeps its base."""
-    line = new_tls_identity()
-    kept = {"store": shelf(FULL, now=NOW + DAY)}
-    words = {"folder": "/b", "storage_host": "store", "identity": line, "keep_days": 0}
-    chain = plan_backup(seen(shelves=kept), incremental=False, keep_full=1, **words)  # type: ignore[arg-type]
-    assert f"Afterwards {FULL.label} on store is deleted." in chain.reasons
-    assert [part.name for part in chain.parts][-6:] == [
-        "back up",
-        "verify backup",
-        "wait until Synced",
-        "clean up",
-        "delete on store",
-        "binary logs",
-    ]
-    chain = plan_backup(seen(shelves=kept), incremental=True, keep_full=1, **words)  # type: ignore[arg-type]
-    assert not [reason for reason in chain.reasons if "deleted" in reason]
-    local = plan_backup(seen(), incremental=False, keep_full=0, **{**words, "storage_host": ""})  # type: ignore[arg-type]
+    kept = seen(shelves={"store": shelf(FULL, now=NOW + DAY)})
+    assert f"Afterwards {FULL.label} on store is deleted." in aftercare_of(kept)
+    assert "deleted" not in " ".join(aftercare_of(kept, incremental=True))
+
+
+def test_a_backup_on_its_member_needs_no_receiver() -> None:
+    """The plan says that it does not leave the member."""
+    local = backup_chain(seen(), choose_source(seen()), folder="/b")
     assert "receive" not in [part.name for part in local.parts]
+    assert "The backup stays on db3, the member that it protects" in " ".join(aftercare_of(seen(), storage_host=""))
 
 
 def test_manifest_round_trip() -> None:
@@ -333,32 +337,15 @@ def test_manifest_round_trip() -> None:
 
 
 def test_copies_in_the_bucket() -> None:
-    """A backup is copied with the backups that it continues, if they are missing. Old copies expire by the same rules.
-
-    Hosts delete old backups first, so that a failed upload does not fill their disks.
-    """
-    words = {"folder": "/b", "storage_host": "store", "identity": new_tls_identity(), "keep_days": 0, "keep_full": 1}
+    """A backup is copied with the backups that it continues, if they are missing. Old copies expire by the same rules."""
     kept = shelf(SECOND, now=NOW + 10 * DAY)
-    chain = plan_backup(
-        seen(shelves={"store": replace(kept, bucket=BackupStore((FULL, ONE)))}),
-        incremental=True,
-        **words,  # type: ignore[arg-type]
-    )
-    assert f"Afterwards {FULL.label} on bucket is deleted." in chain.reasons
-    assert [part.name for part in chain.parts][-2:] == ["binary logs", "delete in the bucket"]
-    full = replace(kept, bucket=BackupStore((SECOND,)))
-    chain = plan_backup(seen(shelves={"store": full}), incremental=False, **words)  # type: ignore[arg-type]
-    assert [part.name for part in chain.parts][-4:] == [
-        "delete on store",
-        "copy to the bucket",
-        "binary logs",
-        "delete in the bucket",
-    ]
+    survey = seen(shelves={"store": replace(kept, bucket=BackupStore((FULL, ONE)))})
+    assert f"Afterwards {FULL.label} on bucket is deleted." in aftercare_of(survey, incremental=True)
+    plan = choose_source(survey, storage_host="store", incremental=True)
+    assert plan_aftercare(survey, plan, folder="/b", keep_full=1, keep_days=0).uploads == (SECOND.label, plan.label)
     after = bucket_after(replace(kept, bucket=BackupStore((FULL,))), (SECOND, ONE))
     assert after is not None
     assert [one.label for one in after.backups] == [FULL.label, ONE.label, SECOND.label]
-    local = plan_backup(seen(), incremental=False, **{**words, "storage_host": ""})  # type: ignore[arg-type]
-    assert "The backup stays on db3, the member that it protects" in " ".join(local.reasons)
 
 
 def test_bucket_listing() -> None:
@@ -386,9 +373,9 @@ def test_a_backup_on_its_own_member() -> None:
     """galera.status warns if the newest backup is on the member that it protects. A newer one may have left any member."""
     older, newer = (replace(shelf(), streamed={label: NOW}) for label in ("19990101T000000Z-full", "29990101T000000Z-full"))
     for local in ({"db3": shelf(FULL)}, {"db3": shelf(FULL), "db2": older}):
-        assert "only on db3" in check_place(Survey(local)).warnings[0]
+        assert "only on db3" in place_problems(Survey(local))[0]
     for fine in ({"db2": shelf(FULL)}, {"db3": shelf()}, {"db3": shelf(FULL), "db2": newer}):
-        assert check_place(Survey(fine)).warnings == ()
+        assert place_problems(Survey(fine)) == []
 
 
 def test_restore_chains() -> None:

@@ -26,6 +26,7 @@ from tests.unit.galera.backed_up_cluster import (
     Cluster,
     unit_arguments,
 )
+from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.test_backup import TOLD, seen
 from tests.unit.scripted import Reply, reasons
 from tests.unit.system.models import Apt
@@ -268,6 +269,21 @@ def test_only_expired_copies_are_deleted_in_the_bucket(with_bucket: Cluster) -> 
     assert with_bucket.site.changes[-1] == f"db3: delete {INCREMENT.label}, {OLDEST.label} in the bucket"
     (delete,) = with_bucket.site["db3"].commands("rclone deletefile")
     assert delete.argv[7] == "backups/shop"
+
+
+def test_hosts_delete_before_the_upload(with_bucket: Cluster) -> None:
+    """A failed upload must not fill their disks."""
+    with_bucket["db3"].add(OLDEST)
+    assert steps(with_bucket.site.run(backup(keep_full=1))) == [
+        "preflight",
+        "take backup",
+        "delete on db3",
+        "copy to the bucket",
+        "binary logs",
+        "stream binary logs",
+        "stop other streams",
+        "delete in the bucket",
+    ]
 
 
 def test_a_failed_upload_deletes_no_copy(with_bucket: Cluster) -> None:

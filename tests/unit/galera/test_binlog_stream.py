@@ -13,15 +13,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nornir_stack.chain import Stage
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.backups.binlog_stream import (
     STREAM_BINLOGS,
     BinlogStream,
     StreamInputs,
-    plan_stream,
     received_cluster,
+    stream_stages,
 )
 from nornir_stack.tasks.galera.backups.binlogs import find_binlogs, format_time
 from nornir_stack.tasks.galera.backups.bucket import parse_bucket
@@ -29,7 +28,7 @@ from nornir_stack.tasks.galera.backups.catalog import parse_store
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest, decide_restore
 from nornir_stack.tasks.galera.backups.restore_run import JOIN_PARTS
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows, merge_windows
-from nornir_stack.tasks.galera.list_backups import age_problems, check_place
+from nornir_stack.tasks.galera.list_backups import age_problems, place_problems
 from tests.unit.galera.test_backup import DAY, FULL, NOW, ONE, WELL, shelf
 from tests.unit.galera.test_restore import EMPTY, LIVE, seen
 
@@ -137,7 +136,7 @@ def test_a_stream_that_stands_still() -> None:
     """The check for cron and galera.status report binary logs that end more than an hour ago."""
     for seconds, count in ((3600, 0), (3601, 1)):
         late = Survey({"store": replace(store(FULL, full=0), now=NOW + seconds)})
-        assert len(age_problems(late, DAY)) == len(check_place(late).warnings) == count
+        assert len(age_problems(late, DAY)) == len(place_problems(late)) == count
 
 
 def test_how_far_binary_logs_are_in_a_store() -> None:
@@ -152,14 +151,9 @@ def test_the_order_of_a_new_stream() -> None:
     """The new stream continues the last log in the backup. The streams of other members end after it started."""
     stream = BinlogStream("db3", "store", FULL.label, "/b", ("db1",), to_bucket=False)
     for to_bucket, names in ((True, []), (False, ["receive binary logs"])):
-        source = Survey({"store": StreamInputs(FULL.logs, "192.0.2.9")})
-        chain = plan_stream(source, stream=replace(stream, to_bucket=to_bucket))
-        assert [part.name for part in chain.parts] == [*names, "stream binary logs", "stop other streams"]
-        stage = chain.parts[-2]
-        assert isinstance(stage, Stage)
-        assert "mysql-bin.000014" in str(stage)
-    for inputs in (StreamInputs((), ""), StreamInputs(FULL.logs, "", "other")):
-        assert not plan_stream(Survey({"store": inputs}), stream=stream).parts
+        stages = stream_stages(replace(stream, to_bucket=to_bucket), StreamInputs(FULL.logs, "192.0.2.9"))
+        assert [stage.name for stage in stages] == [*names, "stream binary logs", "stop other streams"]
+        assert "mysql-bin.000014" in str(stages[-2])
     assert received_cluster("#!/bin/sh\nset -- '/b/my shop/label/stream' 192.0.2.9:4570\n") == "my shop"
     assert received_cluster("") == ""
 

@@ -3,43 +3,67 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Secret, Stage
-from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.setup.certificates import CertificateState, plan_certificates
+from nornir_stack import Secret
+from nornir_stack.tasks.galera.settings import LIBRARY_TLS
+from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, AUTHORITY, CertificateState, certificates
 from nornir_stack.tasks.system import authority
 from nornir_stack.tasks.system.authority import authority_certificate, is_valid, new_authority, sign_certificate
+from tests.unit.galera.model_cluster import steps
+
+if TYPE_CHECKING:
+    from tests.unit.galera.model_cluster import NewCluster
 
 CA = new_authority()
-NEW = CertificateState(managed=True)
-PLAIN = CertificateState(managed=True, in_use=True)
 ENCRYPTED = CertificateState(managed=True, in_use=True, authority=CA)
-CONVERTING = CertificateState(managed=True, in_use=True, authority=CA, accepts_plain=True)
 
 
-@pytest.mark.parametrize(
-    ("members", "stages"),
-    [
-        ((NEW, NEW, NEW), ["certificates"]),
-        ((PLAIN, PLAIN, NEW), []),
-        ((ENCRYPTED, ENCRYPTED, NEW), ["certificates"]),
-        ((CONVERTING, CONVERTING, NEW), ["accept unencrypted", "certificates"]),
-        ((CertificateState(), CertificateState()), []),
-    ],
-    ids=["new cluster", "unencrypted cluster", "new member", "during enable_tls", "tls in the inventory"],
-)
-def test_who_gets_certificates(members: tuple[CertificateState, ...], stages: list[str]) -> None:
-    """A new cluster and new members of an encrypted cluster get certificates. An unencrypted cluster keeps its mode."""
-    chain = plan_certificates(Survey({f"db{number}": one for number, one in enumerate(members, 1)}))
-    assert [part.name for part in chain.parts if isinstance(part, Stage)] == stages
-    assert ("galera.enable_tls" in " ".join(chain.reasons)) == (PLAIN in members)
+def test_a_new_cluster_gets_certificates(galera: NewCluster) -> None:
+    """All are from one CA."""
+    cluster = galera("empty", "empty")
+    assert steps(cluster.succeed(certificates())) == ["encryption", "certificates"]
+    assert cluster.site["db1"].files[AUTHORITY] == cluster.site["db2"].files[AUTHORITY]
 
 
-def test_no_second_authority() -> None:
+def test_an_unencrypted_cluster_keeps_its_mode(galera: NewCluster) -> None:
+    """Its new member gets no certificate. The report names the command that converts the cluster."""
+    cluster = galera("synced A 9", "empty")
+    (advice,) = cluster.succeed(certificates()).stage("encryption").decided
+    assert "galera.enable_tls" in advice
+    assert cluster.site.changes == []
+
+
+@pytest.mark.parametrize("is_converting", [False, True])
+def test_a_new_member_of_an_encrypted_cluster(galera: NewCluster, *, is_converting: bool) -> None:
+    """It gets a certificate. During galera.enable_tls it first accepts unencrypted members."""
+    cluster = galera("synced A 9", "empty")
+    cluster.encrypt()
+    files = cluster.site["db2"].files
+    del files[AUTHORITY], files[LIBRARY_TLS.cert]
+    if is_converting:
+        cluster.site["db1"].files[ACCEPT_PLAIN] = "."
+    assert cluster.succeed(certificates()).stage("encryption").decided == ()
+    assert LIBRARY_TLS.cert in files
+    assert (ACCEPT_PLAIN in files) is is_converting
+    if is_converting:
+        cluster.assert_order("db2: write accept-unencrypted", "db2: write member.pem")
+
+
+def test_no_certificates_with_tls_in_the_inventory(galera: NewCluster) -> None:
+    """The operator has chosen."""
+    cluster = galera("empty", "empty", tls=False)
+    assert cluster.succeed(certificates()).stage("encryption").decided == ()
+    assert cluster.site.changes == []
+
+
+def test_no_second_authority(galera: NewCluster) -> None:
     """While a member does not answer, no CA is created: this member may have one."""
-    assert plan_certificates(Survey({"db1": NEW}, {"db2": "no answer"})).parts == ()
+    cluster = galera("empty", "gone")
+    cluster.site.run(certificates())
+    assert cluster.site.changes == []
 
 
 def test_a_valid_certificate_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -39,6 +39,13 @@ def test_an_arbitrator_that_is_not_counted(galera: NewCluster) -> None:
     assert CONFIG not in cluster.site["arb2"].files
 
 
+def test_each_further_arbitrator_adds_a_vote(galera: NewCluster) -> None:
+    """The vote of the first does not count for the second."""
+    cluster = galera(*TWO, arbitrators=2)
+    cluster.when("arb2: start garb.service", lambda: setattr(cluster, "arbitrator_votes", 1))
+    assert "db1 lists 1 of 2 arbitrators" in cluster.fail(deploy_arbitrator())
+
+
 def test_an_arbitrator_of_another_cluster(galera: NewCluster) -> None:
     """Neither the deployment nor a change of the members replaces its configuration."""
     cluster = galera(arbitrators=1)

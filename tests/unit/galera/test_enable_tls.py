@@ -2,32 +2,28 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import pytest
 
-from nornir_stack.chain import Chain
-from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.enable_tls import ConversionState, plan_encryption, plan_enforcement
-from nornir_stack.tasks.galera.setup.certificates import CertificateState
+from nornir_stack.tasks.galera.enable_tls import (
+    ConversionState,
+    accepting_members,
+    enable_tls,
+    enforcement_blockers,
+    is_enforced,
+    plain_members,
+)
 from nornir_stack.tasks.galera.tls_check import TlsState
-from tests.unit.galera.test_rolling_restart import DB, WELL, seen
+from tests.unit.galera.test_rolling_restart import DB, seen
+
+if TYPE_CHECKING:
+    from tests.unit.galera.model_cluster import NewCluster
 
 PLAIN = TlsState("10.0.0.1", managed=True, encrypted=False)
 BOTH = TlsState("10.0.0.1", managed=True, tls=True, encrypted=True, dynamic=True, accepts_plain=True)
 ENCRYPTED = TlsState("10.0.0.1", managed=True, tls=True, encrypted=True)
-
-
-def members(*states: TlsState, running: dict[str, str] = WELL) -> Survey[ConversionState]:
-    targets = seen(running)
-    found = {
-        name: ConversionState(targets[name], state, CertificateState(managed=True, in_use=True))
-        for name, state in zip(DB, states, strict=True)
-    }
-    return Survey(found, targets.missing, targets.hosts)
-
-
-def restarts(chain: Chain) -> list[str]:
-    return [part.name for part in chain.parts if isinstance(part, Chain)]
 
 
 @pytest.mark.parametrize(
@@ -45,28 +41,27 @@ def test_a_run_continues_where_the_last_one_stopped(
     states: tuple[TlsState, ...], first: list[str], second: list[str] | None
 ) -> None:
     """The first pass restarts members that do not encrypt. The second restarts those that accept both, and refuses before that."""
-    assert restarts(plan_encryption(members(*states))) == first
+    members = Survey(dict(zip(DB, states, strict=True)))
+    assert plain_members(members) == first
     if second is None:
-        with pytest.raises(RefusedError, match="do not encrypt yet"):
-            plan_enforcement(members(*states))
-    else:
-        assert restarts(plan_enforcement(members(*states))) == second
+        (blocker,) = enforcement_blockers(members)
+        assert "do not encrypt yet" in blocker
+        return
+    assert enforcement_blockers(members) == []
+    assert accepting_members(members) == second
+    survey = Survey({name: ConversionState(target, members[name]) for name, target in seen().items()})
+    assert is_enforced(survey) is (second == [])
 
 
-def test_members_accept_both_before_they_have_certificates() -> None:
+def test_members_accept_both_before_they_have_certificates(galera: NewCluster) -> None:
     """If the run stops at any point, the next start of a member can connect to encrypted and to unencrypted members."""
-    names = [part.name for part in plan_encryption(members(PLAIN, PLAIN, PLAIN)).parts]
-    assert names[:3] == ["accept both", "certificates", "configure"]
+    cluster = galera("synced A 9", "synced A 9")
+    cluster.succeed(enable_tls())
+    cluster.assert_order(
+        "db2: write accept-unencrypted", "db2: write member.pem", "db2: write zz-nornir-stack-galera.cnf", "db2: drain"
+    )
 
 
-def test_an_arbitrator_must_stop_first() -> None:
-    """A member that encrypts cannot join beside an arbitrator that does not."""
-    votes = "synced A 9 incoming=db1.net:3306,db2.net:3306,db3.net:3306, size=4"
-    with pytest.raises(RefusedError, match="The cluster has an arbitrator"):
-        plan_encryption(members(PLAIN, PLAIN, PLAIN, running=dict.fromkeys(DB, votes)))
-
-
-def test_a_cluster_with_a_problem_is_not_changed() -> None:
+def test_a_cluster_with_a_problem_is_not_changed(galera: NewCluster) -> None:
     """If a member is down, no member gets another configuration."""
-    with pytest.raises(RefusedError, match="No member was restarted"):
-        plan_encryption(members(PLAIN, PLAIN, PLAIN, running={**WELL, "db3": "down A 9"}))
+    assert "No member was restarted" in galera("synced A 9", "synced A 9", "down A 9").refuse(enable_tls())

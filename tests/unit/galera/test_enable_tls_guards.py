@@ -38,6 +38,17 @@ def test_a_conversion(galera: NewCluster) -> None:
     assert cluster.site.changes == []
 
 
+def test_a_conversion_that_stopped_in_the_first_pass(galera: NewCluster) -> None:
+    """The member that encrypts already restarts only once more."""
+    cluster = galera(*TWO)
+    cluster.when("step first restart/db1/drain", lambda: cluster["db2"].maintenance.append("backup mysqldump"))
+    cluster.fail(enable_tls())
+    assert cluster.actions == restarted("db2")
+    cluster["db2"].maintenance.clear()
+    cluster.succeed(enable_tls())
+    assert cluster.actions == restarted("db2", "db1", "db2", "db1")
+
+
 def test_a_member_that_does_not_encrypt_after_its_restart(galera: NewCluster) -> None:
     """The others keep accepting it."""
     cluster = galera(*TWO)
@@ -131,7 +142,7 @@ def test_a_conversion_with_files_of_the_operator(galera: NewCluster) -> None:
     cluster = galera(*TWO, tls=FILES, sst_method="rsync")
     for name in cluster.servers:
         cluster.site[name].answer("read the certificate", "now 2\nfrom 1\nuntil 9999999\nmatches")
-    cluster.when("step refuse unencrypted/db1/drain", lambda: cluster["db2"].maintenance.append("backup mysqldump"))
+    cluster.when("step second restart/db1/drain", lambda: cluster["db2"].maintenance.append("backup mysqldump"))
     cluster.fail(enable_tls())
     cluster["db2"].maintenance.clear()
     cluster.succeed(enable_tls())

@@ -2,32 +2,30 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Result, Stage
+from nornir_stack import Result
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.setup import install
-from nornir_stack.tasks.galera.vendors import DB
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
+    from tests.unit.galera.model_cluster import NewCluster
     from tests.unit.scripted import Script, Site
 
-GALERA = {"cluster_name": "shop", "address": "10.0.0.11", "product": "percona", "sst_method": "xtrabackup-v2"}
+GALERA: dict[str, Any] = {"cluster_name": "shop", "address": "10.0.0.11", "product": "percona", "sst_method": "xtrabackup-v2"}
 
 
-def member(scripted: Script, installed: str = "(none)", candidate: str = "(none)") -> Site:
-    site = scripted(fleet({"db": ["db1"]}, {"db1": {"galera": GALERA}}))
+def offer(site: Site, installed: str, candidate: str) -> None:
     site["db1"].answer("apt-cache policy", f"percona-xtradb-cluster:\n  Installed: {installed}\n  Candidate: {candidate}\n")
+
+
+def member(scripted: Script, candidate: str = "(none)") -> Site:
+    site = scripted(fleet({"db": ["db1"]}, {"db1": {"galera": GALERA}}))
+    offer(site, "(none)", candidate)
     return site
-
-
-def checks_before_the_first_change() -> Chain:
-    """Return the tasks of the stage `prepare` of galera.deploy that only check settings and packages."""
-    prepare = next(part for part in deploy().parts if isinstance(part, Stage))
-    return Chain("prepare", Stage("checks", prepare.tasks[1:3], DB))
 
 
 def test_a_host_of_the_red_hat_family_is_refused(scripted: Script) -> None:
@@ -41,9 +39,11 @@ def test_a_host_of_the_red_hat_family_is_refused(scripted: Script) -> None:
 @pytest.mark.parametrize(
     ("installed", "candidate"), [("(none)", "1:8.0.41-32-1.bookworm"), ("1:8.0.41-32-1.bookworm", "1:8.4.4-4-1.bookworm")]
 )
-def test_another_release_is_refused(scripted: Script, installed: str, candidate: str) -> None:
+def test_another_release_is_refused(galera: NewCluster, installed: str, candidate: str) -> None:
     """The installed release counts. On a new host, the release in the repositories counts."""
-    reasons = member(scripted, installed, candidate).refusal(checks_before_the_first_change())
+    cluster = galera("empty", **GALERA, server_options={"pxc_encrypt_cluster_traffic": "OFF"})
+    offer(cluster.site, installed, candidate)
+    reasons = cluster.refuse(deploy())
     assert "db1: Percona XtraDB Cluster 8.0.41 is not supported. Use 8.4" in reasons
 
 
@@ -51,7 +51,7 @@ def test_another_release_is_refused(scripted: Script, installed: str, candidate:
 def test_release_8_4_and_an_unknown_release_are_accepted(scripted: Script, candidate: str) -> None:
     """A host without package lists is checked after the installation."""
     site = member(scripted, candidate=candidate)
-    assert site.run(checks_before_the_first_change()).ok
+    assert site.run(install.check_percona_release).ok
     assert site["db1"].commands("apt-cache policy")
 
 

@@ -11,21 +11,22 @@ import pytest
 from nornir_stack.chain import BoundTask, Chain, Check, Plan, Stage
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.checks import replication_checks
+from nornir_stack.tasks.galera.checks import check_replication, replication_problems
 from nornir_stack.tasks.galera.member.disk_space import DiskSpace, archive_blockers
 from nornir_stack.tasks.galera.planning.health import primary_exists_problems, promotion_problems
 from nornir_stack.tasks.galera.planning.member import BootstrapLeftover
 from nornir_stack.tasks.galera.planning.plan import Blocked
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.recover import plan_recover, recover
-from nornir_stack.tasks.galera.setup.accounts import check_replication_probe
 from nornir_stack.tasks.galera.stages import PlanContext, build_chain
 from tests.unit.galera.shorthand import cluster
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from nornir_stack.tasks.galera.planning.member import Member
+    from tests.unit.galera.model_cluster import NewCluster
 
 
 def course(*, keep: str | None = None, lost: Sequence[str] = ()) -> PlanContext:
@@ -34,7 +35,7 @@ def course(*, keep: str | None = None, lost: Sequence[str] = ()) -> PlanContext:
         tuple(lost),
         saves_state=True,
         keeps_data=True,
-        final_checks=replication_checks(lost),
+        final_checks=(check_replication(lost),),
     )
 
 
@@ -58,15 +59,14 @@ def test_the_command_that_continues_without_a_member(rows: dict[str, str], lost:
     assert ("Data that exist only on db2 are lost then." in plan.reason) == bool(command)
 
 
-def test_a_dry_run_does_not_test_replication() -> None:
+def test_a_dry_run_does_not_test_replication(galera: NewCluster) -> None:
     """The test row is read after it was written. A dry run writes no row, and checks no result of a pending change."""
-    plan, _ = replication_checks()
-    assert isinstance(plan, Plan)
-    (write,) = plan.decide(cluster({"db1": "synced A 9", "db2": "synced A 9"})).parts
-    assert isinstance(write, Stage)
-    assert write.after
-    assert write.after.observe is check_replication_probe
-    assert write.after.find_problems(Survey({"db1": "row"}, {"db2": "db2: no row"}, ("db1", "db2"))) == ["db2: no row"]
+    members = galera()
+    members["db2"].replicates = False
+    assert reasons(members.site.run(check_replication(), dry_run=True)) == ""
+    assert members.site.changes == []
+    assert "Replication does not work" in members.fail(check_replication())
+    assert replication_problems(Survey({"db1": "row"}, {"db2": "db2: no row"}, ("db1", "db2"))) == ["db2: no row"]
 
 
 def parts(chain: Chain) -> list[str]:
@@ -87,8 +87,7 @@ def parts(chain: Chain) -> list[str]:
                 "join db1 @ db1",
                 "join db3 @ db3",
                 "restart db2 normally @ db2",
-                "write test row @ db",
-                "verify @ db",
+                "replication",
             ],
         ),
         (
@@ -102,8 +101,7 @@ def parts(chain: Chain) -> list[str]:
                 "disk space on db3 @ db3",
                 "join db3 @ db3",
                 "restart db2 normally @ db2",
-                "write test row @ db",
-                "verify @ db",
+                "replication",
             ],
         ),
         (
@@ -194,7 +192,7 @@ def test_states_are_saved_once() -> None:
     second = again.decide(cluster({"db1": "crashed A recovered=A:7", "db2": "down A 10", "db3": "down A 9"}))
     assert parts(second)[0] == "bootstrap db2 @ db2"
     whole = again.decide(cluster(dict.fromkeys(rows, "synced A 10")))
-    assert parts(whole) == ["write test row @ db", "verify @ db"]
+    assert parts(whole) == ["replication"]
 
 
 def test_the_same_step_twice_is_refused() -> None:
@@ -346,13 +344,14 @@ def test_a_promotion_waits_for_the_whole_component() -> None:
     assert promotion_problems(cluster({"db1": "outside A 9"}), "db1", 1)
 
 
-def test_lost_members_are_skipped() -> None:
+def test_lost_members_are_skipped(galera: NewCluster) -> None:
     """`lost=` removes a member from every stage."""
     rows = {"db1": "down A 9", "db2": "down A 10", "db3": "gone"}
     chain = build_chain(cluster(rows), context=course(lost=["db3"]))
     assert not any("db3 @" in name for name in parts(chain))
-    chain = recover(lost=["db3"])
-    assert parts(chain) == ["certificates @ db - db3", "recover @ db"]
+    report = galera("down A 9", "down A 10 last", "gone").succeed(recover(lost=["db3"]))
+    assert [host.host for host in report.stage("certificates").hosts] == ["db1", "db2"]
+    assert [host.host for host in report.stage("recover").hosts] == ["db1", "db2", "db3"]
 
 
 def test_lost_members_are_asked_first() -> None:

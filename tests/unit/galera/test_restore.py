@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Plan, Stage
+from nornir_stack.chain import Stage
 from nornir_stack.errors import ConnectReason, RefusedError, UsageError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.backups.binlogs import (
@@ -27,7 +27,6 @@ from nornir_stack.tasks.galera.backups.binlogs import (
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore
 from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.backups.private_restore import choose_private_restore
-from nornir_stack.tasks.galera.backups.restore_observe import observe_restore
 from nornir_stack.tasks.galera.backups.restore_plan import (
     RestoreInputs,
     RestoreMarker,
@@ -38,16 +37,15 @@ from nornir_stack.tasks.galera.backups.restore_plan import (
 )
 from nornir_stack.tasks.galera.backups.restore_run import SEND_FILES
 from nornir_stack.tasks.galera.restart_preflight import MemberMaintenance, RollingTarget
-from nornir_stack.tasks.galera.restore import plan_restore, running_problems
-from nornir_stack.tasks.galera.restore_database import check_target, restore_database
+from nornir_stack.tasks.galera.restore import fetch_stages, replace_chain, running_problems
+from nornir_stack.tasks.galera.restore_database import find_complete_copy, restore_database
 from nornir_stack.tasks.galera.restore_drill import (
     RestoredTables,
-    check_record,
     count_tables,
+    record_warnings,
     table_problems,
 )
-from nornir_stack.tasks.galera.vendors import DB
-from nornir_stack.tasks.system.transfer import new_tls_identity
+from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import cluster, uuid
 from tests.unit.galera.test_backup import DAY, FULL, MIB, NOW, ONE, WELL, shelf
 
@@ -83,12 +81,8 @@ def seen(
     return Survey(found, members.missing, (*rows, *(name for name in kept if name not in rows)))
 
 
-def names(chain: Chain) -> list[str]:
-    return [name for part in chain.parts for name in ([part.name, *names(part)] if isinstance(part, Chain) else [part.name])]
-
-
-def steps_of(where: Survey[RestoreInputs], wish: RestoreRequest) -> list[str]:
-    return names(plan_restore(where, request=wish, folder="/b", identity=new_tls_identity()))
+def transfers_of(where: Survey[RestoreInputs], wish: RestoreRequest) -> list[str]:
+    return [stage.name for stage in fetch_stages(decide_restore(where, wish), folder="/b")]
 
 
 @pytest.mark.parametrize(
@@ -106,7 +100,7 @@ def test_a_restore_needs_the_password(full: str, later: str, sources: list[Backu
             decide_restore(survey, wish)
         return
     assert [one.label for one in decide_restore(survey, wish).sources] == [one.label for one in sources]
-    assert ("decrypt backup" in steps_of(survey, wish)) == ("new" in {full, later})
+    assert ("decrypt backup" in transfers_of(survey, wish)) == ("new" in {full, later})
 
 
 def test_a_missing_key_is_not_a_lost_member() -> None:
@@ -123,23 +117,6 @@ def test_to_empty_members() -> None:
     found = decide_restore(seen(EMPTY), RestoreRequest(backup=ONE.label))
     assert (found.member, found.storage_host, found.backup_first, found.phase) == ("db3", "store", False, "")
     assert [one.label for one in found.backups] == [FULL.label, ONE.label]
-    assert steps_of(seen(EMPTY), RestoreRequest(backup=ONE.label)) == [
-        "prepare members",
-        "encryption",
-        "configure members",
-        "install tools",
-        "create staging folder",
-        "open port for backup",
-        "send backup",
-        "receive backup",
-        "prepare data",
-        "replace",
-        "replace data directory",
-        "bootstrap db3",
-        "join",
-        "in service",
-        "mark as complete",
-    ]
 
 
 @pytest.mark.parametrize("rows", [WELL, DOWN, {**EMPTY, "db2": "down A 9"}, {**EMPTY, "db1": "unsafe databases=app"}])
@@ -159,13 +136,6 @@ def test_replacing_a_cluster_needs_its_name(rows: dict[str, str]) -> None:
 def test_a_backup_is_taken_first() -> None:
     """A running cluster is backed up first. A stopped cluster needs backup_first=no."""
     assert decide_restore(seen(), RestoreRequest(backup=FULL.label, replace_cluster="t")).backup_first
-    steps = steps_of(seen(), RestoreRequest(backup=FULL.label, replace_cluster="t", storage_host="store"))
-    assert (
-        steps.index("backup")
-        < steps.index("create staging folder")
-        < steps.index("stop db1")
-        < steps.index("replace data directory")
-    )
     assert not decide_restore(seen(), RestoreRequest(backup=FULL.label, replace_cluster="t", backup_first=False)).backup_first
     with pytest.raises(RefusedError, match="use backup_first=no"):
         decide_restore(seen(DOWN), RestoreRequest(backup=FULL.label, replace_cluster="t"))
@@ -173,15 +143,9 @@ def test_a_backup_is_taken_first() -> None:
 
 def test_all_members_stop_first() -> None:
     """All members stop before the data directory is replaced. The first Ctrl-C does not interrupt this."""
-    chain = plan_restore(
-        seen(),
-        request=RestoreRequest(backup=FULL.label, replace_cluster="t", storage_host="store"),
-        folder="/b",
-        identity=new_tls_identity(),
-    )
-    (replaced,) = [part for part in chain.parts if part.name == "replace"]
-    assert isinstance(replaced, Chain)
-    assert names(replaced) == ["stop db1", "stop db2", "stop db3", "replace data directory"]
+    plan = decide_restore(seen(), RestoreRequest(backup=FULL.label, replace_cluster="t", storage_host="store"))
+    replaced = replace_chain(plan, cluster(WELL), ())
+    assert [part.name for part in replaced.parts] == ["stop db1", "stop db2", "stop db3", "replace data directory"]
     assert replaced.uninterruptible
     last = replaced.parts[-1]
     assert isinstance(last, Stage)
@@ -221,27 +185,26 @@ def test_comparison_with_the_record() -> None:
 
 def test_a_backup_without_a_record() -> None:
     """The test of a restore warns if it compares no table, unless the cluster has no binary logs."""
-    (warning,) = check_record(Survey({"db3": True}), backup=FULL).warnings
+    (warning,) = record_warnings(Survey({"db3": True}), backup=FULL)
     assert warning.startswith(f"{FULL.label} has no record of its tables")
-    assert check_record(Survey({"db3": False}), backup=FULL).warnings == ()
-    assert check_record(Survey({"db3": True}), backup=replace(FULL, logs=())).warnings == ()
+    assert record_warnings(Survey({"db3": False}), backup=FULL) == []
+    assert record_warnings(Survey({"db3": True}), backup=replace(FULL, logs=())) == []
 
 
 def test_a_new_database_for_old_tables() -> None:
     """A second run changes nothing. Another database of this name is an error, and so are names that need quotes."""
 
-    def check(comment: str | None, label: str = "") -> Chain:
-        preflight = Plan("preflight", observe_restore, lambda _: Chain("x"), DB)
-        return check_target(Survey({"db1": None, "db2": comment}), preflight=preflight, target="r", source="shop", label=label)
+    def check(comment: str | None, label: str = "") -> str:
+        return find_complete_copy(Survey({"db1": None, "db2": comment}), target="r", source="shop", label=label)
 
-    assert [part.name for part in check(None).parts] == ["preflight"]
-    assert [part.name for part in check("unfinished restore").parts] == ["preflight"]
-    assert check(f"shop from {FULL.label}").parts == check(f"shop from {FULL.label}", FULL.label).parts == ()
+    assert check(None) == check("unfinished restore") == ""
+    complete = f"shop from {FULL.label}"
+    assert check(complete) == check(complete, FULL.label) == complete
     for other, label in (("", ""), (f"shop.orders from {FULL.label}", ""), (f"shop from {FULL.label}", ONE.label)):
         with pytest.raises(RefusedError, match="exists already"):
             check(other, label)
     with pytest.raises(UsageError, match="not a plain name"):
-        restore_database(database="shop", target="a'b")
+        restore_database(database="shop", target="a'b").run(fleet({"db": ["db1"]}), dry_run=True)
 
 
 def test_the_fullest_member_limits_a_copy() -> None:
@@ -254,7 +217,7 @@ def test_the_fullest_member_limits_a_copy() -> None:
 def test_a_copy_from_the_bucket() -> None:
     """A restore uses the copy in the bucket if no host has the backup. The error says why a bucket cannot be read."""
     kept = {"db1": replace(shelf(), bucket=shelf(FULL, ONE)), "db2": shelf()}
-    steps = steps_of(seen(EMPTY, kept=kept), RestoreRequest(backup=ONE.label))
+    steps = transfers_of(seen(EMPTY, kept=kept), RestoreRequest(backup=ONE.label))
     assert "copy backup" in steps
     assert "receive backup" not in steps
     assert decide_restore(seen(EMPTY, kept=kept), RestoreRequest(backup=ONE.label)).storage_host == "bucket"
@@ -314,7 +277,7 @@ def test_which_member_is_restored() -> None:
     """
     local = {"db2": shelf(FULL)}
     assert decide_restore(seen(EMPTY, kept=local), RestoreRequest(backup=FULL.label)).member == "db2"
-    assert "copy backup" in steps_of(seen(EMPTY, kept=local), RestoreRequest(backup=FULL.label))
+    assert "copy backup" in transfers_of(seen(EMPTY, kept=local), RestoreRequest(backup=FULL.label))
     assert decide_restore(seen(EMPTY), RestoreRequest(backup=FULL.label, member="db1")).member == "db1"
     rows = {**EMPTY, "db3": "gone"}
     assert decide_restore(seen(rows), RestoreRequest(backup=FULL.label, lost=("db3",))).member == "db1"
@@ -329,15 +292,12 @@ def test_an_interrupted_run_continues() -> None:
     staged = seen(DOWN, db1=RestoreInputs(staged=MARK))
     found = decide_restore(staged, OVER)
     assert (found.phase, found.member, found.backup_first) == ("staged", "db1", False)
-    assert steps_of(staged, OVER)[:2] == ["replace", "stop db1"]
     placed = seen({**DOWN, "db1": "unsafe databases=app"}, db1=RestoreInputs(placed=MARK))
     assert decide_restore(placed, OVER).phase == "placed"
-    assert steps_of(placed, OVER) == ["bootstrap db1", "join", "in service", "mark as complete"]
     begun = seen({**DOWN, "db1": "synced B 3 lists=db1"}, db1=RestoreInputs(placed=MARK))
-    assert steps_of(begun, OVER) == ["join", "in service", "mark as complete"]
+    assert decide_restore(begun, OVER).phase == "placed"
     done = seen(dict.fromkeys(WELL, "synced B 5"), db1=RestoreInputs(placed=replace(MARK, uuid=uuid("B"))))
     assert decide_restore(done, RestoreRequest(backup=FULL.label)).phase == "done"
-    assert "replace data directory" not in steps_of(done, RestoreRequest(backup=FULL.label))
 
 
 def test_a_continued_run_needs_no_binary_logs() -> None:
@@ -410,11 +370,11 @@ def test_the_newest_backup_before_a_point_in_time() -> None:
     kept = {"store": shelf(FULL, replace(ONE, finished=LATER))}
     found = decide_restore(seen(kept=kept, logs=LIVE), RestoreRequest(until=NOW + 60, replace_cluster="t"))
     assert (found.backup.label, found.binlog_host, found.binlogs.live) == (FULL.label, "db3", "mysql-bin.000014")
-    steps = steps_of(
+    steps = transfers_of(
         seen(kept=kept, logs=LIVE), RestoreRequest(until=NOW + 60, replace_cluster="t", member="db1", storage_host="store")
     )
     assert "send binary logs" in steps
-    assert "copy binary logs" in steps_of(
+    assert "copy binary logs" in transfers_of(
         seen(kept=kept, logs=LIVE), RestoreRequest(until=NOW + 60, replace_cluster="t", storage_host="store")
     )
 

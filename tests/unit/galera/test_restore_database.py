@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import signal
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.galera import restore_drill
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreMarker
 from nornir_stack.tasks.galera.restore_database import restore_database
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir_stack import Chain
+    from nornir_stack.execution.events import Event
     from nornir_stack.results import Report
     from tests.unit.scripted import Script
 
@@ -108,6 +111,20 @@ def test_a_failure_leaves_no_staging_folder(cluster: Cluster, command: Callable[
     assert FAILURE.err in reasons(cluster.site.run(command()))
     assert cluster.site.changes == [*PREPARATION, f"db3: delete {STAGING}"]
     assert_cleaned_up(cluster)
+
+
+@BOTH
+def test_an_interruption_in_the_preflight_deletes_nothing(cluster: Cluster, command: Callable[[], Chain]) -> None:
+    """The run has not begun to use the staging folder."""
+
+    def interrupt(event: Event) -> None:
+        if (event.kind, event.path) == ("decided", "preflight"):
+            signal.raise_signal(signal.SIGINT)
+
+    cluster.site["db3"].files[f"{STAGING}/other"] = ""
+    with pytest.raises(Interrupted):
+        cluster.site.run(command(), listeners=[interrupt])
+    assert cluster.site.changes == []
 
 
 def test_no_cleanup_without_a_staging_folder(cluster: Cluster) -> None:

@@ -27,6 +27,7 @@ from tests.unit.galera.backed_up_cluster import (
     Cluster,
     unit_arguments,
 )
+from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import NOW
 from tests.unit.galera.test_restore import PRINTED
@@ -218,17 +219,27 @@ def test_half_prepared_data_is_not_used(cluster: Cluster) -> None:
     assert "no data is prepared" in cluster.site.refusal(bind(swap_datadir), on=hosts("db3"))
 
 
-@pytest.mark.parametrize("step", [f"replace {DATADIR} by", BOOTSTRAP], ids=["replacement", "bootstrap"])
-def test_an_interrupted_restore_continues(cluster: Cluster, step: str) -> None:
+@pytest.mark.parametrize(
+    ("name", "step", "remaining"),
+    [
+        ("db3", f"replace {DATADIR} by", ["replace", "bootstrap db3"]),
+        ("db3", BOOTSTRAP, ["bootstrap db3"]),
+        ("db1", "systemctl start mariadb", []),
+    ],
+    ids=["replacement", "bootstrap", "join"],
+)
+def test_an_interrupted_restore_continues(cluster: Cluster, name: str, step: str, remaining: list[str]) -> None:
     """The second run does not prepare the data again, and the old data survives both runs."""
-    host = cluster.site["db3"]
-    host.answer(step, FAILURE)
+    cluster.site[name].answer(step, FAILURE)
+    cluster.site[name].answer("journal of")
     assert FAILURE.err in reasons(cluster.site.run(confirmed()))
-    cluster["db3"].answer_changes()
-    assert cluster.site.run(confirmed()).exit_code == 0
+    cluster[name].answer_changes()
+    report = cluster.site.run(confirmed())
+    assert report.exit_code == 0
+    assert steps(report) == ["certificates", "preflight", *remaining, "join", "in service", "mark as complete"]
     assert cluster.site.changes.count(f"db3: create {STAGING}") == 1
     assert cluster.data == RESTORED
-    assert host.files[f"{OLD_DATA}/ibdata1"] == "present rows"
+    assert cluster.site["db3"].files[f"{OLD_DATA}/ibdata1"] == "present rows"
 
 
 def test_restored_data_cannot_bootstrap_by_itself(cluster: Cluster) -> None:
@@ -237,6 +248,33 @@ def test_restored_data_cannot_bootstrap_by_itself(cluster: Cluster) -> None:
     assert cluster.site.run(confirmed()).exit_code == 1
     assert cluster.site["db3"].files[GRASTATE].endswith(f"{uuid('0')}\nseqno:   -1\nsafe_to_bootstrap: 0\n")
     assert '"uuid": ""' in cluster.site["db3"].files[MARKER]
+
+
+def test_a_restore_to_empty_members(cluster: Cluster) -> None:
+    """They need no confirmation and no backup. One member gets the restored data, and the others join."""
+    cluster.store.add(RECENT)
+    for member in cluster.members.values():
+        member.erase()
+    report = cluster.site.run(restore(backup=RECENT.label, storage_host="store"))
+    assert cluster.data == RESTORED
+    assert steps(report) == [
+        "certificates",
+        "preflight",
+        "prepare members",
+        "tls",
+        "configure members",
+        "install tools",
+        "create staging folder",
+        "open port for backup",
+        "send backup",
+        "receive backup",
+        "prepare data",
+        "replace",
+        "bootstrap db3",
+        "join",
+        "in service",
+        "mark as complete",
+    ]
 
 
 def test_a_restore_from_the_bucket_to_empty_members(scripted: Script) -> None:

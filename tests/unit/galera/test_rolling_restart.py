@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chain import Stage
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.planning.restart_order import (
@@ -20,15 +20,18 @@ from nornir_stack.tasks.galera.planning.restart_order import (
     stop_blockers,
 )
 from nornir_stack.tasks.galera.restart_preflight import _PROBE, MemberMaintenance, RollingTarget, parse_maintenance
-from nornir_stack.tasks.galera.rolling_restart import plan_restarts, rolling_restart
+from nornir_stack.tasks.galera.rolling import member_chain
+from nornir_stack.tasks.galera.rolling_restart import release_problems, rolling_restart, upgrade_member
 from nornir_stack.tasks.galera.setup.package_upgrade import parse_check_update
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import cluster
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from nornir_stack.tasks.loadbalancer.haproxy_runtime import AdminState
+    from tests.unit.galera.model_cluster import NewCluster
 
 DB = ("db1", "db2", "db3")
 WELL = dict.fromkeys(DB, "synced A 9")
@@ -72,7 +75,6 @@ def names(found: tuple[RestartStep, ...]) -> list[str]:
 def test_no_restart_is_needed() -> None:
     """Servers that started after the last change of their configuration do not restart."""
     assert plan_restart_order(seen()) == ()
-    assert plan_restarts(seen(), members=(), upgrade=False, only_changed=True).parts == ()
 
 
 @pytest.mark.parametrize(
@@ -117,16 +119,11 @@ def test_a_drained_member_comes_first() -> None:
 
 def test_the_chain_of_a_member() -> None:
     """A member is drained before its restart and returned to service in any case. The first Ctrl-C does not interrupt this."""
-    (unit,) = [
-        part for part in plan_restarts(seen(), members=("db2",), upgrade=False, only_changed=True).parts if part.name == "db2"
-    ]
-    assert isinstance(unit, Chain)
+    unit = member_chain(RestartStep("db2", ""), command="test")
     assert [part.name for part in unit.parts] == ["drain", "restart", "undrain"]
     assert [getattr(part, "always", None) for part in unit.parts] == [False, False, True]
     assert unit.uninterruptible
-    newer = seen(db2=changed(pending=("+mariadb-server 2",)))
-    upgrading = plan_restarts(newer, members=(), upgrade=True, only_changed=True).parts[0]
-    assert isinstance(upgrading, Chain)
+    upgrading = member_chain(RestartStep("db2", ""), command="test", upgrade=upgrade_member)
     assert [part.name for part in upgrading.parts] == [
         "download packages",
         "drain",
@@ -139,10 +136,7 @@ def test_the_chain_of_a_member() -> None:
 @pytest.mark.parametrize("upgrade", [False, True])
 def test_all_members_are_checked_before_each_step(upgrade: bool) -> None:
     """No step begins while another member is down. A stopped member is not returned to service."""
-    unit = plan_restarts(seen(db2=changed(pending=("+socat 2",))), members=("db2",), upgrade=upgrade, only_changed=True).parts[
-        0
-    ]
-    assert isinstance(unit, Chain)
+    unit = member_chain(RestartStep("db2", ""), command="test", upgrade=upgrade_member if upgrade else None)
     for part in unit.parts:
         assert isinstance(part, Stage)
         assert part.before
@@ -180,10 +174,11 @@ def test_a_member_itself_may_be_down_or_drained() -> None:
     assert left_drained(seen(lb=balancer(db1="drain", db2="maint"))) == ["db1"]
 
 
-def test_certificates_come_first() -> None:
+def test_certificates_come_first(galera: NewCluster) -> None:
     """The check of certificates comes before members are drained, and before package lists are fetched."""
-    assert [part.name for part in rolling_restart().parts] == ["certificates", "members"]
-    assert [part.name for part in rolling_restart(upgrade=True).parts] == ["certificates", "package lists", "members"]
+    members = galera()
+    assert steps(members.succeed(rolling_restart())) == ["certificates", "members"]
+    assert steps(members.succeed(rolling_restart(upgrade=True))) == ["certificates", "package lists", "members"]
 
 
 def test_refusals() -> None:
@@ -239,18 +234,18 @@ def test_clients_that_a_restart_would_lock_out() -> None:
     """The error names the clients. Other members may still restart."""
     lost = changed(lost_clients=("the replicas on 10.0.0.9 would stop",))
     with pytest.raises(RefusedError, match=r"db2: the replicas on 10\.0\.0\.9 would stop"):
-        plan_restarts(seen(db2=lost), members=("db2",), upgrade=False, only_changed=True)
-    plan_restarts(seen(db2=lost), members=("db1",), upgrade=False, only_changed=True)
+        plan_restart_order(seen(db2=lost), members=("db2",))
+    plan_restart_order(seen(db2=lost), members=("db1",))
 
 
 def test_clients_of_a_drained_member() -> None:
     """A member that only returns to service does not restart, so no client loses it."""
     drained = replace(changed(lost_clients=("the replicas on 10.0.0.9 would stop",)), configured=0, drained=True)
-    assert "db2" in str(plan_restarts(seen(db2=drained), members=(), upgrade=False, only_changed=True).reasons)
+    assert names(plan_restart_order(seen(db2=drained))) == ["db2"]
 
 
 def test_another_release_is_refused() -> None:
     """galera.upgrade installs a new release of the database, not a rolling restart."""
     newer = changed(pending=("-mariadb-server 1:10.11.6", "+mariadb-server 1:11.8.9+ds"))
-    with pytest.raises(RefusedError, match=r"another release \(11\.8\.9\)\. Run galera\.upgrade"):
-        plan_restarts(seen(db2=newer), members=(), upgrade=True, only_changed=True)
+    (problem,) = release_problems(seen(db2=newer))
+    assert "another release (11.8.9). Run galera.upgrade" in problem

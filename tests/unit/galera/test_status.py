@@ -6,14 +6,15 @@
 from __future__ import annotations
 
 import subprocess
+import sys
 import threading
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Plan, Stage
-from nornir_stack.errors import AuthenticationError, ConnectReason, RefusedError
+from nornir_stack import Node
+from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason, RefusedError
 from nornir_stack.execution.threads import survey
 from nornir_stack.reports.headline import headline
 from nornir_stack.results import Survey
@@ -36,10 +37,11 @@ from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.galera.schema_check import Schema, schema_problems
-from nornir_stack.tasks.galera.status import _check_members, format_prometheus, status
+from nornir_stack.tasks.galera.status import METRICS_FILE, describe_health, format_prometheus, require_health, status
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import parse_pairs
 from tests.unit.fleets import fleet
+from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_recover import HELD
 from tests.unit.galera.test_rolling_restart import WELL
@@ -47,7 +49,14 @@ from tests.unit.readers import read
 from tests.unit.shells import until
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
+
+    from nornir.core.task import Task
+
+    from nornir_stack import Result
+    from tests.unit.galera.model_cluster import NewCluster
+    from tests.unit.scripted import Site
 
 LIMITS = Thresholds(flow_control=0.1, receive_queue=100, certification_failures=10, disk_free=0.1, clock_difference=1.0)
 FINE = Counters(2.0, uptime=7)
@@ -67,10 +76,28 @@ def joining(line: str, seconds: int, **words: Any) -> MemberMetrics:
     return MemberMetrics(replace(cluster({**WELL, "db2": line})["db2"], **words), 100, 50, 0.0, transition_seconds=seconds)
 
 
+@pytest.fixture
+def measured(galera: NewCluster, monkeypatch: pytest.MonkeyPatch) -> Callable[[Survey[MemberMetrics]], Site]:
+    """Return a function that builds three members with these metrics, and without backups. The others do not answer."""
+
+    def build(values: Survey[MemberMetrics]) -> Site:
+        def metrics(task: Task, **_: object) -> Result[MemberMetrics]:
+            if task.host.name not in values:
+                raise ConnectError("unreachable", ConnectReason.TIMEOUT)
+            return Node(task).result(values[task.host.name])
+
+        module = sys.modules[describe_health.__module__]
+        monkeypatch.setattr(module, "metrics", metrics)
+        monkeypatch.setattr(module, "local_backups", lambda task: Node(task).result(BackupStore()))
+        return galera().site
+
+    return build
+
+
 def test_a_healthy_cluster() -> None:
     """There is no problem, and the reason says that the cluster is complete."""
     assert metric_problems(watched(), thresholds=LIMITS) == []
-    assert _check_members(watched(), thresholds=LIMITS, lost=()).reasons == ("The cluster is complete: 3 members are Synced.",)
+    assert describe_health(watched(), LIMITS) == ["The cluster is complete: 3 members are Synced."]
 
 
 @pytest.mark.parametrize(
@@ -90,13 +117,14 @@ def test_a_healthy_cluster() -> None:
         ),
     ],
 )
-def test_how_long_a_member_may_be_away(written: int, uptime: int, said: str) -> None:
+def test_how_long_a_member_may_be_away(
+    measured: Callable[[Survey[MemberMetrics]], Site], written: int, uptime: int, said: str
+) -> None:
     """The smallest gcache and the average rate of the longest running member decide. Less than 10 minutes is a warning after an hour."""
     longest = strained(written=written, uptime=uptime, gcache_size=256 << 20)
-    chain = _check_members(
-        watched(db2=longest, db3=strained(written=10**12, uptime=60, gcache_size=128 << 20)), thresholds=LIMITS, lost=()
-    )
-    assert (chain.reasons[1:], chain.warnings) == (((), (said,)) if "only" in said else ((said,), ()))
+    site = measured(watched(db2=longest, db3=strained(written=10**12, uptime=60, gcache_size=128 << 20)))
+    members = site.run(status()).stage("members")
+    assert (members.decided[1:], members.warnings) == (((), (said,)) if "only" in said else ((said,), ()))
 
 
 @pytest.mark.parametrize(
@@ -153,7 +181,7 @@ def test_values_beyond_a_limit(seen: Survey[MemberMetrics], said: str) -> None:
     """A value just beyond its limit fails the run, and the error has the problem."""
     assert said in " ".join(metric_problems(seen, thresholds=LIMITS))
     with pytest.raises(RefusedError, match="db"):
-        _check_members(seen, thresholds=LIMITS, lost=())
+        require_health(seen, thresholds=LIMITS, lost=())
 
 
 @pytest.mark.parametrize(
@@ -167,7 +195,7 @@ def test_a_message_at_night_says_what_still_works(down: list[str], serving: str,
     """The message begins with the members that serve clients. It ends with the commands that start or ignore the others."""
     seen = watched({**WELL, **dict.fromkeys(down, "down A 8")})
     with pytest.raises(RefusedError) as caught:
-        _check_members(seen, thresholds=LIMITS, lost=())
+        require_health(seen, thresholds=LIMITS, lost=())
     first, *_, last = str(caught.value).splitlines()
     assert first == f"Members that serve clients: {serving}."
     assert last.startswith(start)
@@ -178,7 +206,7 @@ def test_a_message_at_night_says_what_still_works(down: list[str], serving: str,
 def test_unreachable_members_may_serve_clients() -> None:
     """If only SSH fails, the message does not claim an outage of the database."""
     with pytest.raises(RefusedError, match=r"^Members that serve clients: unknown\."):
-        _check_members(watched(dict.fromkeys(WELL, "gone")), thresholds=LIMITS, lost=())
+        require_health(watched(dict.fromkeys(WELL, "gone")), thresholds=LIMITS, lost=())
 
 
 @pytest.mark.parametrize(
@@ -208,7 +236,7 @@ def test_a_donor_is_healthy_until_the_limit(desynced: bool) -> None:
         assert metric_problems(seen(seconds), thresholds=LIMITS) == []
     state = "desynced (wsrep_desync = ON)" if desynced else "a donor (wsrep_local_state 2)"
     first = "The cluster is complete: 2 members are Synced."
-    assert _check_members(seen(1), thresholds=LIMITS, lost=()).reasons == (first, f"db2 is {state}.")
+    assert describe_health(seen(1), LIMITS) == [first, f"db2 is {state}."]
     for seconds in (0, 1801):
         assert f"db2 is {state}, not Synced." in metric_problems(seen(seconds), thresholds=LIMITS)
 
@@ -218,8 +246,7 @@ def test_a_member_under_maintenance() -> None:
     seen = watched({**WELL, "db3": "gone"})
     seen = Survey(dict(seen.items()), {"db3": "skipped: new disk"}, seen.hosts, frozenset({"db3"}))
     assert metric_problems(seen, thresholds=LIMITS) == []
-    reasons = _check_members(seen, thresholds=LIMITS, lost=()).reasons
-    assert reasons == ("2 members are Synced.", "db3 was not checked: skipped: new disk.")
+    assert describe_health(seen, LIMITS) == ["2 members are Synced.", "db3 was not checked: skipped: new disk."]
 
 
 @pytest.mark.parametrize("seconds", [0, 1800])
@@ -319,16 +346,17 @@ def test_prometheus_metrics() -> None:
     assert "galera_primary" not in down
 
 
-def test_metrics_are_written_before_a_problem_ends_the_run() -> None:
+def test_metrics_are_written_before_a_problem_ends_the_run(measured: Callable[[Survey[MemberMetrics]], Site]) -> None:
     """Each member that answers writes the number of problems in the cluster: here db3, which does not answer."""
-    assert [part.name for part in status().parts] == ["backups", "members"]
-    plan = status(textfile="/srv/metrics").parts[0]
-    assert isinstance(plan, Plan)
-    answers = {name: (strained(), BackupStore()) for name in ("db1", "db2")}
-    (stage,) = plan.decide(Survey(answers, {"db3": "unreachable"})).parts
-    assert isinstance(stage, Stage)
-    assert stage.hosts.resolve(fleet({"db": ["db1", "db2", "db3"]}).inventory) == ("db1", "db2")
-    assert stage.bound[0].parameters["problems"] > 0
+    site = measured(watched({**WELL, "db3": "gone"}))
+    assert steps(site.run(status())) == ["backups", "members"]
+    for name in WELL:
+        site[name].folders.add("/srv/metrics")
+    report = site.run(status(textfile="/srv/metrics"))
+    assert (report.exit_code, steps(report)) == (1, ["metrics", "write", "backups", "members"])
+    path = f"/srv/metrics/{METRICS_FILE}"
+    assert sorted(site.changes) == [f"db1: write {path}", f"db2: write {path}"]
+    assert 'galera_status_problems{cluster="test",member="db1"} 1\n' in site["db1"].files[path]
 
 
 GOOD = {"binlog_format": "ROW", "innodb_autoinc_lock_mode": "2", "event_scheduler": "OFF", "wsrep_osu_method": "TOI"}

@@ -10,7 +10,6 @@ import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.member.disk_space import DiskSpace, join_blockers
 from nornir_stack.tasks.galera.planning.compatibility import (
     UpgradePreflight,
@@ -33,7 +32,7 @@ from nornir_stack.tasks.galera.planning.upgrade_order import (
 from nornir_stack.tasks.galera.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.galera.setup.package_upgrade import split_removed
 from nornir_stack.tasks.galera.stages import PlanContext, build_chain
-from nornir_stack.tasks.galera.upgrade import plan_members, plan_upgrade
+from nornir_stack.tasks.galera.upgrade import describe_upgrade
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from tests.unit.galera.shorthand import cluster
 
@@ -122,7 +121,6 @@ def test_several_stopped_old_members() -> None:
     here = seen(fits, {**WELL, "db2": "down A 8", "db3": "empty"})
     assert [turn.name for turn in plan_upgrade_order(here)] == ["db2", "db3"]
     assert down_until_upgrade(plan_upgrade_order(here), here) == ("db2", "db3")
-    assert [part.name for part in plan_members(here).parts] == ["db2", "db3", "write test row", "verify"]
     cut = seen({**fits, "db3": replace(DONE, running=None)}, {**WELL, "db2": "down A 8", "db3": "down A 9"})
     assert [turn.name for turn in plan_upgrade_order(cut)] == ["db2", "db3"]
 
@@ -228,23 +226,10 @@ def test_warnings() -> None:
 
 
 def test_reasons_of_the_chain() -> None:
-    """The reasons name each member with its releases. If all members are upgraded, the chain is empty."""
-    chain = plan_members(seen({"db1": DONE}))
-    assert chain.reasons[:2] == ("db2: upgrade from 10.11.19 to 11.8.9.", "db3: upgrade from 10.11.19 to 11.8.9.")
-    assert [part.name for part in chain.parts] == ["db2", "db3", "write test row", "verify"]
-    assert plan_members(seen(dict.fromkeys(WELL, DONE))).parts == ()
-
-
-def test_a_backup_comes_first() -> None:
-    """The backup needs the tools of the old release. So it comes before the first member and before the new repositories."""
-    first = [backup_before_change()]
-    names = [part.name for part in plan_upgrade(seen({}), backups=first).parts]
-    assert names == ["backup", "db1", "db2", "db3", "write test row", "verify"]
-    bare = dict.fromkeys(WELL, replace(BEHIND, candidate=OLD, has_repository=False))
-    assert [part.name for part in plan_upgrade(seen(bare), backups=first).parts] == ["backup", "repositories", "check again"]
-    assert plan_upgrade(seen({"db2": DONE}), backups=first).parts[0].name == "db1"
-    assert plan_upgrade(seen({}), backups=()).parts[0].name == "db1"
-    assert plan_upgrade(seen(dict.fromkeys(WELL, DONE)), backups=first).parts == ()
+    """The reasons name each member with its releases."""
+    here = seen({"db1": DONE})
+    reasons = describe_upgrade(plan_upgrade_order(here), here)
+    assert reasons[:2] == ["db2: upgrade from 10.11.19 to 11.8.9.", "db3: upgrade from 10.11.19 to 11.8.9."]
 
 
 def test_renamed_libraries_may_be_removed() -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from nornir_stack import hosts
 from nornir_stack.tasks.galera.upgrade import upgrade, upgrade_release
+from tests.unit.galera.model_cluster import steps
 
 if TYPE_CHECKING:
     from tests.unit.galera.model_cluster import Cluster, NewCluster
@@ -49,7 +50,8 @@ def test_the_backup_precedes_the_new_repository(galera: NewCluster) -> None:
     """The backup needs the tools of the old release."""
     cluster = galera(*TWO, release={**RELEASE, "repository": REPOSITORY})
     cluster.when("db2: add repository", lambda: offer(cluster))
-    cluster.succeed(upgrade())
+    report = cluster.succeed(upgrade())
+    assert steps(report) == ["certificates", "members", "backup", "repositories", "check again", "db2", "db1", "replication"]
     cluster.assert_order("lb1: backup", "db2: add repository", *upgraded("db2"))
     assert cluster.site["db2"].commands(f"refresh {REPOSITORY['uri']}")
 
@@ -72,6 +74,14 @@ def test_an_interrupted_upgrade(galera: NewCluster) -> None:
     cluster.drain("db2")
     cluster.succeed(upgrade())
     assert cluster.actions == ["db2: upgrade tables", "db2: undrain", *upgraded("db1")]
+
+
+def test_several_stopped_members(galera: NewCluster) -> None:
+    """The first is upgraded and joins while the second waits for its turn."""
+    cluster = offer(galera("synced A 9", "down A 8", "down A 8", release=RELEASE))
+    cluster.systems["db1"].offered = ""
+    cluster["db1"].version = cluster["db1"].running_version = "11.8.2"
+    assert steps(cluster.succeed(upgrade())) == ["certificates", "members", "db2", "db3", "replication"]
 
 
 def test_a_crashed_member(galera: NewCluster) -> None:

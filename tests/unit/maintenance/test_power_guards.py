@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import inspect
 import json
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Node, Stage, Status, UsageError, hosts
+from nornir_stack import Node, Status, UsageError, hosts
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState, backend_status
 from nornir_stack.tasks.maintenance.power import delete_state_file, shutdown, startup, stop_member
@@ -42,7 +43,7 @@ class Cloud:
         self.site["hv1"].answer("list running VMs", "foreign")
         backends = tuple(BackendState("writes", name, "", "UP", "ready", 1, name != "db1", "", 0, 0) for name in MEMBERS)
         stand_in(monkeypatch, backend_status, lambda task: Node(task).result(HaproxyState(True, backends, ())))
-        stand_in(monkeypatch, recover, lambda: Chain("galera.recover", Stage("recover", [note_task("recover")], hosts("db1"))))
+        stand_in(monkeypatch, inspect.unwrap(recover), lambda run: run.stage("recover", [note_task("recover")], hosts("db1")))
 
     def sent(self, word: str) -> list[str]:
         return [change for change in self.site.changes if word in change]
