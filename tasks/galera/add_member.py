@@ -13,6 +13,7 @@ from nornir_stack.tasks.galera.checks import check_replication, health_stage
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.disk_space import join_blockers, read_disk_space
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.member.time_limits import EXPEL_SECONDS
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
@@ -25,8 +26,6 @@ from nornir_stack.tasks.system.hostnames import hosts_file
 if TYPE_CHECKING:
     from nornir_stack import Survey
     from nornir_stack.tasks.galera.planning.member import Member
-
-EXPEL_SECONDS = 30.0  # until the others stop listing a member that just crashed (evs.inactive_timeout)
 
 
 @chain("galera.add_member", hosts=DB | ARBITRATOR)

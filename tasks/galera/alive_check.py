@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import Check, Node, Stage, bind, settings_of
 from nornir_stack.tasks.galera.checks import members_except
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.member.time_limits import DOWN_SECONDS
 from nornir_stack.tasks.galera.planning.alive import alive_problems, later_writes_problems, listed_servers, served_problems
 from nornir_stack.tasks.galera.planning.health import primary_exists_problems
 from nornir_stack.tasks.galera.settings import Galera
@@ -24,8 +25,6 @@ if TYPE_CHECKING:
     from nornir_stack import Result, Survey
     from nornir_stack.tasks.galera.planning.member import Member
 
-_CHECK_SECONDS = 10.0  # until HAProxy notices that a backend is down
-
 
 def lost_member_stages(lost: Sequence[str], *, confirm: str | None = None) -> list[Stage]:
     """Check that lost members are not alive: other members try their ports, and load balancers say whether they serve.
@@ -39,7 +38,7 @@ def lost_member_stages(lost: Sequence[str], *, confirm: str | None = None) -> li
     if not lost:
         return []
     members = Check(bind(member_status, ask=lost), partial(_lost_member_problems, lost=lost, confirm=confirm), DB)
-    backends = Check(served_members, partial(served_problems, lost=lost), LOADBALANCER, timeout=_CHECK_SECONDS)
+    backends = Check(served_members, partial(served_problems, lost=lost), LOADBALANCER, timeout=DOWN_SECONDS)
     return [Stage("lost members", [], members_except(lost), before=backends, after=members)]
 
 

@@ -6,8 +6,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack import Check, Node, RefusedError, Run, bind, chain, hosts, role, settings_of
-from nornir_stack.tasks.galera.checks import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.planning.health import agreement_problems
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.certificates import (

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import Check, RefusedError, Run, Stage, chain, hosts
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.planning.health import (
     completion_problems,
     interruption_problems,
@@ -22,8 +23,6 @@ if TYPE_CHECKING:
 
     from nornir_stack import Selector, Survey
     from nornir_stack.tasks.galera.planning.member import Member
-
-AGREE_SECONDS = 120.0  # until all members list a new member, after its server is ready
 
 
 def members_except(lost: Sequence[str]) -> Selector:

@@ -31,7 +31,6 @@ SCRIPT = "/usr/local/sbin/galera-health"
 SOCKET = "galera-health.socket"
 UNIT_FOLDER = "/etc/systemd/system"
 DRAIN_FLAG = "/run/galera-health.drained"
-NOTICE_SECONDS = 3.0  # load balancers notice the flag after two health checks: 2.5 seconds (inter and fastinter of haproxy.cfg)
 _ANSWER_SECONDS = 10.0
 _TCP_RETRIES = 6  # 0.2 seconds, doubled six times (tcp(7), tcp_retries2)
 _OK = 200

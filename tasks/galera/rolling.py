@@ -11,6 +11,7 @@ from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.actions import prepare_to_join
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.service import start_service
+from nornir_stack.tasks.galera.member.time_limits import DONOR_SECONDS, RETURN_SECONDS
 from nornir_stack.tasks.galera.planning.health import return_problems
 from nornir_stack.tasks.galera.planning.restart_order import rotation_problems, stop_blockers
 from nornir_stack.tasks.galera.restart_preflight import observe_target
@@ -29,9 +30,6 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.restart_order import RestartStep
     from nornir_stack.tasks.galera.restart_preflight import RollingTarget
 
-RETURN_SECONDS = 60.0  # until the health checks of all load balancers succeed again
-_DONOR_SECONDS = 10.0  # the same for the donor of the last start, which is Synced again before HAProxy knows it
-
 
 def safe_to_stop(name: str, waiting: Sequence[str] = ()) -> Check[RollingTarget]:
     """Check that a member may stop: all others are healthy.
@@ -40,7 +38,7 @@ def safe_to_stop(name: str, waiting: Sequence[str] = ()) -> Check[RollingTarget]
         waiting: Members that are down until their own turn.
     """
     blockers = partial(stop_blockers, name=name, waiting=tuple(waiting))
-    return Check(observe_target, blockers, DB | LOADBALANCER, timeout=_DONOR_SECONDS)
+    return Check(observe_target, blockers, DB | LOADBALANCER, timeout=DONOR_SECONDS)
 
 
 def drain_stage(name: str, safe: Check[RollingTarget]) -> Stage:

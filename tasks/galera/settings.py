@@ -22,6 +22,7 @@ from nornir_stack.settings import (
     Text,
     matching,
 )
+from nornir_stack.tasks.galera.member.time_limits import STUCK_SECONDS
 from nornir_stack.tasks.galera.provider_options import provider_problems
 from nornir_stack.tasks.galera.refused_options import option_problems, option_warnings
 from nornir_stack.tasks.system.settings import Suite, Url
@@ -135,6 +136,7 @@ class Galera:
     binlog_expire_days: NonNegativeInt = 7
     gcache_size: Size = _GCACHE_SIZE  # the write sets that a member can miss and still join by IST
     sst_method: Literal["rsync", "mariabackup", "xtrabackup-v2"] = "mariabackup"  # needs no password
+    join_timeout: PositiveInt = STUCK_SECONDS  # seconds that a joining member may go without a change in its data folder
     tls: Tls | Literal[False] | None = None  # None: certificates of this library. A running cluster keeps its mode
     root_password: Secret | None = None  # None: root can only log in by the socket
     databases: tuple[Identifier, ...] = ()

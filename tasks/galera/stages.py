@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import Chain, Check, RefusedError, Run, Stage, bind, hosts
 from nornir_stack.chain import Plan
 from nornir_stack.tasks.galera.alive_check import lost_member_stages, nothing_is_alive
-from nornir_stack.tasks.galera.checks import AGREE_SECONDS, has_joined, is_ready, members_except
+from nornir_stack.tasks.galera.checks import has_joined, is_ready, members_except
 from nornir_stack.tasks.galera.member import actions, datadir
 from nornir_stack.tasks.galera.member.disk_space import (
     archive_blockers,
@@ -20,6 +20,7 @@ from nornir_stack.tasks.galera.member.disk_space import (
 )
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.position import recover_position, rollback_prepared_xa
+from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS, EXPEL_SECONDS, SETTLE_SECONDS
 from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
@@ -52,8 +53,6 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.compatibility import Version
     from nornir_stack.tasks.galera.planning.member import Member
 
-SETTLE_SECONDS = 3600.0  # for a donor without a visible joiner: it runs a backup, or an SST to an undeclared member
-EXPEL_SECONDS = 60.0  # until the others expel a member that just crashed or hung (evs.inactive_timeout, pc.wait_prim)
 _COMPARE = "galera.member_status --limit db"
 _EXTRA_ROUNDS = 3  # rounds beyond one for each member, before the run gives up
 

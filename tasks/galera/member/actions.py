@@ -23,6 +23,7 @@ from nornir_stack.tasks.galera.member.service import (
     wait_for_mariadb_upgrade,
     wait_for_transition,
 )
+from nornir_stack.tasks.galera.member.time_limits import REMERGE_SECONDS
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.loadbalancer.settings import check_ports
@@ -46,8 +47,6 @@ _SET_PC_BOOTSTRAP = "SET GLOBAL wsrep_provider_options = 'pc.bootstrap=YES'"
 _SET_PC_BOOTSTRAP_PLUGIN = "SET GLOBAL wsrep_provider_pc_bootstrap = ON"
 # The provider refused the option: ER_WRONG_ARGUMENTS, or ER_WRONG_VALUE_FOR_VAR (sql/wsrep_plugin.cc) with the plugin.
 _OPTION_REFUSED = frozenset({1210, 1231})
-# After a partition the members connect again, then agree on a view (evs.suspect_timeout, evs.inactive_timeout).
-_REMERGE_SECONDS = 30.0
 
 
 def bootstrap(task: Task, *, target: BootstrapTarget) -> Result[Member]:
@@ -128,7 +127,7 @@ def wait_for_remerge(task: Task) -> Result[Member]:
     """
     node = Node(task)
     now = read_member(node)
-    end = time.monotonic() + _REMERGE_SECONDS
+    end = time.monotonic() + REMERGE_SECONDS
     while now.non_primary and not node.dry_run and time.monotonic() < end:
         node.read("sleep", "1")
         now = read_member(node)

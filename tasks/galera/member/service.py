@@ -8,24 +8,24 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack import CommandError, command, sh
-from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG, NOTICE_SECONDS, SCRIPT
+from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG, SCRIPT
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.probe import PROCESSES
+from nornir_stack.tasks.galera.member.time_limits import (
+    NOTICE_SECONDS,
+    SEEK_SECONDS,
+    STILL_SECONDS,
+    STUCK_SECONDS,
+    UPGRADE_SECONDS,
+)
 
 if TYPE_CHECKING:
     from nornir_stack import Command, Node, Output, Result
     from nornir_stack.tasks.galera.planning.member import Member
 
-# An SST of a large database takes long. It may, as long as the data directory changes: that is where data are received, prepared and
-# moved, and where a crashed server replays its log. systemd waits too, because the server extends TimeoutStartSec meanwhile
-# (EXTEND_TIMEOUT_USEC, MariaDB 10.3 and later).
-STUCK_SECONDS = 1800.0
-STILL_SECONDS = 600.0  # without an applied write set: one can be an ALTER TABLE
 NO_PROGRESS = 124  # exit code of run_while_progressing.sh
-SEEK_SECONDS = 60.0  # without a Primary component. Members that are all up form it in a few seconds
 _CHECK_SECONDS = 30.0
 _LONGEST_SECONDS = 7 * 86400.0
-_UPGRADE_SECONDS = 3600.0
 _LOGIN_SECONDS = 15
 _RUN_WHILE_PROGRESSING = Path(__file__).with_name("run_while_progressing.sh").read_text()
 _WAIT_FOR_UPGRADE = PROCESSES + Path(__file__).with_name("wait_for_mariadb_upgrade.sh").read_text()
@@ -56,10 +56,10 @@ def wait_for_mariadb_upgrade(node: Node) -> None:
     if node.dry_run:
         return
     wait = sh(_WAIT_FOR_UPGRADE, str(_LOGIN_SECONDS), label="wait for mariadb-upgrade")
-    if hanging := node.read(wait, timeout=_UPGRADE_SECONDS).text.split():
+    if hanging := node.read(wait, timeout=UPGRADE_SECONDS).text.split():
         # The upgrade ends first. It ignores some failures of its client, and would mark the tables as upgraded.
         node.change("kill", *hanging, diff="-mariadb-upgrade, which hangs at its login")
-        node.read(wait, timeout=_UPGRADE_SECONDS)
+        node.read(wait, timeout=UPGRADE_SECONDS)
         upgrade_system_tables(node)
 
 
@@ -70,17 +70,27 @@ def upgrade_system_tables(node: Node) -> None:
 
 
 def run_while_progressing(
-    node: Node, work: Command, *, diff: str = "", drained: bool = False, idempotent: bool = False, check: bool = True
+    node: Node,
+    work: Command,
+    *,
+    diff: str = "",
+    drained: bool = False,
+    idempotent: bool = False,
+    check: bool = True,
+    stuck_seconds: int = STUCK_SECONDS,
 ) -> Output:
     """Run a command that starts, stops or reads this member's server. Abort it only if the data directory stops changing.
+
+    systemd waits too, because the server extends TimeoutStartSec meanwhile (EXTEND_TIMEOUT_USEC, MariaDB 10.3 and later).
 
     Args:
         drained: Set the drain flag meanwhile, so that load balancers send clients elsewhere.
         check: Raise CommandError if the command fails. Else the caller reads the exit code, which is `NO_PROGRESS` after an abort.
+        stuck_seconds: How long the data directory may stay the same.
     """
     datadir = get_member_settings(node)[0].datadir
     flag, notice = (DRAIN_FLAG, f"{NOTICE_SECONDS:g}") if drained else ("", "0")
-    times = (f"{STUCK_SECONDS:.0f}", f"{_CHECK_SECONDS:.0f}")
+    times = (str(stuck_seconds), f"{_CHECK_SECONDS:.0f}")
     script = sh(_RUN_WHILE_PROGRESSING, *times, datadir, _FINGERPRINT, flag, notice, SCRIPT, *work.argv, label=work.line)
     done = node.change(script, exit_codes=None, timeout=_LONGEST_SECONDS, diff=diff, idempotent=idempotent)
     if check and not node.dry_run:
@@ -103,13 +113,13 @@ def wait_for_transition(node: Node, *, has_primary: bool = True) -> Member:
     while (now := read_member(node)).starting and not node.dry_run:
         if now.wsrep:
             progress = f"{now.wsrep.state} {now.wsrep.position.seqno} {now.wsrep.receive_queue}"
+            limit = STILL_SECONDS
         else:
-            progress = node.read(
-                sh(_FINGERPRINT, get_member_settings(node)[0].datadir, label="check that the data change")
-            ).text
+            galera, _ = get_member_settings(node)
+            progress = node.read(sh(_FINGERPRINT, galera.datadir, label="check that the data change")).text
+            limit = galera.join_timeout
         if progress != last:
             last, since = progress, time.monotonic()
-        limit = STILL_SECONDS if now.wsrep else STUCK_SECONDS
         if time.monotonic() - since > (SEEK_SECONDS if now.seeks_component and not has_primary else limit):
             break
         if now.upgrading_tables:
@@ -131,12 +141,13 @@ def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "",
     Raises:
         CommandError: The start failed. The error has the last errors of the server.
     """
-    done = run_while_progressing(node, command("systemctl", verb, unit), diff=diff, drained=drained, check=False)
+    galera, _ = get_member_settings(node)
+    start = command("systemctl", verb, unit)
+    done = run_while_progressing(node, start, diff=diff, drained=drained, check=False, stuck_seconds=galera.join_timeout)
     if node.dry_run or done.ok:
         wait_for_mariadb_upgrade(node)
         return node.result(lambda: wait_for_transition(node))
-    datadir = get_member_settings(node)[0].datadir
-    errors = node.read(sh(_READ_ERRORS, unit, datadir, label=f"journal of {unit}"), exit_codes=None).stdout.strip()
+    errors = node.read(sh(_READ_ERRORS, unit, galera.datadir, label=f"journal of {unit}"), exit_codes=None).stdout.strip()
     node.change("systemctl", "stop", unit, exit_codes=None, diff=f"-{node.name} keeps trying to start")
     first = done.stderr.strip().partition("\n")[0]
     raise CommandError(replace(done, err=f"{first}\n{errors}".encode("utf-8", "surrogateescape")))

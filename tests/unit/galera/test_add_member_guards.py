@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -56,6 +56,15 @@ def test_a_backup_precedes_the_replacement_of_data(
     cluster = galera("synced A 9", line)
     cluster.succeed(replace_member(member="db2", backup_first=backup_first))
     assert cluster.actions == expected
+
+
+@pytest.mark.parametrize(("settings", "seconds"), [({}, "1800"), ({"join_timeout": 7200}, "7200")])
+def test_the_time_to_join_is_a_setting(galera: NewCluster, settings: dict[str, Any], seconds: str) -> None:
+    """The script that aborts a start without progress gets it."""
+    cluster = galera("synced A 9", "empty", **settings)
+    cluster.succeed(add_member(member="db2"))
+    (start,) = cluster.site["db2"].commands("systemctl start mariadb")
+    assert start.argv[4] == seconds
 
 
 def test_data_of_another_cluster(galera: NewCluster) -> None:

@@ -15,7 +15,8 @@ from nornir_stack.tasks.galera.member import service as unit
 from nornir_stack.tasks.galera.member.actions import _EMPTY_DATADIR, _KILL_STALE_SST
 from nornir_stack.tasks.galera.member.datadir import ARCHIVE_DATADIR, STOP_AND_DISCARD
 from nornir_stack.tasks.galera.member.disk_space import _SCRIPT as _DISK_SPACE
-from nornir_stack.tasks.galera.member.service import _FINGERPRINT, _RUN_WHILE_PROGRESSING, STUCK_SECONDS, wait_for_transition
+from nornir_stack.tasks.galera.member.service import _FINGERPRINT, _RUN_WHILE_PROGRESSING, wait_for_transition
+from nornir_stack.tasks.galera.member.time_limits import STUCK_SECONDS
 from nornir_stack.text import parse_pairs
 from tests.unit.galera.shorthand import cluster
 from tests.unit.shells import runs, until
@@ -159,18 +160,21 @@ STEP = STUCK_SECONDS * 0.4
 
 
 @pytest.mark.parametrize(
-    ("line", "marks", "looks"),
+    ("line", "marks", "timeout", "looks"),
     [
-        ("receiving 0", "abcdefgh", 9),
-        ("receiving 0", "abbbbbbb", 5),
-        ("joined A 1", "", 9),
-        ("joining A 1", "", 9),
-        ("joined A 1", "stuck", 2),
+        ("receiving 0", "abcdefgh", STUCK_SECONDS, 9),
+        ("receiving 0", "abbbbbbb", STUCK_SECONDS, 5),
+        ("receiving 0", "abbbbbbb", 2 * STUCK_SECONDS, 8),
+        ("joined A 1", "", STUCK_SECONDS, 9),
+        ("joining A 1", "", STUCK_SECONDS, 9),
+        ("joined A 1", "stuck", STUCK_SECONDS, 2),
     ],
-    ids=["its data grow", "its data do not change", "it applies", "joining", "it applies nothing"],
+    ids=["its data grow", "its data do not change", "a longer join_timeout", "it applies", "joining", "it applies nothing"],
 )
-def test_waiting_for_a_starting_member(line: str, marks: str, looks: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The task waits as long as the data or the position changes. It ends after half an hour without a change."""
+def test_waiting_for_a_starting_member(
+    line: str, marks: str, timeout: int, looks: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The task waits as long as the data or the position changes. By default it ends after half an hour without a change."""
     (now,) = cluster({"db1": line}).values()
     (well,) = cluster({"db1": "synced A 9"}).values()
     seen: list[int] = []
@@ -186,7 +190,7 @@ def test_waiting_for_a_starting_member(line: str, marks: str, looks: int, monkey
         return SimpleNamespace(text="" if words[0] == "sleep" else marks[len(seen) - 1])
 
     monkeypatch.setattr(unit, "read_member", look)
-    monkeypatch.setattr(unit, "get_member_settings", lambda _: (SimpleNamespace(datadir="/d"), None))
+    monkeypatch.setattr(unit, "get_member_settings", lambda _: (SimpleNamespace(datadir="/d", join_timeout=timeout), None))
     monkeypatch.setattr(unit, "time", SimpleNamespace(monotonic=lambda: STEP * len(seen)))
     node: Any = SimpleNamespace(dry_run=False, read=read)
     assert wait_for_transition(node).starting == (looks != 9)
