@@ -13,7 +13,7 @@ from nornir_stack.chain import Chain, Check, FunctionChain, Plan, Stage
 from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
-from nornir_stack.cli.registry import find, python_lines, summary
+from nornir_stack.cli.registry import find, summary
 from nornir_stack.cli.run import build_chain, help_text
 from nornir_stack.errors import UsageError
 from nornir_stack.selection import parse_selection
@@ -65,8 +65,6 @@ def explain(entry: Entry, words: list[str], chain: Chain, inventory: Inventory, 
         yield from (
             f"  {one.name}={one.shown_default} (default)" if one.shown_default else f"  {one.name}: not set" for one in defaults
         )
-    yield "\nIn Python"
-    yield from (f"  {line}" for line in python_lines(entry))
     yield "\nSteps"
     yield from _parts(chain, inventory, limit, "  ")
     if chain.decides:
