@@ -9,7 +9,6 @@ from .alerts import report_problems as report_problems
 from .chain import BoundTask as BoundTask
 from .chain import Chain as Chain
 from .chain import Check as Check
-from .chain import Plan as Plan
 from .chain import Stage as Stage
 from .chain import bind as bind
 from .chain import chain as chain

@@ -5,7 +5,9 @@ from __future__ import annotations
 import inspect
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlias
+
+from typing_extensions import TypeVar
 
 from nornir_stack.errors import UsageError
 from nornir_stack.node import Node
@@ -24,6 +26,7 @@ if TYPE_CHECKING:
     from nornir_stack.selection import Selector
 
 T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True, default=Any)
 P = ParamSpec("P")
 Serial: TypeAlias = "int | str | Sequence[int | str] | None"
 
@@ -34,8 +37,8 @@ _LISTS_OF_TEXT = frozenset({"Sequence[str]", "Collection[str]", "list[str]", "tu
 
 
 @dataclass(frozen=True)
-class BoundTask:
-    """A task function with its arguments, and a timeout in seconds for each host."""
+class BoundTask(Generic[T_co]):
+    """A task function with its arguments, and a timeout in seconds for each host. The parameter is the type of its result's value."""
 
     function: Callable[..., Any]
     parameters: Mapping[str, Any] = field(default_factory=dict)
@@ -45,12 +48,12 @@ class BoundTask:
     def name(self) -> str:
         return str(getattr(self.function, "__name__", type(self.function).__name__))
 
-    def with_timeout(self, timeout: float) -> BoundTask:
+    def with_timeout(self, timeout: float) -> BoundTask[T_co]:
         """Return the same task with a timeout in seconds for each host."""
         return replace(self, timeout=timeout)
 
 
-def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask:
+def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask[T]:
     """Bind arguments to a task.
 
     Raises:
@@ -140,7 +143,7 @@ class Check(Generic[T]):
         timeout: Seconds during which the check is repeated until it passes. A dry run checks once.
     """
 
-    observe: Callable[..., Result[T]] | BoundTask
+    observe: Callable[..., Result[T]] | BoundTask[T]
     find_problems: Callable[[Survey[T]], Sequence[str]]
     hosts: Selector
     timeout: float = 0.0
@@ -209,7 +212,7 @@ class Plan(Generic[T]):
     """
 
     name: str
-    observe: Callable[..., Result[T]] | BoundTask
+    observe: Callable[..., Result[T]] | BoundTask[T]
     decide: Callable[[Survey[T]], Chain]
     hosts: Selector
 

@@ -44,6 +44,8 @@ _TOPICS = {
     "node": "Work on a host",
     "commands": "Commands",
     "chain": "Chains",
+    "cluster": "Clusters",
+    "watching": "Tasks of other plugins",
     "selection": "Choose hosts",
     "execution": "Read hosts",
     "results": "Results and reports",
@@ -267,7 +269,8 @@ def api() -> Iterator[str]:
     for name in dir(nornir_stack):
         value = getattr(nornir_stack, name)
         module = (settings.__name__ if get_origin(value) is Annotated else value.__module__).split(".")
-        found[module[1] if len(module) > 1 else ""].append(name)
+        topic = module[1] if len(module) > 1 else ""
+        found["chain" if name == "Run" else topic].append(name)
     for topic, names in found.items():
         yield f"## {_TOPICS[topic]}\n"
         for name in names:

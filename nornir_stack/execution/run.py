@@ -48,7 +48,7 @@ class Run:
         """The whole inventory, even if the run is limited to some hosts."""
         return self._engine.nr.inventory
 
-    def read(self, task: Callable[..., Result[T]] | BoundTask, hosts: Selector, *, name: str = "") -> Survey[T]:
+    def read(self, task: Callable[..., Result[T]] | BoundTask[T], hosts: Selector, *, name: str = "") -> Survey[T]:
         """Run a read-only task on hosts, even on those outside of the run's limit.
 
         Args:

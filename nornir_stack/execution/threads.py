@@ -87,7 +87,7 @@ class HostRunner:
         return {name: answers[name] for name in wanted if name in answers}
 
     def observe(
-        self, observe: Callable[..., Result[T]] | BoundTask, selector: Selector
+        self, observe: Callable[..., Result[T]] | BoundTask[T], selector: Selector
     ) -> tuple[Survey[T], tuple[HostReport, ...]]:
         """Run a read-only task on hosts, except on those that the inventory skips."""
         bound = to_bound_task(observe)
@@ -146,7 +146,7 @@ def _why_no_answer(report: HostReport) -> str:
     return report.error or report.reason or of_task or "no answer"
 
 
-def survey(nr: Nornir, observe: Callable[..., Result[T]] | BoundTask, selector: Selector) -> Survey[T]:
+def survey(nr: Nornir, observe: Callable[..., Result[T]] | BoundTask[T], selector: Selector) -> Survey[T]:
     """Run a read-only task on hosts and return the answers. For notebooks and scripts.
 
     A survey takes no lock and writes no history. Ctrl-C stops it on all hosts. With a filtered `nr`, it reads only its hosts.

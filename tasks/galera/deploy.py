@@ -68,8 +68,11 @@ def prepare_members(run: Run, lost: tuple[str, ...]) -> None:
     run.refuse(client_blockers(configs))
     run.explain(describe_untested_systems(configs))
 
-    checks = [last_member_status, check_secrets, check_percona_release]
-    run.stage("prepare", [*checks, hosts_file, install_packages, open_galera_ports], members)
+    run.stage(
+        "prepare",
+        [last_member_status, check_secrets, check_percona_release, hosts_file, install_packages, open_galera_ports],
+        members,
+    )
 
 
 def form_cluster(run: Run, lost: tuple[str, ...]) -> None:

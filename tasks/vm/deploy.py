@@ -20,7 +20,7 @@ from nornir_stack.tasks.vm.pools import pools
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from nornir.core.task import Task
 
@@ -60,7 +60,7 @@ def create_images(task: Task) -> Result[tuple[str, ...]]:
     return node.result(tuple(each.disk for each in found if each))
 
 
-def _running_vms(survey: Survey[Mapping[str, DomainState]]) -> set[str]:
+def _running_vms(survey: Survey[dict[str, DomainState]]) -> set[str]:
     running: set[str] = set()
     for domains in survey.values():
         running |= {name for name, domain in domains.items() if domain.running}

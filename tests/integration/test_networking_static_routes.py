@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from nornir.core.inventory import ConnectionOptions
-from nornir_netmiko import netmiko_multiline  # type: ignore[import-untyped]
+from nornir_netmiko import netmiko_multiline
 
 from nornir_stack import DeviceClient, Node
 from nornir_stack.chain import Chain, Stage

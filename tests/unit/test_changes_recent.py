@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
-from nornir_stack import Chain, Node, Plan, Result, Stage, all_hosts, hosts, survey
+from nornir_stack import Chain, Node, Result, Stage, all_hosts, hosts, survey
+from nornir_stack.chain import Plan
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from nornir.core.exceptions import NornirSubTaskError
 from nornir.core.filter import F
 from nornir.core.task import Result as NornirResult
 from nornir.plugins.runners import ThreadedRunner
-from nornir_netmiko import netmiko_send_command  # type: ignore[import-untyped]
+from nornir_netmiko import netmiko_send_command
 from nornir_utils.plugins.tasks.files import write_file
 
 import nornir_stack
@@ -168,7 +168,7 @@ INTERRUPTIONS = pytest.mark.parametrize(
 
 
 @INTERRUPTIONS
-def test_peers_take_turns(site: Site, route: Route, task: Any, arguments: dict[str, str]) -> None:
+def test_peers_take_turns(site: Site, route: Route, task: Any, arguments: dict[str, Any]) -> None:
     """The first host fails. Hosts that had run together with it would have been interrupted too."""
     site["app1"].answer("SYSTEMCTL_SKIP_SYSV", Reply(exit_code=1))
     outcome = route.run(site.nr, task, **arguments)
@@ -178,14 +178,14 @@ def test_peers_take_turns(site: Site, route: Route, task: Any, arguments: dict[s
 
 @INTERRUPTIONS
 @pytest.mark.usefixtures("guard")
-def test_every_peer_has_its_turn(site: Site, route: Route, task: Any, arguments: dict[str, str]) -> None:
+def test_every_peer_has_its_turn(site: Site, route: Route, task: Any, arguments: dict[str, Any]) -> None:
     outcome = route.run(site.nr, task, **arguments)
     assert (outcome.changed, outcome.failed) == (set(HOSTS), set())
 
 
 @INTERRUPTIONS
 @pytest.mark.usefixtures("guard")
-def test_guards_see_hosts_that_a_filter_left_out(site: Site, route: Route, task: Any, arguments: dict[str, str]) -> None:
+def test_guards_see_hosts_that_a_filter_left_out(site: Site, route: Route, task: Any, arguments: dict[str, Any]) -> None:
     site["app3"].answer("health", "down")
     outcome = route.run(site.nr.filter(name="app1"), task, **arguments)
     assert site.changes == []
@@ -287,7 +287,8 @@ def test_a_dry_run_refuses_what_it_cannot_watch(site: Site, route: Route, task: 
     outcome = route.run(site.nr, task, dry_run=True)
     assert outcome.failed == set(HOSTS)
     assert "only_reads" in outcome.text
-    assert site["app1"].commands("health") == site["app1"].statements == []
+    assert site["app1"].commands("health") == []
+    assert site["app1"].statements == []
 
 
 @BYPASSES
@@ -368,7 +369,7 @@ def test_guards_see_the_hosts_of_any_inventory_plugin(scripted: Script, tmp_path
 
 
 @INTERRUPTIONS
-def test_nornirs_own_runner_refuses_to_interrupt_peers(site: Site, task: Any, arguments: dict[str, str]) -> None:
+def test_nornirs_own_runner_refuses_to_interrupt_peers(site: Site, task: Any, arguments: dict[str, Any]) -> None:
     results = site.nr.filter(name="app1").with_runner(ThreadedRunner()).run(task, **arguments)
     assert "must take turns with app2 and app3" in str(results["app1"].exception)
     assert site.changes == []
@@ -379,7 +380,8 @@ def test_nornirs_own_runner_keeps_a_dry_run_dry(site: Site) -> None:
     nr = site.nr.with_runner(ThreadedRunner())
     assert not nr.run(restart_service, unit="app").failed
     assert nr.run(by_shell).failed
-    assert site.changes == site["app1"].commands("health") == []
+    assert site.changes == []
+    assert site["app1"].commands("health") == []
 
 
 def test_a_survey_reads_only_the_hosts_of_a_filter(site: Site) -> None:

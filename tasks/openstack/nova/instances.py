@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack import (
+    BoundTask,
     Check,
     Node,
     OpenStackClient,
@@ -75,7 +76,7 @@ def deploy_instances(run: Run) -> None:
             "The inventory has no instances. Add hosts with the role instance, or `nova: instances:` to the host of the cloud."
         )
 
-    parts = [bind(image, image=name) for name in settings.images]
+    parts: list[BoundTask] = [bind(image, image=name) for name in settings.images]
     parts += [bind(flavor, flavor=name) for name in settings.flavors]
     parts += [bind(keypair, keypair=name) for name in settings.keypairs]
     if parts:
@@ -83,7 +84,7 @@ def deploy_instances(run: Run) -> None:
 
     # Nova builds the other instances while `instance` completes the first.
     _, *others = instances
-    tasks = [bind(begin_instance, instance=name) for name in others]
+    tasks: list[BoundTask] = [bind(begin_instance, instance=name) for name in others]
     tasks += [bind(instance, instance=name) for name in instances]
     run.stage("instances", tasks, CLOUD)
 
@@ -112,7 +113,7 @@ def _ssh_sources(inventory: Inventory, instances: Mapping[str, Instance]) -> dic
 def _check_by_ssh(run: Run, ssh_from: Mapping[str, str]) -> None:
     """Check each instance from its host in `ssh_from`. A dry run leaves out the instances that do not exist yet."""
     status = bind(instance_status, instances=tuple(ssh_from))
-    clouds: Survey[dict[str, ReachableInstance]] = run.read(status, CLOUD, name="addresses")
+    clouds = run.read(status, CLOUD, name="addresses")
     clouds.require_all()
     for targets in clouds.values():
         for name, target in targets.items():

@@ -126,7 +126,7 @@ def add_repository(**arguments: Any) -> BoundTask:
 
 def pin(**arguments: Any) -> BoundTask:
     arguments = {"label": "db", "packages": ["mariadb"], "to": "version 1*", **arguments}
-    return bind(pin_packages, **arguments)  # type: ignore[misc]  # the result is a union
+    return bind(pin_packages, **arguments)
 
 
 @pytest.mark.parametrize(
