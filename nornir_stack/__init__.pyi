@@ -18,6 +18,7 @@ from .cluster import MemberState as MemberState
 from .commands import Command as Command
 from .commands import Output as Output
 from .commands import command as command
+from .commands import read_script as read_script
 from .commands import sh as sh
 from .connections import login_parameters as login_parameters
 from .connections.libvirt import LibvirtClient as LibvirtClient
@@ -49,6 +50,7 @@ from .errors import StoppedError as StoppedError
 from .errors import TimedOutError as TimedOutError
 from .errors import UnwatchedError as UnwatchedError
 from .errors import UsageError as UsageError
+from .errors import refuse as refuse
 from .execution.run import Run as Run
 from .execution.threads import survey as survey
 from .inventory import load as load

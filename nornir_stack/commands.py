@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import shlex
+import sys
 from dataclasses import dataclass, field
 from functools import cached_property
+from pathlib import Path
 
 from nornir_stack.errors import CommandError, SecretError, UsageError
 from nornir_stack.redaction import MASK, redact, redacted_end
@@ -80,6 +82,19 @@ def sh(
         secret_output: The command prints secrets that no name marks, such as keys. `run -vv` does not show them.
     """
     return Command(("sh", "-c", script, "sh", *values), stdin, label, secret_output)
+
+
+def read_script(*names: str) -> str:
+    """Return the text of shell scripts for `sh`, one after the other. In its own file, shellcheck sees a script.
+
+        _PROBE = read_script("probe.sh")
+
+    Args:
+        names: Paths that start at the folder of the calling module. In a notebook, they start at the working directory.
+    """
+    module = sys._getframe(1).f_globals.get("__file__")  # noqa: SLF001  documented, and inspect.stack() reads all source files
+    folder = Path(module).parent if module else Path()
+    return "".join((folder / name).read_text("utf-8") for name in names)
 
 
 @dataclass(frozen=True)

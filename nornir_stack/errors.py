@@ -66,6 +66,17 @@ class RefusedError(NornirStackError):
         self.run = run
 
 
+def refuse(blockers: Sequence[str], *, run: str = "") -> None:
+    """Raise RefusedError if there are blockers. Without any, do nothing.
+
+    Args:
+        blockers: Sentences that say what is wrong, and what the operator can do. Each gets a line.
+        run: The command that solves them, as for RefusedError.
+    """
+    if blockers:
+        raise RefusedError(blockers if isinstance(blockers, str) else "\n".join(blockers), run=run)
+
+
 class DryRunUnknownError(NornirStackError):
     """The answer depends on a change that a dry run does not make.
 

@@ -13,6 +13,7 @@ from tempfile import mkstemp
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 from urllib.parse import quote, urlencode
 
+from nornir_stack.commands import read_script
 from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.plugins import Login, Plugin
@@ -35,7 +36,7 @@ _EXTRA = (
     " environment."
 )
 
-_SUDO = Path(__file__).with_name("ssh_with_sudo.sh").read_text("utf-8")
+_SUDO = read_script("ssh_with_sudo.sh")
 
 
 def get_libvirt(host: Host, config: Config) -> LibvirtConnection:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from nornir_stack.chain import Stage, to_bound_task
-from nornir_stack.errors import RefusedError, StoppedError, UsageError
+from nornir_stack.errors import StoppedError, UsageError, refuse
 from nornir_stack.selection import require_selector
 
 if TYPE_CHECKING:
@@ -74,8 +74,7 @@ class Run:
             blockers: Sentences that say what is wrong, and what the operator can do.
             run: The command that solves them, as for RefusedError.
         """
-        if sentences := _as_sentences(blockers):
-            raise RefusedError("\n".join(sentences), run=run)
+        refuse(blockers, run=run)
 
     def explain(self, reasons: Sequence[str]) -> None:
         """Add sentences to the report that explain why the chain takes the next steps, or none."""

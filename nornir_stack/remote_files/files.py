@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack.commands import Command, sh
+from nornir_stack.commands import Command, read_script, sh
 from nornir_stack.errors import UsageError
 from nornir_stack.paths import HOST_FOLDER
 from nornir_stack.redaction import redact_lines, redacted_diff
@@ -18,12 +17,11 @@ if TYPE_CHECKING:
     from nornir_stack.commands import Output
 
 
-def _script(name: str) -> str:
-    return (Path(__file__).parent / f"{name}.sh").read_text()
-
-
-_SET_ATTRIBUTES, _MAKE_DIRECTORY = map(_script, ("set_attributes", "make_directory"))
-_READ_STATE, _WRITE, _REMOVE = (f"{_script('store')}\n{_script(name)}" for name in ("read_state", "write", "remove"))
+_SET_ATTRIBUTES = read_script("set_attributes.sh")
+_MAKE_DIRECTORY = read_script("make_directory.sh")
+_READ_STATE = read_script("store.sh", "read_state.sh")
+_WRITE = read_script("store.sh", "write.sh")
+_REMOVE = read_script("store.sh", "remove.sh")
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
 LINK = "symbolic link"  # the kind in stat(1). Only a link that leads to nothing has it, since links are followed
 

@@ -10,9 +10,9 @@ from __future__ import annotations
 import base64
 import shlex
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack.commands import read_script
 from nornir_stack.paths import HOST_FOLDER, ROLLBACK_FOLDER
 from nornir_stack.secret import reveal
 
@@ -35,12 +35,11 @@ def _assign(**values: str) -> str:
 def _read(*names: str) -> str:
     """Join scripts of this folder, after the variables and functions that all of them use."""
     variables = _assign(BASE=HOST_FOLDER, STATE=ROLLBACK_FOLDER, RECORD=RECORD, UNIT=UNIT, LOCK=LOCK)
-    folder = Path(__file__).parent
-    return variables + "".join((folder / f"{name}.sh").read_text() for name in ("common", *names))
+    return variables + read_script("common.sh", *names)
 
 
-CONFIRM = _read("confirm")
-READ_STATE = _read("read_state")
+CONFIRM = _read("confirm.sh")
+READ_STATE = _read("read_state.sh")
 ROLL_BACK_NOW = f"systemctl start --no-block {UNIT}.service"
 DELETE_RECORD = f"rm -rf -- {RECORD}; rmdir {HOST_FOLDER} 2>/dev/null; :"
 
@@ -69,16 +68,16 @@ def start_script(change: NetworkChange) -> str:
     Its exit code is PENDING if another change is pending (the script prints the owner), and NO_SYSTEMD without systemd.
     """
     scripts = {
-        "rollback.sh": _read("network_state", "rollback"),
-        "apply.sh": _read("apply"),
-        "hold_lock.sh": _read("hold_lock"),
+        "rollback.sh": _read("network_state.sh", "rollback.sh"),
+        "apply.sh": _read("apply.sh"),
+        "hold_lock.sh": _read("hold_lock.sh"),
         "steps.sh": steps_script(change.steps),
         "restore.sh": steps_script(change.restore, note_failures=True),
     }
     return "".join(
         [
             _assign(OWNER=change.owner, TIMEOUT=f"{change.timeout:.3f}"),
-            _read("network_state", "start"),
+            _read("network_state.sh", "start.sh"),
             "prepare\n",
             *(f"put_script {name} <<'END'\n{_encode(text)}\nEND\n" for name, text in scripts.items()),
             *(f"save_file {shlex.quote(path)}\n" for path in change.files),

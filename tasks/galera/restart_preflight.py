@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.setup.lost_clients import lost_clients, read_server_use
@@ -24,7 +23,7 @@ if TYPE_CHECKING:
 
 # Configuration files, and folders with `*.cnf` in them: my.cnf(5), on Red Hat and on Debian.
 _CONFIG = ("/etc/my.cnf", "/etc/my.cnf.d", "/etc/mysql")
-_PROBE = Path(__file__).with_name("restart_preflight.sh").read_text()
+_PROBE = read_script("restart_preflight.sh")
 
 
 @dataclass(frozen=True)

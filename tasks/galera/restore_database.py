@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Run, UsageError, bind, chain, hosts, sh
+from nornir_stack import Node, RefusedError, Run, UsageError, bind, chain, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from nornir_stack.tasks.galera.backups.private_restore import (
     PrivateRestore,
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import BoundTask, Result, Survey
 
-_COPY = PRIVATE_SERVER + (Path(__file__).parent / "backups" / "copy_tables.sh").read_text()
+_COPY = PRIVATE_SERVER + read_script("backups/copy_tables.sh")
 _NAME = re.compile(r"[A-Za-z0-9_$-]{1,64}")
 UNFINISHED = "unfinished restore"
 # The comment tells a second run that the database is complete.

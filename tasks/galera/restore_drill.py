@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError, Run, Survey, bind, chain, hosts
+from nornir_stack import Chain, Node, RefusedError, Run, Survey, bind, chain, hosts, read_script
 from nornir_stack.tasks.galera.backups.catalog import FOLDER, Backup
 from nornir_stack.tasks.galera.backups.observe import backup_hosts
 from nornir_stack.tasks.galera.backups.private_restore import (
@@ -31,7 +30,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_QUERY = PRIVATE_SERVER + (Path(__file__).parent / "backups" / "query_tables.sh").read_text()
+_QUERY = PRIVATE_SERVER + read_script("backups/query_tables.sh")
 _RECORD = "tables/results.txt"
 _LOG = f"{RUN_DIRECTORY}/{BACKUP_UNIT}/tables.log"
 

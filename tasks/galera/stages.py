@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, RefusedError, Run, Stage, bind, hosts
+from nornir_stack import Chain, Check, RefusedError, Run, Stage, bind, hosts, refuse
 from nornir_stack.chain import Plan
 from nornir_stack.tasks.galera.alive_check import lost_member_stages, nothing_is_alive
 from nornir_stack.tasks.galera.checks import has_joined, is_ready, members_except
@@ -171,8 +171,7 @@ def _remerge_stages(survey: Survey[Member]) -> list[Stage]:
 
 def _plan_promotion(survey: Survey[Member], *, plan: Promote, lost: tuple[str, ...]) -> Chain:
     """Promote a component, unless a Primary component exists already. After a partition it may form within seconds."""
-    if problems := unknown_state_problems(survey, lost) + alive_problems(survey):
-        raise RefusedError(" ".join(problems))
+    refuse(unknown_state_problems(survey, lost) + alive_problems(survey))
     primary = [name for name, member in survey.items() if member.primary]
     if primary:
         return Chain(
@@ -243,8 +242,7 @@ def _start_problems(plan: StartPlan, survey: Survey[Member], lost: Sequence[str]
 
 
 def _build_start_chain(plan: StartPlan, survey: Survey[Member], context: PlanContext) -> Chain:
-    if problems := _start_problems(plan, survey, context.lost):
-        raise RefusedError(" ".join(problems))
+    refuse(_start_problems(plan, survey, context.lost))
     stale = [text for name in plan.joiners if (text := stale_sst_message(name, survey[name]))]
     reasons = [
         *plan.reasons,

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, Run, chain, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, Run, chain, read_script, sh
 from nornir_stack.tasks.galera.checks import members_except
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
@@ -30,7 +29,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result, Secret, Survey
 
 WARNING_SECONDS = 14 * 86400
-READ_CERTIFICATE = Path(__file__).with_name("tls_check.sh").read_text()
+READ_CERTIFICATE = read_script("tls_check.sh")
 _OPTIONS = "SHOW GLOBAL VARIABLES LIKE 'wsrep_provider_options'"
 
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import MySqlClient, Node, sh
+from nornir_stack import MySqlClient, Node, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.planning.compatibility import UpgradePreflight, parse_version
 from nornir_stack.tasks.galera.schema_check import read_schema
@@ -21,16 +20,8 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_PROBE = Path(__file__).with_name("upgrade_preflight.sh").read_text()
-# Size is the download in bytes, Installed-Size is in KiB.
-_SIZES = r"""
-export LC_ALL=C
-apt-cache show --no-all-versions "$@" 2>/dev/null |
-    while read -r key value rest; do
-        case $key in Size:) n=$((n + value));; Installed-Size:) n=$((n + value * 1024));; esac
-        echo "${n:-0}"
-    done | tail -n 1
-"""
+_PROBE = read_script("upgrade_preflight.sh")
+_SIZES = read_script("package_sizes.sh")
 _USERS = """
 SELECT DISTINCT COALESCE(JSON_VALUE(Priv, '$.plugin'), '') AS plugin FROM mysql.global_priv
 WHERE COALESCE(JSON_VALUE(Priv, '$.is_role'), '') = '' AND JSON_VALUE(Priv, '$.plugin') IS NOT NULL

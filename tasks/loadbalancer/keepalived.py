@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
-from nornir_stack import Check, Node, RefusedError, Survey, settings_of, sh
+from nornir_stack import Check, Node, RefusedError, Survey, read_script, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
     ALIVE_SCRIPT,
@@ -36,17 +35,10 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.loadbalancer.keepalived_config import VrrpPair, VrrpProbe
 
 _DROP_IN = "/etc/systemd/system/keepalived.service.d/nornir-stack.conf"
-_PROBE = Path(__file__).with_name("keepalived.sh").read_text()
+_PROBE = read_script("keepalived.sh")
 _PROBE_SECONDS = 150.0
 _GUARD_SECONDS = 30.0  # until keepalived runs again after a network change
-_STATUS = r"""
-ip -o -4 address show to "$1" | grep -q . && echo present
-systemctl is-active keepalived haproxy | for unit in keepalived haproxy; do
-    read -r state
-    case $state in active | reloading | refreshing) echo "$unit" ;; esac
-done
-:
-"""
+_STATUS = read_script("keepalived_status.sh")
 
 
 def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir_stack import Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived import remove_keepalived
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, load_balancers
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
 
 UNIT = "nornir-stack-virtual-address.service"
 _FILE = f"/etc/systemd/system/{UNIT}"
-_PROBE = Path(__file__).with_name("virtual_ip.sh").read_text()
+_PROBE = read_script("virtual_ip.sh")
 
 
 def virtual_address(task: Task) -> Result[str]:

@@ -5,10 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping  # noqa: TC003  read at run time, with the dataclass
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.maintenance.health.trends import Growth, estimate_growth, log_points, read_history
 from nornir_stack.text import format_size, shorten_list
 
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result, Survey
 
 FULL_PERCENT = 90
-_LIST_FILES = Path(__file__).with_name("disk_usage.sh").read_text()
+_LIST_FILES = read_script("disk_usage.sh")
 
 
 @dataclass(frozen=True)

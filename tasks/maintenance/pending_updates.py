@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, sh
+from nornir_stack import Node, RefusedError, read_script, sh
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")
-_PROBE = PRELUDE + "section kernel\n" + KERNEL.script + Path(__file__).with_name("pending_updates.sh").read_text()
+_PROBE = PRELUDE + "section kernel\n" + KERNEL.script + read_script("pending_updates.sh")
 _PROBE_SECONDS = 180.0
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import posixpath
-import time
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -346,17 +345,19 @@ def wait_for_vms(task: Task) -> Result[None]:
     if node.dry_run:
         return node.result()
     switched_off = _hosts_that_switch_off(task.nornir.inventory)
-    end = time.monotonic() + _VM_STOP_SECONDS
-    while True:
+
+    def running_vms() -> list[str]:
         vms = node.read(sh(_LIST_VMS, label="list running VMs")).lines
-        running = sorted(switched_off.intersection(vms))
-        if not running:
-            return node.result()
-        if time.monotonic() > end:
-            raise RefusedError(
-                f"These VMs are still running: {join_words(running)}. The hypervisor stays on. Stop the VMs, then switch it off by hand."
-            )
-        node.gate.wait(2.0, "its VMs to switch off")
+        return sorted(switched_off.intersection(vms))
+
+    running = node.wait_until(
+        "its VMs are off", running_vms, lambda vms: not vms, timeout=_VM_STOP_SECONDS, pause=2.0, check=False
+    )
+    if running:
+        raise RefusedError(
+            f"These VMs are still running: {join_words(running)}. The hypervisor stays on. Stop the VMs, then switch it off by hand."
+        )
+    return node.result()
 
 
 def _hosts_that_switch_off(inventory: Inventory) -> set[str]:

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, UsageError, sh
+from nornir_stack import Node, RefusedError, UsageError, read_script, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.settings import Rotation
 from nornir_stack.tasks.system.packages import packages
@@ -66,8 +65,8 @@ Persistent=true
 [Install]
 WantedBy=timers.target
 """
-_LIST_LOGS = Path(__file__).with_name("list_logs.sh").read_text()
-_TRUNCATE_LOG = Path(__file__).with_name("truncate_log.sh").read_text()
+_LIST_LOGS = read_script("list_logs.sh")
+_TRUNCATE_LOG = read_script("truncate_log.sh")
 
 
 @dataclass(frozen=True)

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import suppress
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import ConnectError, Node, RefusedError, TimedOutError, sh
+from nornir_stack import ConnectError, Node, RefusedError, TimedOutError, read_script, sh
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.service import wait_for_mariadb_upgrade
 from nornir_stack.tasks.galera.rolling import restart_member
@@ -23,7 +21,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
 
 _REBOOT_SECONDS = 600.0
-_LISTS_ARE_FRESH = Path(__file__).with_name("lists_are_fresh.sh").read_text()
+_LISTS_ARE_FRESH = read_script("lists_are_fresh.sh")
 
 
 def refresh_package_lists(task: Task) -> Result[None]:
@@ -63,14 +61,15 @@ def reboot_host(task: Task) -> Result[PendingUpdates]:
 def _wait_for_reboot(task: Task, boot_id: str) -> PendingUpdates:
     """Wait until the next boot has ended. If only that takes too long, return what runs by then."""
     node = Node(task)
-    end = time.monotonic() + _REBOOT_SECONDS
     now = PendingUpdates(boot_id=boot_id)
-    while time.monotonic() < end:
+
+    def has_booted() -> bool:
+        nonlocal now
         with suppress(ConnectError, TimedOutError):
             now = pending_updates(task).value
-        if now.boot_id != boot_id and not now.booting:
-            return now
-        node.gate.wait(2.0, "the reboot")
+        return now.boot_id != boot_id and not now.booting
+
+    node.wait_until("it has booted", has_booted, timeout=_REBOOT_SECONDS, pause=2.0, check=False)
     if now.boot_id != boot_id:
         return now
     raise RefusedError(f"{node.name}: no answer {_REBOOT_SECONDS / 60:.0f} minutes after the reboot. Look at its console.")

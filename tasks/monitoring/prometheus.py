@@ -6,7 +6,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, command, sh
+from nornir_stack import Node, RefusedError, command, read_script, sh
 from nornir_stack.tasks.monitoring.prometheus_api import read_metric, read_page
 from nornir_stack.tasks.monitoring.prometheus_config import FOLDER, TARGETS_FILE, add_entries, list_targets, render_targets
 from nornir_stack.tasks.monitoring.targets import PROMETHEUS_PORT
@@ -25,9 +25,7 @@ CONFIG = "/etc/prometheus/prometheus.yml"
 RULES = sorted(Path(__file__).with_name("rules").glob("*.yml"))
 DASHBOARDS = sorted(Path(__file__).with_name("dashboards").glob("*.json"))
 _FLAG = "--config.file"
-# Prints the arguments of the unit's process.
-_ARGUMENTS = """pid=$(systemctl show -p MainPID --value "$1")
-[ "${pid:-0}" = 0 ] || tr '\\0' '\\n' <"/proc/$pid/cmdline\""""
+_ARGUMENTS = read_script("unit_arguments.sh")
 _NOT_INSTALLED = 127
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Rollback, WriteFile, apply_with_rollback, command, interrupts_host, sh
+from nornir_stack import Node, Rollback, WriteFile, apply_with_rollback, command, interrupts_host, refuse, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.applied_state import (
     APPLIED_STATE_FILE,
@@ -94,8 +94,7 @@ def links(task: Task, *, timeout: float = TIMEOUT) -> Result[NetworkState]:
 
 
 def _refuse(reasons: Sequence[str], node: Node) -> None:
-    if reasons:
-        raise RefusedError("\n".join(f"{node.name}: {reason}" for reason in reasons))
+    refuse([f"{node.name}: {reason}" for reason in reasons])
 
 
 def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: AppliedState, timeout: float) -> None:

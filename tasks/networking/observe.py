@@ -5,10 +5,9 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_interface, ip_network
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.networking.devices.ovs_database import parse_bridges
 from nornir_stack.tasks.networking.dns import parse_dns
 
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.networking.dns import DnsConfig
     from nornir_stack.tasks.networking.settings import AnyAddress, AnyInterface, AnyNetwork
 
-_OBSERVE = Path(__file__).with_name("observe.sh").read_text()
+_OBSERVE = read_script("observe.sh")
 _UNITS = ("systemd-networkd", "NetworkManager", "networking", "network", "openvswitch-switch", "openvswitch")  # as observe.sh
 
 

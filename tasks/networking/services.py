@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from nornir_stack import Node, RefusedError, Rollback, apply_with_rollback, command, interrupts_host, sh
+from nornir_stack import Node, RefusedError, Rollback, apply_with_rollback, command, interrupts_host, read_script, sh
 from nornir_stack.tasks.networking.management_path import networkmanager_blocker
 from nornir_stack.tasks.networking.observe import read_network
 from nornir_stack.tasks.system.facts import get_family
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
 OnOff = Literal["on", "off"]
 _UNITS = {"network_manager": "NetworkManager.service", "firewalld": "firewalld.service"}
 _NETWORKING_UNITS = {"debian": "networking.service", "redhat": "network.service"}  # ifupdown; network scripts
-_START = Path(__file__).with_name("start_service.sh").read_text()
+_START = read_script("start_service.sh")
 
 
 @interrupts_host

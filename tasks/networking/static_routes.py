@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.networking.router_dialects import RouterDialect, StaticRoute
 
 # FRR's staticd passes a route to zebra, which first looks for the way to the gateway.
-_ATTEMPTS, _PAUSE = 6, 0.5  # seconds
+_ACTIVATION_SECONDS = 3.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -113,12 +113,21 @@ class RouterCli:
 
     def inactive_route(self, desired: Sequence[StaticRoute]) -> str:
         """Return a message about the first route that is not in use; '' if all are. Wait a few seconds for the router."""
-        for _ in range(_ATTEMPTS):
+
+        def inactive_routes() -> list[StaticRoute]:
             active = parse_active_routes(self._client.read(self._dialect.show_active))
-            inactive = [route for route in desired if (route.target.network_address, route.via) not in active]
-            if not inactive:
-                return ""
-            self._node.gate.wait(_PAUSE, f"wait until {self._node.name} uses the route {inactive[0]}")
+            return [route for route in desired if (route.target.network_address, route.via) not in active]
+
+        inactive = self._node.wait_until(
+            "it uses the routes",
+            inactive_routes,
+            lambda routes: not routes,
+            timeout=_ACTIVATION_SECONDS,
+            pause=0.5,
+            check=False,
+        )
+        if not inactive:
+            return ""
         return (
             f"the route {inactive[0]} is configured, but not in use. Check that {inactive[0].via} is in a network of the router,"
             " and that its link is up"

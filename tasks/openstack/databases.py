@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pymysql
 
-from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, TimedOutError, sh
+from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, TimedOutError, read_script, sh
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
 MARIADB_CONF = "/etc/mysql/mariadb.conf.d/90-openstack.cnf"
 _TIMEOUT = 30
 _NO_TABLE, _NO_DATABASE, _DENIED = 1146, 1049, (1044, 1045)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR, ER_*_ACCESS_DENIED
-_REVISIONS = Path(__file__).with_name("alembic_revisions.sh").read_text()
+_REVISIONS = read_script("alembic_revisions.sh")
 
 
 def local_database(task: Task) -> Result[None]:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, UsageError, command, settings_of, sh
+from nornir_stack import Node, RefusedError, UsageError, command, read_script, settings_of, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.storage.lvm_plan import LvmState, LvmStep, parse_lvm, plan_logical_volume, plan_volume_group
 from nornir_stack.tasks.storage.settings import Storage
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_PROBE = Path(__file__).with_name("lvm_probe.sh").read_text()
+_PROBE = read_script("lvm_probe.sh")
 
 
 def volume_groups(task: Task) -> Result[tuple[str, ...]]:

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, UsageError, sh
+from nornir_stack import Node, RefusedError, UsageError, read_script, sh
 from nornir_stack.tasks.system.settings import find_public_key
 
 if TYPE_CHECKING:
@@ -16,7 +15,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_PROBE = Path(__file__).with_name("authorized_keys_probe.sh").read_text()
+_PROBE = read_script("authorized_keys_probe.sh")
 
 
 def authorized_keys(task: Task, *, user: str, keys: Sequence[str], exclusive: bool = False) -> Result[tuple[str, ...]]:

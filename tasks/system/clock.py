@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.text import parse_pairs
 
 if TYPE_CHECKING:
@@ -15,7 +14,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_PROBE = Path(__file__).with_name("clock_probe.sh").read_text()
+_PROBE = read_script("clock_probe.sh")
 _CONTAINER = "the host"
 
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
-from nornir_stack import Command, Node, RefusedError, UsageError, sh
+from nornir_stack import Command, Node, RefusedError, UsageError, read_script, sh
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.tasks.system.disks.plan import MAX_LABEL_LENGTH, DesiredDisk, DiskStep, fstab_entry, plan_disk
 from nornir_stack.tasks.system.disks.state import partition_path, read_disk
@@ -21,22 +20,11 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.system.disks.plan import Filesystem
 
-_SCRIPTS = Path(__file__).with_name("disks")
-WIPE = (_SCRIPTS / "wipe.sh").read_text()
-_PARTITION = (_SCRIPTS / "partition.sh").read_text()
-_MOUNT = (_SCRIPTS / "mount.sh").read_text()
-_MKFS = """
-case $2 in
-    ext4) exec mkfs.ext4 -q -L "$3" -U "$4" -- "$1" ;;
-    xfs) exec mkfs.xfs -q -L "$3" -m "uuid=$4" -- "$1" ;;
-esac
-"""
-_LABEL = """
-case $2 in
-    ext4) exec tune2fs -L "$3" -- "$1" ;;
-    xfs) if [ -n "$4" ]; then exec xfs_io -c "label -s $3" "$4"; else exec xfs_admin -L "$3" "$1"; fi ;;
-esac
-"""
+WIPE = read_script("disks/wipe.sh")
+_PARTITION = read_script("disks/partition.sh")
+_MOUNT = read_script("disks/mount.sh")
+_MKFS = read_script("disks/mkfs.sh")
+_LABEL = read_script("disks/label.sh")
 PACKAGES = {
     "sfdisk": {"debian": "fdisk", "redhat": "util-linux"},
     "mkfs.ext4": {"debian": "e2fsprogs", "redhat": "e2fsprogs"},
@@ -117,9 +105,13 @@ def _step_command(disk: str, step: DiskStep) -> tuple[Command, str]:  # noqa: PL
         case "partition", name:
             return sh(_PARTITION, disk, partition_path(disk, 1), name), f"create a GPT with the partition '{name}' on {target}"
         case "mkfs", filesystem, label, uuid:
-            return sh(_MKFS, target, filesystem, label, uuid), f"format {target} with {filesystem}, label '{label}'"
+            return sh(
+                _MKFS, target, filesystem, label, uuid, label=f"mkfs.{filesystem} {target}"
+            ), f"format {target} with {filesystem}, label '{label}'"
         case "label", filesystem, label, mount:
-            return sh(_LABEL, target, filesystem, label, mount), f"set the label of {target} to '{label}'"
+            return sh(
+                _LABEL, target, filesystem, label, mount, label=f"label {target}"
+            ), f"set the label of {target} to '{label}'"
         case "mount", mount, owner:
             return sh(_MOUNT, mount, owner), f"mount {target} on {mount}, owner {owner}"
         case "owner", owner:

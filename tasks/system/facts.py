@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.system.distributions import DEBIAN, REDHAT, Family, detect_family, parse_os_release
 
 if TYPE_CHECKING:
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
 
 SelinuxMode = Literal["enforcing", "permissive", "disabled", "absent"]
 
-_PROBE = Path(__file__).with_name("facts_probe.sh").read_text()
+_PROBE = read_script("facts_probe.sh")
 _CACHE_KEY = "system.facts"
 _SELINUX_MODES: dict[str, SelinuxMode] = {"1": "enforcing", "0": "permissive", "off": "disabled", "": "absent"}
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from nornir_stack import Node, RefusedError, sh
+from nornir_stack import Node, RefusedError, read_script, sh
 from nornir_stack.tasks.system.firewall_backends import firewalld, iptables, nftables, ufw
 from nornir_stack.tasks.system.firewall_backends.rules import is_accepted, list_openings, rule_set
 from nornir_stack.tasks.system.firewall_backends.state import Firewall, read_firewall
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result, Survey
     from nornir_stack.tasks.system.firewall_backends.rules import AcceptRule, InputChain, RuleSet
 
-_BOOT_CHAINS = Path(firewalld.__file__).with_name("boot_chains.sh").read_text()
+_BOOT_CHAINS = read_script("firewall_backends/boot_chains.sh")
 NO_FIREWALL = "no firewall on this host, all ports are open"
 _LIST_ALL = "firewall-cmd $1 --list-all-zones && firewall-cmd $1 --direct --get-all-rules"
 

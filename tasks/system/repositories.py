@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 from fnmatch import fnmatchcase
-from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from nornir_stack import Node, RefusedError, UsageError, settings_of, sh
+from nornir_stack import Node, RefusedError, UsageError, read_script, settings_of, sh
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import dnf
 from nornir_stack.tasks.system.packages import LOCK_SECONDS
@@ -32,20 +31,9 @@ _URI = re.compile(URL)
 _PACKAGE = re.compile(r"[\w.+:*?-]+", re.ASCII)
 _KEYRING = re.compile(r"/[\w./+:@~-]*", re.ASCII)
 _ARMOR = "-----BEGIN PGP"
-_CHECK = Path(__file__).with_name("repository_check.sh").read_text()
-# apt ignores a file with another ending than .pref.
-_LIST_PINS = """
-for path in /etc/apt/preferences /etc/apt/preferences.d/*; do
-    case ${path##*/} in *.pref) ;; *.*) continue ;; esac
-    if [ -f "$path" ] && [ "$path" != "$1" ]; then echo "$path"; fi
-done
-"""
-_LIST_SOURCES = """
-for path in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources /etc/apt/mirrors/*.list \
-    /etc/yum.repos.d/*.repo; do
-    if [ -f "$path" ]; then echo "$path"; fi
-done
-"""
+_CHECK = read_script("repository_check.sh")
+_LIST_PINS = read_script("list_apt_pins.sh")
+_LIST_SOURCES = read_script("list_repository_files.sh")
 
 
 def repository(

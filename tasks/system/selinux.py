@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
-from nornir_stack import Node, RefusedError, sh
+from nornir_stack import Node, RefusedError, read_script, sh
 from nornir_stack.text import format_diff
 
 if TYPE_CHECKING:
@@ -13,12 +13,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.system.facts import SelinuxMode
 
-_READ_MODE = """
-if command -v getenforce >/dev/null; then getenforce
-elif [ -e /sys/fs/selinux/enforce ]; then cat /sys/fs/selinux/enforce
-elif [ -e /etc/selinux/config ]; then echo disabled
-else echo absent; fi
-"""
+_READ_MODE = read_script("read_selinux_mode.sh")
 _MODES: dict[str, SelinuxMode] = {
     "enforcing": "enforcing",
     "1": "enforcing",

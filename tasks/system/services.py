@@ -4,10 +4,20 @@ from __future__ import annotations
 
 import shlex
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from nornir_stack import Command, CommandError, Node, Output, RefusedError, UsageError, command, interrupts_host, sh
+from nornir_stack import (
+    Command,
+    CommandError,
+    Node,
+    Output,
+    RefusedError,
+    UsageError,
+    command,
+    interrupts_host,
+    read_script,
+    sh,
+)
 from nornir_stack.text import parse_pairs
 
 if TYPE_CHECKING:
@@ -22,13 +32,8 @@ _START_SECONDS = 900.0
 _JOURNAL_LINES = "20"
 _RUNNING_STATES = frozenset({"active", "reloading", "refreshing"})
 _TRANSITION_STATES = frozenset({"activating", "deactivating", "reloading", "refreshing", "maintenance"})
-_STATE = Path(__file__).with_name("unit_state.sh").read_text()
-_EXPLAIN = """
-export LC_ALL=C SYSTEMD_COLORS=0
-systemctl status --no-pager --full --lines=0 -- "$1" 2>&1
-journalctl --no-pager --quiet -o cat -n "$2" -u "$1" 2>&1
-:
-"""
+_STATE = read_script("unit_state.sh")
+_EXPLAIN = read_script("explain_unit.sh")
 
 
 @dataclass(frozen=True)

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Node, RefusedError, UsageError, command, sh
+from nornir_stack import Node, RefusedError, UsageError, command, read_script, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.text import parse_pairs
@@ -17,8 +16,8 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_PROBE = Path(__file__).with_name("swap_probe.sh").read_text()
-_CREATE = Path(__file__).with_name("swap_create.sh").read_text()
+_PROBE = read_script("swap_probe.sh")
+_CREATE = read_script("swap_create.sh")
 _MEGABYTE = Size.parse("1M")
 _RESERVE = Size.parse("64M")  # stays free on the file system, and in memory after swapoff
 # The kernel asks these for a map of the file's blocks (mm/swapfile.c).

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, UsageError, settings_of, sh
+from nornir_stack import Node, RefusedError, UsageError, read_script, settings_of, sh
 from nornir_stack.tasks.system.firewall_backends.rules import format_ports, merge_ranges
 from nornir_stack.tasks.system.settings import SYSCTL_KEY, System
 from nornir_stack.text import format_diff
@@ -18,14 +17,8 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_PROBE = Path(__file__).with_name("sysctl_probe.sh").read_text()
-_WRITE = """
-while [ $# -gt 0 ]; do
-    [ -w "/proc/sys/$1" ] || { printf '%s is read-only. For a container, set it on its host.\\n' "$1" >&2; exit 1; }
-    printf '%s\\n' "$2" >"/proc/sys/$1" || { printf 'the kernel did not accept %s = %s. Correct the value.\\n' "$1" "$2" >&2; exit 1; }
-    shift 2
-done
-"""
+_PROBE = read_script("sysctl_probe.sh")
+_WRITE = read_script("write_sysctl.sh")
 _LATE_FILES = {"/etc/sysctl.conf": "99-sysctl.conf", "/etc/ufw/sysctl.conf": "~ufw"}  # by the name that gives their order
 _KEY = re.compile(SYSCTL_KEY)
 

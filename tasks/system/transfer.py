@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta, timezone
 from ipaddress import IPv6Address, ip_address
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cryptography import x509
@@ -17,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from nornir_stack import Secret, sh
+from nornir_stack import Secret, read_script, sh
 from nornir_stack.tasks.system.transient_unit import RUN_DIRECTORY, TLS_FILE, run_transient_unit
 from nornir_stack.text import url_host
 
@@ -33,13 +32,9 @@ _ACCEPT_SECONDS = 600
 _ATTEMPTS = 100  # every 0.1 seconds
 _CLOCK_ERROR = timedelta(days=1)  # of a host
 _VALIDITY_DAYS = 7  # longer than any transfer
-_RECEIVE = Path(__file__).with_name("transfer_receive.sh").read_text()
-_WAIT = Path(__file__).with_name("transfer_wait.sh").read_text()
-_FINISH = """
-attempt=0
-while systemctl is-active --quiet "$2" && [ "$attempt" -lt "$3" ]; do attempt=$((attempt + 1)); sleep 0.1; done
-[ -e "$1.received" ] && rm -f -- "$1.received"
-"""
+_RECEIVE = read_script("transfer_receive.sh")
+_WAIT = read_script("transfer_wait.sh")
+_FINISH = read_script("finish_transfer.sh")
 
 
 def new_tls_identity(address: str = "", *, days: int = _VALIDITY_DAYS) -> Secret:

@@ -6,10 +6,9 @@ The unit can outlive a run that was killed. The next run holds the lock of the h
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, sh
+from nornir_stack import CommandError, read_script, sh
 
 if TYPE_CHECKING:
     from nornir_stack import Node, Secret
@@ -17,7 +16,7 @@ if TYPE_CHECKING:
 RUN_DIRECTORY = "/run/nornir-stack-backup"
 TLS_FILE = f"{RUN_DIRECTORY}/tls.pem"
 DAY_SECONDS = 86400.0
-_START = Path(__file__).with_name("transient_unit.sh").read_text()
+_START = read_script("transient_unit.sh")
 
 
 def run_transient_unit(

@@ -5,10 +5,9 @@ from __future__ import annotations
 import uuid
 from dataclasses import dataclass
 from ipaddress import ip_address
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, settings_of, sh
+from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system import known_hosts as hostkeys
 from nornir_stack.tasks.vm import capacity, hotplug, volumes
@@ -45,8 +44,8 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.vm.volumes import Volume, VolumeSpec
 
 _SEED_SIZE = Size.parse("1M")
-KVM_PROBE = Path(__file__).with_name("kvm_probe.sh").read_text(encoding="utf-8")
-_NAME_SERVERS = Path(__file__).with_name("name_servers.sh").read_text(encoding="utf-8")
+KVM_PROBE = read_script("kvm_probe.sh")
+_NAME_SERVERS = read_script("name_servers.sh")
 _KVM_TIMEOUT = 90.0  # seconds. The probe ends itself after 20 s.
 
 

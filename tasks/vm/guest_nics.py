@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Rollback, WriteFile, apply_with_rollback, command, settings_of, sh
+from nornir_stack import Node, Rollback, WriteFile, apply_with_rollback, command, read_script, settings_of, sh
 from nornir_stack.tasks.vm.addresses import nics_of
 from nornir_stack.tasks.vm.seed_disk import FIRST_BOOT_STAMP, networkd_file
 from nornir_stack.tasks.vm.settings import VmSettings
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
 
 FOLDER = "/etc/systemd/network"
-_PROBE = Path(__file__).with_name("guest_nics.sh").read_text(encoding="utf-8")
+_PROBE = read_script("guest_nics.sh")
 _TIMEOUT = 120.0  # seconds. An emulated VM is slow to accept a login.
 
 

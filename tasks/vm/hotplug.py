@@ -280,11 +280,13 @@ def _wait_for_detach(node: Node, virt: LibvirtClient, vm: str, device: str, is_g
     """Wait until the guest releases a device. libvirt only asks the guest for it."""
     if node.dry_run:
         return
-    for _ in range(_DETACH_SECONDS):
+
+    def is_released() -> bool:
         live = virt.read(f"whether {vm} has the {device}", read_domains)[vm].live
-        if not live or is_gone(live):
-            return
-        node.gate.wait(1.0, f"{vm} to release the {device}")
+        return not live or is_gone(live)
+
+    if node.wait_until(f"{vm} has released the {device}", is_released, timeout=_DETACH_SECONDS, check=False):
+        return
     raise RefusedError(
         f"{vm} did not release the {device} within {_DETACH_SECONDS} s. It is removed when the VM starts again. Repeat "
         "this to ask the guest again."

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, Node, RefusedError, settings_of, sh
+from nornir_stack import LibvirtClient, Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.settings import System
@@ -52,9 +51,9 @@ _LABEL = "root"
 # An emulated VM may need more than the 90 s that systemd gives to a unit.
 _CMDLINE = f"root=LABEL={_LABEL} rw console=ttyS0 net.ifnames=0 panic=-1 systemd.default_timeout_start_sec=900"
 _BUILD_SECONDS = 1800.0
-_FIND, _BUILD, _FETCH = (
-    Path(__file__).with_name(f"{name}.sh").read_text(encoding="utf-8") for name in ("find_image", "build_image", "fetch_image")
-)
+_FIND = read_script("find_image.sh")
+_BUILD = read_script("build_image.sh")
+_FETCH = read_script("fetch_image.sh")
 
 
 @dataclass(frozen=True)

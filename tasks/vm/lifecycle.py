@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import ConnectError, LibvirtClient, Node, RefusedError, TimedOutError, settings_of, sh
+from nornir_stack import ConnectError, LibvirtClient, Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DomainState,
@@ -34,9 +32,8 @@ if TYPE_CHECKING:
 
 _POLL_SECONDS = 0.5
 _CHECKPOINTS = 5_006_000  # the first version of libvirt with checkpoints
-DISK_LOCKS, IMAGE_FILES = (
-    Path(__file__).with_name(f"{name}.sh").read_text(encoding="utf-8") for name in ("disk_locks", "image_files")
-)
+DISK_LOCKS = read_script("disk_locks.sh")
+IMAGE_FILES = read_script("image_files.sh")
 
 
 def status(task: Task) -> Result[dict[str, DomainState]]:
@@ -181,13 +178,10 @@ def stop(task: Task, *, vm: str, timeout: float = 120.0, force: bool = False) ->
 
 
 def _wait_until_off(node: Node, virt: LibvirtClient, vm: str, timeout: float) -> bool:
-    end = time.monotonic() + timeout
-    while virt.read(f"whether {vm} runs", lambda link: _is_running(link, vm)):
-        if time.monotonic() > end:
-            return False
-        with suppress(TimedOutError):
-            node.gate.wait(_POLL_SECONDS, f"{vm} to shut down")
-    return True
+    def is_off() -> bool:
+        return not virt.read(f"whether {vm} runs", lambda link: _is_running(link, vm))
+
+    return node.wait_until(f"{vm} is off", is_off, timeout=timeout, pause=_POLL_SECONDS, check=False)
 
 
 def _is_running(link: virConnect, vm: str) -> bool:

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, settings_of, sh
+from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.network import (
@@ -31,9 +30,8 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_BRIDGE_PORTS, _ATTACH_PORTS = (
-    Path(__file__).with_name(f"{name}.sh").read_text(encoding="utf-8") for name in ("bridge_ports", "attach_ports")
-)
+_BRIDGE_PORTS = read_script("bridge_ports.sh")
+_ATTACH_PORTS = read_script("attach_ports.sh")
 
 
 @dataclass(frozen=True)

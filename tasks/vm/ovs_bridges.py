@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir_stack import Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
 from nornir_stack.tasks.vm.naming import mac_of
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_NIC_NAMES = Path(__file__).with_name("nic_names.sh").read_text(encoding="utf-8")
+_NIC_NAMES = read_script("nic_names.sh")
 
 
 def ovs_bridges(task: Task) -> Result[tuple[str, ...]]:

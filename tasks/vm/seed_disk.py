@@ -9,9 +9,9 @@ from __future__ import annotations
 import io
 import tarfile
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack import read_script
 from nornir_stack.tasks.system.templates import format_yaml
 from nornir_stack.tasks.vm.fat12 import fat12_image
 
@@ -71,7 +71,7 @@ class GuestIdentity:
 
 def first_boot_files() -> bytes:
     """Pack the files that an image from Debian packages needs to read its seed disk."""
-    script = Path(__file__).with_name("first_boot.sh").read_text(encoding="utf-8")
+    script = read_script("first_boot.sh")
     enabled = "etc/systemd/system/sysinit.target.wants"
     networkd = "etc/systemd/system/multi-user.target.wants/systemd-networkd.service"
     files = {SCRIPT: (0o755, script), f"etc/systemd/system/{UNIT}": (0o644, _UNIT), "etc/machine-id": (0o444, "")}

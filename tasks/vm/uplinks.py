@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from ipaddress import ip_network
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack import (
@@ -18,6 +17,8 @@ from nornir_stack import (
     apply_with_rollback,
     command,
     interrupts_host,
+    read_script,
+    refuse,
     role,
     settings_of,
     sh,
@@ -47,7 +48,7 @@ UNIT = "nornir-stack-external.service"
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
 _FORWARD = "/proc/sys/net/ipv4/ip_forward"
 _TARGETS = ("multi-user.target", "nftables.service")
-_COMPARE = Path(__file__).with_name("uplink_rules.sh").read_text(encoding="utf-8")
+_COMPARE = read_script("uplink_rules.sh")
 
 
 @dataclass(frozen=True)
@@ -103,8 +104,7 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
         for name in settings.networks
         for text in uplink_problems(name, plan, settings)
     ]
-    if problems:
-        raise RefusedError("\n".join(problems))
+    refuse(problems)
     state = read_network(node)
     networks = {name: _public_network(plan[name], settings, name, state) for name in settings.networks}
     blocked = [route for network in networks.values() for route in check_routes(network, state, node.name)]

@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, UsageError, sh
+from nornir_stack import Node, UsageError, read_script, sh
 
 if TYPE_CHECKING:
     from nornir.core.task import Task
@@ -16,12 +16,7 @@ if TYPE_CHECKING:
 
 TRIES = 6
 _MARK = "---- nornir-stack: status "
-_LOAD = r"""
-tries=$1 mark=$2
-set --
-while [ $# -lt "$tries" ]; do set -- "$@" http://127.0.0.1/; done
-curl -s --max-time 20 -H 'Connection: close' -w "\n$mark%{http_code}\n" "$@" || :
-"""
+_LOAD = read_script("load_page.sh")
 _SETTING = re.compile(r"<tr><th>(\w+)</th><td>(.*?)</td></tr>")
 _ROW = re.compile(r"<tr>((?:<td [^>]*>.*?</td>)+)</tr>", re.DOTALL)
 _CELL = re.compile(r"<td [^>]*>(.*?)</td>", re.DOTALL)

@@ -5,10 +5,9 @@ from __future__ import annotations
 import threading
 import time
 from contextlib import contextmanager, suppress
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack.commands import Command, Output
+from nornir_stack.commands import Command, Output, read_script
 from nornir_stack.connections.shell.locks import HostLock
 from nornir_stack.connections.shell.protocol import INLINE_STDIN, Reply, command_script, nonce, shell_script
 from nornir_stack.connections.shell.session import OPEN_SECONDS, Session
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.shell.session import PendingReply, Sudo, Transport
 
-_END_COMMAND = Path(__file__).with_name("end_command.sh").read_text("utf-8")
+_END_COMMAND = read_script("end_command.sh")
 # end_command.sh needs up to three seconds to find the command, and waits two seconds before it kills. The rest is for slow
 # hosts.
 _END_SECONDS = 20.0

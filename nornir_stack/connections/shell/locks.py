@@ -6,9 +6,9 @@ descriptor. If this machine crashes, a command that still runs therefore keeps t
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack.commands import read_script
 from nornir_stack.errors import ConnectError, LockedError, UsageError
 from nornir_stack.paths import ROLLBACK_FOLDER
 
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from nornir_stack.connections.shell.protocol import Reply
 
 _LOCKED = 75  # the exit code of acquire_lock.sh if another owner has the lock
-_ACQUIRE, _RELEASE, _BREAK = (
-    Path(__file__).with_name(name).read_text("utf-8") for name in ("acquire_lock.sh", "release_lock.sh", "break_lock.sh")
-)
+_ACQUIRE = read_script("acquire_lock.sh")
+_RELEASE = read_script("release_lock.sh")
+_BREAK = read_script("break_lock.sh")
 
 
 class HostLock:

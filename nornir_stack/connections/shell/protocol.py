@@ -18,8 +18,9 @@ from __future__ import annotations
 import re
 import secrets
 import shlex
-from pathlib import Path
 from typing import TYPE_CHECKING
+
+from nornir_stack.commands import read_script
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 # cannot block.
 INLINE_STDIN = 16 * 1024
 STDIN_END = b"\n"  # follows a long stdin. `_run_streamed` in prelude.sh waits for it.
-PRELUDE = Path(__file__).with_name("prelude.sh").read_text("utf-8")
+PRELUDE = read_script("prelude.sh")
 
 _NOT_PLAIN = re.compile(rb"[^ -~\n]|\\")
 _END = re.compile(rb"(\d+) ([01])\n")

@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack.commands import read_script
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.connections.shell.protocol import nonce, replace_shell_script
 from nornir_stack.connections.ssh_errors import reason_of_errno
@@ -21,7 +21,7 @@ from nornir_stack.redaction import redacted_end
 if TYPE_CHECKING:
     from nornir_stack.connections.shell.session import Session
 
-_CONNECT = Path(__file__).with_name("connect.sh").read_text("utf-8")
+_CONNECT = read_script("connect.sh")
 _CONNECT_SECONDS = 10.0
 _PIECE = 1 << 16
 _copies: set[asyncio.Future[None]] = set()  # the event loop has only weak references

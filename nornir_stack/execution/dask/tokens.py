@@ -6,10 +6,9 @@ A worker claims the token as BEGAN before the first change. If the worker is los
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack.commands import sh
+from nornir_stack.commands import read_script, sh
 from nornir_stack.connections import get_shell
 from nornir_stack.execution import locks
 
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host
 
 BEGAN, REVOKED = "began", "revoked"
-_SCRIPT = Path(__file__).with_name("token.sh").read_text("utf-8")
+_SCRIPT = read_script("token.sh")
 _SECONDS = 20.0
 
 

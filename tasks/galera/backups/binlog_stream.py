@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 import shlex
 from dataclasses import dataclass
-from pathlib import Path, PurePosixPath
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Run, Secret, Stage, bind, hosts, sh
+from nornir_stack import Node, Run, Secret, Stage, bind, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.binlogs import next_binlog
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access
 from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest
@@ -35,9 +35,8 @@ if TYPE_CHECKING:
 PORT = 4570
 UNIT, RECEIVER = "galera-binlogs", "galera-binlogs-receiver"
 POSITION = f"/var/lib/nornir-stack/{UNIT}"
-_SCRIPTS = Path(__file__).parent
-STORAGE_HOST = READ_PASSWORD + (_SCRIPTS / "storage_host.sh").read_text()
-STREAM_BINLOGS = (_SCRIPTS / "stream_binlogs.sh").read_text()
+STORAGE_HOST = READ_PASSWORD + read_script("storage_host.sh")
+STREAM_BINLOGS = read_script("stream_binlogs.sh")
 _IDENTITY_DAYS = 3650  # a stream ends with the next backup
 _START_SECONDS = 180.0
 _POSITION_WORDS = 5  # label, log, offset, ID of the log, time. There is no time before the first complete copy
@@ -60,19 +59,9 @@ RestartPreventExitStatus=3
 [Install]
 WantedBy=multi-user.target
 """
-_RECEIVE = r"""
-umask 077
-mkdir -p -- "$1" && exec rclone serve webdav --quiet --addr "$2" --cert "$3" --key "$3" --client-ca "$3" -- "$1"
-"""
+_RECEIVE = read_script("receive_binlogs.sh")
 _START = 'systemctl daemon-reload && systemctl enable --quiet "$1" && systemctl restart "$1"'
-_WAIT = r"""
-attempt=0
-until { read -r label _ _ _ complete <"$2"; } 2>/dev/null && [ "$label" = "$3" ] && [ -n "$complete" ]; do
-    attempt=$((attempt + 1))
-    if [ "$attempt" -gt 120 ]; then journalctl -q -o cat -n 5 -u "$1" >&2; exit 1; fi
-    sleep 1
-done
-"""
+_WAIT = read_script("wait_for_stream.sh")
 _STOP = 'systemctl disable --quiet --now "$1"; shift; rm -f -- "$@" && systemctl daemon-reload'
 _READ = 'date +%s; [ ! -f "$1" ] || cat -- "$1"'
 

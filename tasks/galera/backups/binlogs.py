@@ -10,10 +10,9 @@ import itertools
 import re
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import UsageError
+from nornir_stack import UsageError, read_script
 from nornir_stack.tasks.galera.backups.catalog import LOGS, STREAM
 
 if TYPE_CHECKING:
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore
 
-READ_BINLOGS = Path(__file__).with_name("read_binlogs.sh").read_text()
+READ_BINLOGS = read_script("read_binlogs.sh")
 _TIME = re.compile(r"^#(\d{6}) +(\d+:\d+:\d+) ", re.MULTILINE)
 _GTID = re.compile(r"(\d+)-\d+-(\d+)")
 GtidState = dict[int, int]

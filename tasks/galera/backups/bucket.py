@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import json
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Secret, settings_of, sh
+from nornir_stack import Node, RefusedError, Secret, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import BackupStore, cluster_folder, parse_manifest
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
 from nornir_stack.tasks.galera.settings import Galera
@@ -32,19 +31,10 @@ _LIST_SECONDS = 60.0
 _NO_COMMAND = 127  # the shell's exit code if a program is not installed
 _NO_FOLDER = 3  # rclone's exit code before the first upload
 _STREAMED = re.compile(r"^streamed (\S+) (\d+)\n", re.MULTILINE)
-RCLONE = READ_PASSWORD + Path(__file__).with_name("bucket.sh").read_text()
-_LIST = r"""
-command -v rclone >/dev/null || exit 127
-date +%s
-timeout 30 rclone cat --contimeout 10s --retries 1 --low-level-retries 2 --include '/*/{manifest.json,stream/until}' "$store"
-"""
-UPLOAD = Path(__file__).with_name("upload.sh").read_text()
-_DOWNLOAD = r"""
-folder=$1; shift
-for path; do set -- "$@" --include "/$path" --include "/$path/**"; shift; done
-umask 077
-rclone copy "$@" -- "$store" "$folder"
-"""
+RCLONE = READ_PASSWORD + read_script("bucket.sh")
+_LIST = read_script("list_bucket.sh")
+UPLOAD = read_script("upload.sh")
+_DOWNLOAD = read_script("download_backups.sh")
 _DELETE = r"""
 for label; do rclone deletefile -- "$store/$label/manifest.json" && rclone purge -- "$store/$label" || exit; done
 """

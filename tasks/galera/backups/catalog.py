@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict, dataclass, field, fields
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from nornir_stack import Survey, UsageError, settings_of, sh
+from nornir_stack import Survey, UsageError, read_script, settings_of, sh
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import parse_lists
@@ -29,7 +28,7 @@ BUCKET = "bucket"
 FULL: Literal["full"] = "full"
 INCREMENTAL: Literal["incremental"] = "incremental"
 _FORMAT = 2  # 1 was not compressed
-_READ_STORE = Path(__file__).with_name("read_store.sh").read_text()
+_READ_STORE = read_script("read_store.sh")
 
 
 @dataclass(frozen=True)

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import hashlib
 from functools import cache
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError, Secret, settings_of, sh
+from nornir_stack import RefusedError, Secret, read_script, settings_of, sh
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.vendors import DB
 
@@ -19,23 +18,11 @@ if TYPE_CHECKING:
 
     from nornir_stack import Command
 
-USE_CRYPT = Path(__file__).with_name("encryption.sh").read_text()
+USE_CRYPT = read_script("encryption.sh")
 READ_PASSWORD = f"IFS= read -r password\n{USE_CRYPT}"
 """The beginning of a script that has the password in the first line of its standard input."""
-ENCRYPT = r"""
-umask 077
-use_crypt "$1"
-rclone move --retries 1 --filter '- *.bin' --filter '+ /{data.tar.zst,prepare.log,binlogs/*,tables/*}' --filter '- **' -- "$1" crypt:
-"""
-# A member that is lost during an upload leaves an incomplete last part of its binary logs. The time of the stream does not include it.
-DECRYPT = r"""
-umask 077
-use_crypt "$1"
-rclone move --quiet --retries 1 -- crypt: "$1"
-for last in "$1"/*/stream/parts/*; do :; done
-case $last in *.bin) rm -- "$last" ;; esac
-[ -z "$(find "$1" -type f -name '*.bin')" ]
-"""
+ENCRYPT = read_script("encrypt.sh")
+DECRYPT = read_script("decrypt.sh")
 
 
 def get_password(inventory: Inventory) -> str:

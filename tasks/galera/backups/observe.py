@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Selector, hosts, sh
+from nornir_stack import Node, Selector, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
 from nornir_stack.tasks.galera.backups.catalog import read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
@@ -23,16 +22,8 @@ if TYPE_CHECKING:
 
 SIZE_SECONDS = 50.0
 OBSERVE_SECONDS = 180.0  # includes all other observations of the host
-READ_SIZES = Path(__file__).with_name("read_sizes.sh").read_text()
-# Boot ID and start time of the server's process.
-_SERVER_START = r"""
-pid=$(systemctl show -p MainPID --value "$1")
-if [ "${pid:-0}" -gt 0 ] && read -r stat <"/proc/$pid/stat"; then
-    set -- ${stat##*) }
-    read -r boot </proc/sys/kernel/random/boot_id
-    echo "$boot:${20}"
-fi
-"""
+READ_SIZES = read_script("read_sizes.sh")
+_SERVER_START = read_script("server_start.sh")
 
 
 def backup_hosts(storage_host: str) -> Selector:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Run, Survey, bind, sh
+from nornir_stack import Node, RefusedError, Run, Survey, bind, read_script, sh
 from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS, backup_hosts, observe_host
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs, parse_marker
 from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
 
 PLACED = "/var/lib/nornir-stack/galera-restored.json"
 STAGED = "staged.json"
-_OBSERVE = Path(__file__).with_name("restore_observe.sh").read_text()
+_OBSERVE = read_script("restore_observe.sh")
 
 
 def read_restore_inputs(run: Run, *, folder: str, storage_host: str) -> Survey[RestoreInputs]:

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Stage, bind, hosts, sh
+from nornir_stack import Node, RefusedError, Stage, bind, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.binlogs import (
     READ_BINLOGS,
     binlog_gap,
@@ -42,17 +41,13 @@ if TYPE_CHECKING:
 
 UNIT = "nornir-stack-restore"
 READ_SECONDS = 3600.0  # reading all binary logs takes long
-_SCRIPTS = Path(__file__).parent
-SEND_FILES = (_SCRIPTS / "send_files.sh").read_text()
-_PREPARE = BACKUP_TOOLS["mariadb"].shell_variables + SAME_RELEASE + UNPACK_DATA + (_SCRIPTS / "prepare_data.sh").read_text()
-PRIVATE_SERVER = (_SCRIPTS / "private_server.sh").read_text()
-_REPLAY = PRIVATE_SERVER + (_SCRIPTS / "replay_binlogs.sh").read_text()
-JOIN_PARTS = (_SCRIPTS / "join_parts.sh").read_text()
-_SWAP = (_SCRIPTS / "swap_datadir.sh").read_text()
-_CREATE_STAGING = r"""
-systemctl stop -- "$2" "$3" 2>/dev/null
-rm -rf -- "$1" && mkdir -p -m 0700 -- "$1" "$1/from"
-"""
+SEND_FILES = read_script("send_files.sh")
+_PREPARE = BACKUP_TOOLS["mariadb"].shell_variables + SAME_RELEASE + UNPACK_DATA + read_script("prepare_data.sh")
+PRIVATE_SERVER = read_script("private_server.sh")
+_REPLAY = PRIVATE_SERVER + read_script("replay_binlogs.sh")
+JOIN_PARTS = read_script("join_parts.sh")
+_SWAP = read_script("swap_datadir.sh")
+_CREATE_STAGING = read_script("create_staging.sh")
 # An undefined UUID. If the operator does not continue the restore, this member takes an SST and is never bootstrapped.
 _GRASTATE = """# GALERA saved state
 version: 2.1

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir_stack import Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_folder, format_size
 from nornir_stack.tasks.galera.backups.observe import server_start_id
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
@@ -26,8 +25,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.backups.plan import BackupPlan
 
 UNIT = "nornir-stack-backup"
-_SCRIPTS = Path(__file__).parent
-TAKE_BACKUP = (_SCRIPTS / "record_tables.sh").read_text() + (_SCRIPTS / "take_backup.sh").read_text()
+TAKE_BACKUP = read_script("record_tables.sh", "take_backup.sh")
 # Runs after the backup, also if the unit was killed.
 END_BACKUP = r"""
 rm -rf -- "$1/tmp" "$1/links"

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.galera.backups.catalog import (
     DATA,
     FULL,
@@ -30,21 +29,14 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.galera.backups.plan import BackupPlan
 
-SAME_RELEASE = Path(__file__).with_name("same_release.sh").read_text()
-UNPACK_DATA = Path(__file__).with_name("unpack_data.sh").read_text()
-VERIFY_BACKUP = SAME_RELEASE + UNPACK_DATA + Path(__file__).with_name("verify_backup.sh").read_text()
-DESCRIBE_BACKUP = Path(__file__).with_name("describe_backup.sh").read_text()
+SAME_RELEASE = read_script("same_release.sh")
+UNPACK_DATA = read_script("unpack_data.sh")
+VERIFY_BACKUP = SAME_RELEASE + UNPACK_DATA + read_script("verify_backup.sh")
+DESCRIBE_BACKUP = read_script("describe_backup.sh")
 _COMMIT = 'sync -f "$1" && mv -T -- "$1" "$2" && sync -f "$2"'
-_REMOVE_UNFINISHED = r"""
-cd -- "$1" 2>/dev/null || exit 0
-for name in .unfinished-* .deleting-*; do [ ! -d "$name" ] || rm -rf -- "$name"; done
-"""
+_REMOVE_UNFINISHED = read_script("remove_unfinished.sh")
 _REMOVE_FAILED = 'systemctl stop -- "$2" 2>/dev/null; rm -rf -- "$1"'
-_DELETE = r"""
-cd -- "$1" || exit
-shift
-for name; do mv -T -- "$name" ".deleting-$name" && sync -f . && rm -rf -- ".deleting-$name" || exit; done
-"""
+_DELETE = read_script("delete_backups.sh")
 
 
 def remove_unfinished(task: Task, *, folder: str) -> Result[None]:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import time
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, command, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, command, read_script, refuse, sh
 from nornir_stack.tasks.galera.member.datadir import archive_grastate, set_safe_to_bootstrap
 from nornir_stack.tasks.galera.member.disk_space import start_blockers
 from nornir_stack.tasks.galera.member.observe import (
@@ -36,8 +34,8 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.member import Member, Position
     from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
 
-_INITIALIZE_DATADIR = Path(__file__).with_name("initialize_datadir.sh").read_text()
-_KILL_STALE_SST = Path(__file__).with_name("kill_stale_sst.sh").read_text()
+_INITIALIZE_DATADIR = read_script("initialize_datadir.sh")
+_KILL_STALE_SST = read_script("kill_stale_sst.sh")
 # An SST keeps the certificates, which belong to the member.
 _EMPTY_DATADIR = "find -H \"$1\" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name '*.pem' -exec rm -rf -- {} +"
 # A server that looks for a component ignores SIGTERM, and systemd would wait 15 minutes. It has not opened its data yet. The first
@@ -126,11 +124,13 @@ def wait_for_remerge(task: Task) -> Result[Member]:
     meet, the one with the older view aborts ("aborting due to conflicting prims", gcomm/src/pc_proto.cpp).
     """
     node = Node(task)
-    now = read_member(node)
-    end = time.monotonic() + REMERGE_SECONDS
-    while now.non_primary and not node.dry_run and time.monotonic() < end:
-        node.read("sleep", "1")
-        now = read_member(node)
+    now = node.wait_until(
+        "it is in a Primary component",
+        lambda: read_member(node),
+        lambda member: not member.non_primary,
+        timeout=REMERGE_SECONDS,
+        check=False,
+    )
     return node.result(now)
 
 
@@ -207,8 +207,7 @@ def _kill_stale_sst(node: Node, now: Member) -> None:
     """Free the SST port. Otherwise a donor would send its data to the old process, and the new one could not listen."""
     if not now.stale_sst_listeners:
         return
-    if problems := start_blockers(node.name, now):
-        raise RefusedError(" ".join(problems))
+    refuse(start_blockers(node.name, now))
     pids = [str(pid) for pid, _ in now.stale_sst_listeners]
     names = ", ".join(f"{program} (PID {pid})" for pid, program in now.stale_sst_listeners)
     what = f"kill {names}, left from an interrupted SST"

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, read_script, refuse, sh
 from nornir_stack.tasks.galera.member.observe import (
     forget_position,
     get_member_settings,
@@ -24,9 +23,9 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.member import Member, Position
 
 SAVED_STATES = "/var/lib/nornir-stack/galera-states"
-_SAVE_STATE = Path(__file__).with_name("save_state.sh").read_text()
-STOP_AND_DISCARD = Path(__file__).with_name("stop_and_discard.sh").read_text()
-ARCHIVE_DATADIR = Path(__file__).with_name("archive_datadir.sh").read_text()
+_SAVE_STATE = read_script("save_state.sh")
+STOP_AND_DISCARD = read_script("stop_and_discard.sh")
+ARCHIVE_DATADIR = read_script("archive_datadir.sh")
 
 
 def save_state(task: Task) -> Result[str]:
@@ -76,8 +75,7 @@ def clear_bootstrap_leftovers(task: Task) -> Result[None]:
     """Remove what would make the next start bootstrap a second cluster: variables of systemd's environment, and files."""
     node = Node(task)
     now = read_member(node)
-    if problems := manual_cleanup_problems(node.name, now):
-        raise RefusedError(" ".join(problems))
+    refuse(manual_cleanup_problems(node.name, now))
     for leftover in now.bootstrap_leftovers:
         if leftover.file:
             node.remove_file(leftover.file)

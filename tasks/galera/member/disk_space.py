@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Survey, sh
+from nornir_stack import Node, Survey, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.planning.compatibility import parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.health import health_problems
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.compatibility import Version
     from nornir_stack.tasks.galera.planning.member import Member
 
-_SCRIPT = Path(__file__).with_name("disk_space.sh").read_text()
+_SCRIPT = read_script("disk_space.sh")
 _SIZE_SECONDS = 50.0
 _SPARE = 1.1  # for writes while the SST runs
 _LEAST_BYTES = 16 << 20  # InnoDB creates its temporary tablespace at each start (ibtmp1:12M)

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, Survey, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, Survey, read_script, sh
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.disk_space import stale_sst_message
@@ -28,7 +27,7 @@ if TYPE_CHECKING:
 
 _NANOSECONDS = 1e9
 _MAINTENANCE_SECONDS = 8 * 3600  # A member may be drained for a working day. After that it was probably forgotten.
-_SCRIPT = PROCESSES + Path(__file__).with_name("metrics.sh").read_text()
+_SCRIPT = PROCESSES + read_script("metrics.sh")
 _COUNTERS = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_flow_control_paused_ns', 'wsrep_local_cert_failures',"
     " 'wsrep_replicated', 'wsrep_replicated_bytes', 'wsrep_received_bytes', 'wsrep_local_recv_queue',"

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import MySqlClient, Node, RefusedError, sh
+from nornir_stack import MySqlClient, Node, RefusedError, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, remember_position
 from nornir_stack.tasks.galera.member.service import NO_PROGRESS, run_while_progressing
 from nornir_stack.tasks.galera.planning.health import describe_state
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.galera.planning.member import Member, Position
 
-_WSREP_RECOVER = Path(__file__).with_name("wsrep_recover.sh").read_text()
+_WSREP_RECOVER = read_script("wsrep_recover.sh")
 UNREADABLE = f"WSREP: Recovered position: {ZERO_UUID}:-1"
 _SHOWN_CHARACTERS = 600
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack import read_script
 from nornir_stack.tasks.galera.member.client_access import client_blockers
 from nornir_stack.tasks.galera.planning.member import (
     ZERO_UUID,
@@ -22,9 +22,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 # Shell functions that other scripts need too.
-PROCESSES = Path(__file__).with_name("processes.sh").read_text()
-SERVER_OPTIONS = Path(__file__).with_name("server_options.sh").read_text()
-SCRIPT = PROCESSES + SERVER_OPTIONS + Path(__file__).with_name("probe.sh").read_text()
+PROCESSES = read_script("processes.sh")
+SERVER_OPTIONS = read_script("server_options.sh")
+SCRIPT = PROCESSES + SERVER_OPTIONS + read_script("probe.sh")
 
 _SYSTEM_DATABASES = frozenset({"mysql", "sys", "performance_schema", "information_schema", "lost+found"})
 _NO = frozenset({"", "0", "no", "off", "false"})

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, command, sh
+from nornir_stack import CommandError, command, read_script, sh
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG, SCRIPT
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.probe import PROCESSES
@@ -27,21 +26,13 @@ NO_PROGRESS = 124  # exit code of run_while_progressing.sh
 _CHECK_SECONDS = 30.0
 _LONGEST_SECONDS = 7 * 86400.0
 _LOGIN_SECONDS = 15
-_RUN_WHILE_PROGRESSING = Path(__file__).with_name("run_while_progressing.sh").read_text()
-_WAIT_FOR_UPGRADE = PROCESSES + Path(__file__).with_name("wait_for_mariadb_upgrade.sh").read_text()
+_RUN_WHILE_PROGRESSING = read_script("run_while_progressing.sh")
+_WAIT_FOR_UPGRADE = PROCESSES + read_script("wait_for_mariadb_upgrade.sh")
 _TABLES_OUTDATED = "mariadb-upgrade --check-if-upgrade-is-needed --silent >/dev/null 2>&1"
 # --skip-write-binlog: each member upgrades its own tables.
 _UPGRADE_TABLES = "mariadb-upgrade --skip-write-binlog --silent || exit; ! " + _TABLES_OUTDATED
-_FINGERPRINT = r"""
-find -H "$1" -xdev -type f ! -name galera.cache ! -name '*.err' ! -name '*.log' -printf '%s %T@ %p\n' 2>/dev/null | cksum
-"""
-# The server's errors since this start. Only rsync reports a full disk. A port in use is only a warning. The last step of an SST
-# has a separate log.
-_READ_ERRORS = r"""
-journalctl -u "$1" -n 400 --no-pager -o cat 2>/dev/null |
-    grep -E '\[ERROR\]|FATAL|No space left on device|Address already in use' | tail -n 6
-grep -s 'Error: ' "$2/mariabackup.move.log"
-"""
+_FINGERPRINT = read_script("fingerprint.sh")
+_READ_ERRORS = read_script("read_errors.sh")
 
 
 def wait_for_mariadb_upgrade(node: Node) -> None:
@@ -124,7 +115,7 @@ def wait_for_transition(node: Node, *, has_primary: bool = True) -> Member:
             break
         if now.upgrading_tables:
             wait_for_mariadb_upgrade(node)
-        node.read("sleep", f"{pause:.2f}")
+        node.gate.wait(pause, "wait until the server has started")
         pause = min(1.25 * pause, 1.0)
     return now
 

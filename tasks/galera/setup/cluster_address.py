@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir_stack import Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.planning.donors import preferred_donors
 from nornir_stack.tasks.galera.settings import Galera
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-WRITE_KEEPING_TIME = Path(__file__).with_name("write_keeping_time.sh").read_text()
+WRITE_KEEPING_TIME = read_script("write_keeping_time.sh")
 
 
 def update_cluster_address(task: Task, *, without: str) -> Result[str]:

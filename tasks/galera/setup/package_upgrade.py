@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, sh
+from nornir_stack import Node, RefusedError, read_script, sh
 from nornir_stack.tasks.galera.member.actions import prepare_to_join
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
@@ -22,29 +21,12 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.galera.planning.member import Member
 
-CHECK_UPDATE = """
-export LC_ALL=C
-dnf -q check-update "$@" </dev/null
-:
-"""
+CHECK_UPDATE = read_script("check_update.sh")
 _LIST_SECONDS = 90.0
-_PACKAGES = r"""
-export LC_ALL=C
-if command -v dpkg-query >/dev/null; then
-    dpkg-query -W -f '${db:Status-Abbrev}|${source:Package}|${Package}\n' | sed -n 's/^.[^nc] *|\(mariadb\|galera\)[^|]*|//p'
-else
-    rpm -qa --qf '%{NAME}\n' | grep -i -E '^(mariadb|galera)'
-fi
-:
-"""
-_DOWNLOAD = """
-export LC_ALL=C DEBIAN_FRONTEND=noninteractive
-exec </dev/null
-if command -v apt-get >/dev/null; then exec apt-get -y -q --no-install-recommends --download-only install "$@"; fi
-exec dnf -y -q --downloadonly install "$@"
-"""
-_INSTALL_STOPPED = Path(__file__).with_name("install_stopped.sh").read_text()
-_TEST_CONFIG = Path(__file__).with_name("test_config.sh").read_text()
+_PACKAGES = read_script("list_packages.sh")
+_DOWNLOAD = read_script("download_packages.sh")
+_INSTALL_STOPPED = read_script("install_stopped.sh")
+_TEST_CONFIG = read_script("test_config.sh")
 
 
 @dataclass(frozen=True)

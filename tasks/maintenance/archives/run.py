@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, Node, RefusedError, sh
+from nornir_stack import CommandError, Node, RefusedError, read_script, sh
 from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.maintenance.archives.status import CONTENT, tar_paths
 from nornir_stack.tasks.system.firewall import firewall
@@ -24,13 +23,9 @@ if TYPE_CHECKING:
 STATE = "/var/lib/nornir-stack/archive"
 SEND_UNIT = "nornir-stack-archive"
 INCOMING = ".coming"
-_PACK = CONTENT + Path(__file__).with_name("pack.sh").read_text()
-STORE = Path(__file__).with_name("store.sh").read_text()
-# $1: the folder of the unit, $2: the folder of the archive, $3: its name, $4...: the command that sends.
-_SEND = r"""
-run=$1 w=$2 name=$3; shift 3
-cd -- "$w" && tar -cf - -- "$name" "$name.sha256" | "$@" 2>"$run/way.log"
-"""
+_PACK = CONTENT + read_script("pack.sh")
+STORE = read_script("store.sh")
+_SEND = read_script("send_archive.sh")
 _ARCHIVE_SECONDS = 3600.0
 
 

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, settings_of, sh
+from nornir_stack import Node, read_script, settings_of, sh
 from nornir_stack.tasks.maintenance.settings import Backup, Care
 
 if TYPE_CHECKING:
@@ -26,8 +25,8 @@ if TYPE_CHECKING:
 DIGITS = 12
 CONFIRM_SECONDS = 12 * 3600  # confirm an archive only once a night
 _NAME = re.compile(r"(?P<node>.+)-(?P<time>\d{8}T\d{6}Z)-(?P<digest>[0-9a-f]{12})\.tar\.gz", re.ASCII)
-CONTENT = Path(__file__).with_name("content.sh").read_text()
-_STATUS = CONTENT + Path(__file__).with_name("status.sh").read_text()
+CONTENT = read_script("content.sh")
+_STATUS = CONTENT + read_script("status.sh")
 _STATUS_SECONDS = 300.0
 
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import time
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 from nornir_stack.tasks.maintenance.health.check import Context, HealthProblem, Readings, Sections
 from nornir_stack.tasks.maintenance.health.checks import CHECKS
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
     from nornir_stack import Node
     from nornir_stack.tasks.maintenance.settings import Care
 
-PRELUDE = Path(__file__).with_name("prelude.sh").read_text()
+PRELUDE = read_script("prelude.sh")
 # The arguments are the name and the argument of each check. A check sees only its own argument, as $1.
 _BEFORE_CHECK, _AFTER_CHECK = 'section "$1"; shift\n(\n', "\n)\nshift\n"
 _SCRIPT = PRELUDE + "".join(_BEFORE_CHECK + check.script + _AFTER_CHECK for check in CHECKS) + "section end; date +%s.%N\n"

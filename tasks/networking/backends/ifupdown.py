@@ -5,11 +5,10 @@ iproute2 creates bridges, bonds and VLANs in `pre-up`, so bridge-utils and ifens
 
 from __future__ import annotations
 
-from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files
 from nornir_stack.tasks.networking.backends.interfaces_file import OUR_FILE, foreign_config
 from nornir_stack.tasks.networking.dns import NO_DNS
@@ -32,8 +31,8 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.networking.dns import DnsConfig
     from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
-_APPLY = Path(__file__).with_name("ifupdown_apply.sh").read_text()
-_ROLLBACK = Path(__file__).with_name("ifupdown_rollback.sh").read_text()
+_APPLY = read_script("ifupdown_apply.sh")
+_ROLLBACK = read_script("ifupdown_rollback.sh")
 
 
 def render(settings: NetworkSettings, datapath: str = "system", dns: Mapping[str, DnsConfig] = MappingProxyType({})) -> Files:

@@ -10,10 +10,9 @@ import posixpath
 import re
 from fnmatch import fnmatchcase
 from ipaddress import ip_address
-from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 from nornir_stack.tasks.networking.backends.base import REJECTING, FileContent, ForeignConfig
 from nornir_stack.tasks.networking.link_order import heir, is_outside
 from nornir_stack.tasks.networking.validation import is_gateway_reachable
@@ -37,7 +36,7 @@ _REPLACED = re.compile(
 )
 # These stay when their link loses its addresses. So `add` fails in the next `ifup`, which then skips the later hooks.
 _ADDS_AGAIN = re.compile(rf"\b(rule add|route add {REJECTING})")
-_LIST_SOURCES = Path(__file__).with_name("list_sources.sh").read_text()
+_LIST_SOURCES = read_script("list_sources.sh")
 _SOURCES = {"source", "source-directory", "source-dir"}
 _LINK_LISTS = {"auto", "no-auto-down", "no-scripts"}
 _STANZAS = {"iface", "mapping", "rename", *_LINK_LISTS, *_SOURCES}

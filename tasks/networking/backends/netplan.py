@@ -11,14 +11,13 @@ from __future__ import annotations
 
 import io
 from fnmatch import fnmatchcase
-from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
-from nornir_stack import RefusedError, command, sh
+from nornir_stack import RefusedError, command, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING_TYPES, Backend, FileContent, Files, ForeignConfig
 from nornir_stack.tasks.networking.dns import NO_DNS
 from nornir_stack.tasks.networking.link_order import kernel_devices, needs_onlink, routes_of, rules_of
@@ -31,7 +30,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.networking.observe import NetworkState
     from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
-_READ = Path(__file__).with_name("netplan_read.sh").read_text()
+_READ = read_script("netplan_read.sh")
 _FOLDER = "/etc/netplan/"
 OUR_FILE = f"{_FOLDER}90-nornir-stack.yaml"  # read after the installer's file
 _LISTS = ("addresses", "interfaces", "routes", "routing-policy", "gateway4", "gateway6")

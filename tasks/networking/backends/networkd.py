@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, format_ini
 from nornir_stack.tasks.networking.dns import NO_DNS
 from nornir_stack.tasks.networking.link_order import (
@@ -28,7 +27,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.networking.dns import DnsConfig
     from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
-_APPLY = Path(__file__).with_name("networkd_apply.sh").read_text()
+_APPLY = read_script("networkd_apply.sh")
 # networkd uses the first file that matches a link. Installers and netplan write 10-..., so ours begin with 05.
 _PREFIX = "/etc/systemd/network/05-nornir-stack-"
 

@@ -7,12 +7,11 @@ A port of Open vSwitch needs three connections: the bridge, the port on the brid
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 from uuid import NAMESPACE_DNS, uuid5
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, format_ini
 from nornir_stack.tasks.networking.dns import NO_DNS
 from nornir_stack.tasks.networking.link_order import (
@@ -49,7 +48,7 @@ _REPLACED = re.compile(
 )
 _PRIORITY = 100  # of our profiles. The default is 0, and a boot activates the highest (nm-settings(5)).
 _NAMESPACE = uuid5(NAMESPACE_DNS, "nornir-stack")
-_ACTIVATE = Path(__file__).with_name("networkmanager_apply.sh").read_text()
+_ACTIVATE = read_script("networkmanager_apply.sh")
 
 
 def file_path(connection: str) -> str:

@@ -10,10 +10,9 @@ became its ports.
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.networking.settings import NetworkSettings
 
 _MIIMON = 100  # milliseconds
-_SET_MODE = Path(__file__).with_name("set_bond_mode.sh").read_text()
+_SET_MODE = read_script("set_bond_mode.sh")
 
 
 def unused_ports(name: str, now: NetworkState) -> list[str]:

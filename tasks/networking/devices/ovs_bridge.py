@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, UsageError, sh
+from nornir_stack import Node, RefusedError, UsageError, read_script, sh
 from nornir_stack.tasks.networking.devices.interface_names import name_file
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
@@ -24,8 +23,8 @@ if TYPE_CHECKING:
 
 _UNITS = "/etc/systemd/system"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,14}")  # the kernel's IFNAMSIZ without the final NUL
-_OBSERVE = Path(__file__).with_name("ovs_bridge.sh").read_text()
-_CREATE = Path(__file__).with_name("ovs_bridge_create.sh").read_text()
+_OBSERVE = read_script("ovs_bridge.sh")
+_CREATE = read_script("ovs_bridge_create.sh")
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 from nornir_stack.tasks.networking.link_order import kernel_devices
 
 if TYPE_CHECKING:
@@ -16,11 +16,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.networking.observe import NetworkState
     from nornir_stack.tasks.networking.settings import NetworkSettings
 
-# If the parent does not exist yet, the network manager creates the VLAN with it.
-_RECREATE = """
-ip link delete dev "$1" 2>/dev/null
-[ ! -e "/sys/class/net/$2" ] || ip link add link "$2" name "$1" type vlan id "$3"
-"""
+_RECREATE = read_script("recreate_vlan.sh")
 
 
 def mismatched(settings: NetworkSettings, now: NetworkState) -> list[str]:

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, Node, RefusedError, sh
+from nornir_stack import CommandError, Node, RefusedError, read_script, sh
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import (
     RECORD_FILE,
     STEPS,
@@ -44,8 +43,8 @@ if TYPE_CHECKING:
 _TIMEOUT = 12 * 3600.0
 _MAX_STEPS = 20  # A run with more steps repeats itself.
 _LITTLE_UNUSED = 0.2  # A share of the disk space. MongoDB uses it for new documents.
-_FIND_SPACE = Path(__file__).with_name("find_dump_space.sh").read_text()
-_COUNT_DUMP = Path(__file__).with_name("count_dump.sh").read_text()
+_FIND_SPACE = read_script("find_dump_space.sh")
+_COUNT_DUMP = read_script("count_dump.sh")
 _CHECKSUMS = (
     f'cd -- "$1" && find . -type f ! -name {RECORD_FILE} ! -name ".nornir-stack.*" -exec sha256sum -- {{}} + | sort -k 2'
 )

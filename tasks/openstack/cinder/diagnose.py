@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, Run, chain, settings_of, sh
+from nornir_stack import Check, Node, Run, chain, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.settings import CinderSettings
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.cinder.volume_node import CinderServices
 
 CONF = "/etc/cinder/cinder.conf"
-_PROBE = Path(__file__).with_name("diagnose.sh").read_text()
+_PROBE = read_script("diagnose.sh")
 _LOG_LINES = "5000"  # of each log
 # Values of target_helper, and the program that Cinder runs for each (cinder/volume/targets). Some do not need a program.
 _TARGET_HELPERS = {

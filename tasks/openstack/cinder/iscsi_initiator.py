@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import join_words, parse_pairs
 
@@ -16,7 +15,7 @@ if TYPE_CHECKING:
 
 NAME_FILE = "/etc/iscsi/initiatorname.iscsi"
 DAEMON, SOCKET = "iscsid.service", "iscsid.socket"
-_CREATE_NAME = Path(__file__).with_name("create_initiator_name.sh").read_text()
+_CREATE_NAME = read_script("create_initiator_name.sh")
 
 
 def initiator(task: Task) -> Result[str]:

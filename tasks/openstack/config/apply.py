@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError, Selector, Stage, bind, settings_of, sh
+from nornir_stack import Chain, Node, RefusedError, Selector, Stage, bind, read_script, refuse, settings_of, sh
 from nornir_stack.remote_files.ini import edit_ini, get_values, syntax_problems
 from nornir_stack.settings import raw_settings
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.openstack.config.settings import Plain, Sections
 
-READ_TIMES = Path(__file__).with_name("read_file_and_unit_times.sh").read_text()
+READ_TIMES = read_script("read_file_and_unit_times.sh")
 
 
 @dataclass(frozen=True)
@@ -109,8 +108,8 @@ def _require_effective(
 ) -> None:
     """Raise RefusedError if a running unit would take a declared value from a later file. `new` are the edited files."""
     later = {file: node.read_file(file, ignore_pending=True) or "" for file in list_later_files(files, running)}
-    if problems := ineffective_values(files, running, {**later, **new}):
-        raise RefusedError("\n".join(f"{node.name}: {problem}" for problem in problems))
+    problems = ineffective_values(files, running, {**later, **new})
+    refuse([f"{node.name}: {problem}" for problem in problems])
 
 
 def _read_and_edit(node: Node, path: str, sections: Sections) -> tuple[str, str]:

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from datetime import datetime, timezone
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.system.services import restart_unit, service
 
 if TYPE_CHECKING:
@@ -17,7 +16,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.system.services import UnitState
 
-_TIMES = Path(__file__).with_name("unit_and_file_times.sh").read_text()
+_TIMES = read_script("unit_and_file_times.sh")
 
 
 def restart_if_stale(task: Task, *, unit: str, files: Sequence[str]) -> Result[UnitState]:

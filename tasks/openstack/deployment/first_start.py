@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Secret, command, sh
+from nornir_stack import Secret, command, read_script, sh
 from nornir_stack.tasks.openstack.databases import query_as_service
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.system.services import service
@@ -17,10 +16,10 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.topology import Topology
 
 _KEY_FOLDERS = {"fernet": "fernet-keys", "credential": "credential-keys"}
-_BOOTSTRAP = Path(__file__).with_name("bootstrap_keystone.sh").read_text()
+_BOOTSTRAP = read_script("bootstrap_keystone.sh")
 # The bootstrap creates these last. A second bootstrap would overwrite them, and create the user admin again if it was renamed.
 _KEYSTONE_ENDPOINTS = "SELECT 1 FROM endpoint JOIN service ON service.id = endpoint.service_id WHERE service.type = 'identity'"
-_CREATE_CERTIFICATES = Path(__file__).with_name("create_octavia_certificates.sh").read_text()
+_CREATE_CERTIFICATES = read_script("create_octavia_certificates.sh")
 # The resource types that ceilometer-upgrade creates in Gnocchi: one type in each line, with the properties that were added to the
 # type later.
 _RESOURCE_TYPES = """

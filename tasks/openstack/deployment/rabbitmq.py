@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Secret, sh
+from nornir_stack import Node, Secret, read_script, sh
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.packages import packages
@@ -16,8 +15,8 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
 
-_CHECK_USER = Path(__file__).with_name("check_rabbitmq_user.sh").read_text()
-_SET_USER = Path(__file__).with_name("set_rabbitmq_user.sh").read_text()
+_CHECK_USER = read_script("check_rabbitmq_user.sh")
+_SET_USER = read_script("set_rabbitmq_user.sh")
 
 
 def rabbitmq(task: Task) -> Result[None]:

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from pathlib import Path
 from statistics import median
 from typing import TYPE_CHECKING, Literal
 
-from nornir_stack import Chain, Node, RefusedError, Stage, bind, role, settings_of, sh
+from nornir_stack import Chain, Node, RefusedError, Stage, bind, read_script, role, settings_of, sh
 from nornir_stack.tasks.openstack.horizon.apache_mpm import (
     ApacheState,
     Mpm,
@@ -50,9 +49,9 @@ _SITES = {
     "redhat": ("/etc/httpd/conf.d/openstack-dashboard.conf",),
 }
 _OK = 200
-_READ_STATE, _SWITCH_MPM, _MEASURE_PAGE = (
-    Path(__file__).with_name(name).read_text() for name in ("read_apache_state.sh", "switch_mpm.sh", "measure_page.sh")
-)
+_READ_STATE = read_script("read_apache_state.sh")
+_SWITCH_MPM = read_script("switch_mpm.sh")
+_MEASURE_PAGE = read_script("measure_page.sh")
 _ENABLE_PHP_FPM = 'a2dismod -q -f "$1" && a2enmod -q proxy_fcgi setenvif && a2enconf -q "$1-fpm"'
 
 

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, RefusedError, Run, Secret, UsageError, bind, chain, hosts, sh
+from nornir_stack import Check, Node, RefusedError, Run, Secret, UsageError, bind, chain, hosts, read_script, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 
@@ -27,8 +26,8 @@ _MAX_ACTIVE, _EXPIRATION, _EXPIRED_WINDOW = 3, 3600, 172800
 _STAGED_AND_PRIMARY = 2
 # A job does not start at the same second every night. Without tolerance a rotation for every night would wait for the next one.
 _TOLERANCE_DAYS = 0.25
-_READ_KEYS = Path(__file__).with_name("read_fernet_keys.sh").read_text()
-_INSTALL_KEYS = Path(__file__).with_name("install_fernet_keys.sh").read_text()
+_READ_KEYS = read_script("read_fernet_keys.sh")
+_INSTALL_KEYS = read_script("install_fernet_keys.sh")
 
 
 @dataclass(frozen=True)

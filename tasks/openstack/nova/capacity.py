@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, sh
+from nornir_stack import Check, Node, read_script, sh
 from nornir_stack.tasks.openstack.nova.deregister import COMPUTE_UNITS
 from nornir_stack.tasks.openstack.topology import COMPUTE
 
@@ -18,15 +18,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result, Survey
 
 _RETURN_SECONDS = 60.0  # until nova-compute runs again after a restart
-# libvirt has a file for each running instance, also while libvirtd is stopped.
-_STATE = """
-for unit; do
-    systemctl -q is-enabled "$unit" 2>/dev/null && echo enabled
-    systemctl -q is-active "$unit" && echo running
-done
-for file in /run/libvirt/qemu/*.xml; do [ ! -e "$file" ] || echo instances; done
-:
-"""
+_STATE = read_script("read_compute_state.sh")
 
 
 @dataclass(frozen=True)

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, Node, RefusedError, settings_of, sh
+from nornir_stack import CommandError, Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
@@ -38,21 +36,9 @@ _MAPPED = "SELECT host FROM host_mappings"
 _DISCOVER = ("runuser", "-u", "nova", "--", "nova-manage", "cell_v2", "discover_hosts")
 # 2: nova-scheduler added the same host at the same moment. It does so every minute (nova/cmd/manage.py, HostMappingExists).
 _DISCOVERED = (0, 2)
-_OWNERS = """
-! systemctl is-active --quiet nova-compute || exit 0
-for vm in $(virsh -c qemu:///system list --all --uuid); do
-    xml=$(virsh -c qemu:///system dumpxml "$vm") || exit
-    case $xml in *openstack.org/xmlns/libvirt/nova*) echo nova ;; *) echo other ;; esac
-done
-"""
-# A pool may be a folder that Nova needs: virt-manager creates pools for the folders of instances.
-_VISIBLE = """
-for folder; do
-    case /var/lib/nova/ in "${folder%/}"/*) continue ;; esac
-    if runuser -u nova -- test -x "$folder" -a ! -w "$folder"; then echo "$folder"; fi
-done
-"""
-_REGISTER = Path(__file__).with_name("register_compute.sh").read_text(encoding="utf-8")
+_OWNERS = read_script("read_vm_owners.sh")
+_VISIBLE = read_script("visible_folders.sh")
+_REGISTER = read_script("register_compute.sh")
 _REPORT_SECONDS, _PAUSE = 60.0, 1.0
 
 
@@ -170,10 +156,14 @@ def discover_hosts(task: Task) -> Result[tuple[str, ...]]:
             frozenset(str(row[0]) for row in query_as_service(node, topology, "nova_api", _MAPPED)),
         )
 
-    found, deadline = read_hosts(), time.monotonic() + _REPORT_SECONDS
-    while found.unreported and time.monotonic() < deadline and not node.dry_run:
-        node.gate.wait(_PAUSE, f"{', '.join(found.unreported)} to report")
-        found = read_hosts()
+    found = node.wait_until(
+        "all compute nodes have reported",
+        read_hosts,
+        lambda now: not now.unreported,
+        timeout=_REPORT_SECONDS,
+        pause=_PAUSE,
+        check=False,
+    )
     if new := (*found.new, *(found.unreported if node.dry_run else ())):
         node.change(*_DISCOVER, description=f"add {', '.join(new)} to Nova's cell", exit_codes=_DISCOVERED, idempotent=True)
         found = found if node.dry_run else read_hosts()

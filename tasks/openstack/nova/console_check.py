@@ -5,12 +5,11 @@ from __future__ import annotations
 import re
 import struct
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qs, urlsplit
 from xml.sax.saxutils import unescape
 
-from nornir_stack import Node, RefusedError, UsageError, settings_of, sh
+from nornir_stack import Node, RefusedError, UsageError, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.values import interpolate
 from nornir_stack.tasks.openstack.nova.websocket import FirstReply, probe_websocket
@@ -26,7 +25,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.services.nova import ConsoleProxy
 
 NOVA_CONF = "/etc/nova/nova.conf"
-_STATUS = Path(__file__).with_name("console_status.sh").read_text()
+_STATUS = read_script("console_status.sh")
 _DEFINITION = re.compile(r"<uuid>(.+?)</uuid>\s*<nova:name>(.*?)</nova:name>")
 _ALL_ADDRESSES = frozenset({"0.0.0.0", "::"})  # noqa: S104  compared, not bound
 _TRUE = frozenset({"true", "1", "yes", "on"})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Node, OpenStackClient, RefusedError
+from nornir_stack import Node, OpenStackClient, RefusedError, refuse
 from nornir_stack.tasks.openstack.nova.node_rules import orphan_allocations_blocker, removal_blockers
 from nornir_stack.tasks.openstack.nova.node_status import get_json, raise_for_status, read_compute_nodes
 from nornir_stack.tasks.openstack.services.neutron import OVN_HOST, OVS_AGENT
@@ -43,8 +43,7 @@ def deregister_node(task: Task, *, node: str) -> Result[None]:
     """
     cloud_host = Node(task)
     cloud, nodes = OpenStackClient(cloud_host), read_compute_nodes(cloud_host)
-    if blockers := removal_blockers(nodes, node):
-        raise RefusedError("\n".join(blockers))
+    refuse(removal_blockers(nodes, node))
     found = nodes.find(node)
     others = {each.provider for each in nodes.nodes if each.host != node}
     find_providers = partial(_find_providers, node=node, known=found.provider if found else "", others=others)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -19,6 +18,7 @@ from nornir_stack import (
     bind,
     chain,
     hosts,
+    read_script,
     sh,
 )
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
@@ -45,11 +45,7 @@ if TYPE_CHECKING:
 _BOOT_SECONDS = 900.0
 _SSH_SECONDS = 1200.0  # an emulated instance needs minutes until its sshd runs
 _PAUSE = 1.0
-# ssh-keyscan ends with 0 in any case, and writes its problems to stderr.
-_SCAN = """
-command -v ssh-keyscan >/dev/null || { echo 'ssh-keyscan is missing. Install openssh-client.' >&2; exit 1; }
-ssh-keyscan -T 10 -- "$1" 2>/dev/null || :
-"""
+_SCAN = read_script("scan_host_keys.sh")
 
 
 @dataclass(frozen=True)
@@ -176,18 +172,28 @@ def trust_host_keys(task: Task, *, instances: tuple[str, ...]) -> Result[None]:
         TimedOutError: A console shows no host keys.
     """
     node = Node(task)
-    cloud, deadline = OpenStackClient(node), time.monotonic() + _SSH_SECONDS
+    cloud = OpenStackClient(node)
     for name in instances:
-        read = partial(api.read_host_key, name=name, desired=declared_item(task, "instances", name))
-        while not (found := cloud.read(f"host key of {name}", read)).key and not node.dry_run:
-            if time.monotonic() > deadline:
-                raise TimedOutError(f"The console of {name} shows no SSH host keys. See `openstack console log show {name}`.")
-            node.gate.wait(_PAUSE, f"host keys on the console of {name}")
+        found = _wait_for_host_key(node, cloud, name, declared_item(task, "instances", name))
         if found.key and not found.is_saved:
             cloud.change(f"save the host key of {name}", partial(api.save_host_key, found=found), idempotent=True)
         if found.key:
             add_known_host(node, task.nornir.inventory.hosts[name], found.key)
     return node.result()
+
+
+def _wait_for_host_key(node: Node, cloud: OpenStackClient, name: str, desired: Instance) -> api.HostKey:
+    found = node.wait_until(
+        f"the console of {name} shows its host keys",
+        lambda: cloud.read(f"host key of {name}", lambda c: api.read_host_key(c, name=name, desired=desired)),
+        lambda now: now.key,
+        timeout=_SSH_SECONDS,
+        pause=_PAUSE,
+        check=False,
+    )
+    if not (found.key or node.dry_run):
+        raise TimedOutError(f"The console of {name} shows no SSH host keys. See `openstack console log show {name}`.")
+    return found
 
 
 def ssh_host_keys(task: Task, *, address: str) -> Result[tuple[str, ...]]:
@@ -266,13 +272,16 @@ def _run_step(cloud: OpenStackClient, name: str, desired: Instance, step: Step, 
 
 def _wait_until_settled(node: Node, cloud: OpenStackClient, name: str, desired: Instance) -> InstanceState:
     """Wait until Nova and Cinder have finished their work on an instance."""
-    deadline = time.monotonic() + _BOOT_SECONDS
-    while True:
-        current = cloud.read(f"instance {name}", lambda c: api.read_instance(c, name, desired))
-        if not current.is_busy or node.dry_run:
-            return current
+    current = node.wait_until(
+        f"Nova has finished its work on {name}",
+        lambda: cloud.read(f"instance {name}", lambda c: api.read_instance(c, name, desired)),
+        lambda now: not now.is_busy,
+        timeout=_BOOT_SECONDS,
+        pause=_PAUSE,
+        check=False,
+    )
+    if current.is_busy and not node.dry_run:
         doing = current.task_state or current.status
-        if time.monotonic() > deadline:
-            minutes = f"{_BOOT_SECONDS / 60:.0f} minutes"
-            raise TimedOutError(f"The instance {name} is still {doing} after {minutes}. Check nova-compute: nova.node_status.")
-        node.gate.wait(_PAUSE, f"instance {name} ({doing})")
+        minutes = f"{_BOOT_SECONDS / 60:.0f} minutes"
+        raise TimedOutError(f"The instance {name} is still {doing} after {minutes}. Check nova-compute: nova.node_status.")
+    return current

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, TimedOutError
+from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, TimedOutError, refuse
 from nornir_stack.tasks.openstack.nova.node_rules import (
     DISABLED_REASON_PREFIX,
     MIGRATING,
@@ -60,8 +59,7 @@ def enable_node(task: Task, *, node: str) -> Result[None]:
     found = _require_node(read_compute_nodes(cloud_host), node)
     if not found.up:
         raise RefusedError(f"{node}: nova-compute is down. Start nova-compute before you enable the node.")
-    if blockers := enable_blockers(found):
-        raise RefusedError("\n".join(blockers))
+    refuse(enable_blockers(found))
     if not found.enabled:
         _update_service(OpenStackClient(cloud_host), f"enable {node}", found, {"status": "enabled"})
     return cloud_host.result()
@@ -84,8 +82,7 @@ def migrate_instances(task: Task, *, node: str) -> Result[tuple[str, ...]]:
     """
     cloud_host = Node(task)
     cloud, nodes = OpenStackClient(cloud_host), read_compute_nodes(cloud_host)
-    if blockers := drain_blockers(nodes, node):
-        raise RefusedError("\n".join(blockers))
+    refuse(drain_blockers(nodes, node))
     found = _require_node(nodes, node)
     for instance in found.instances:
         if instance.task_state != MIGRATING:
@@ -257,10 +254,5 @@ def _read_instance_state(cloud: OpenStackClient, instance: NodeInstance) -> tupl
 
 
 def _wait_until(cloud_host: Node, name: str, is_done: Callable[[], bool], timeout: float = _MIGRATION_SECONDS) -> None:
-    deadline = time.monotonic() + timeout
-    while not is_done():
-        if time.monotonic() > deadline:
-            raise TimedOutError(
-                f"{name}: Nova has not finished after {timeout / 60:.0f} minutes. Read the log of nova-compute."
-            )
-        cloud_host.gate.wait(_PAUSE, name)
+    if not cloud_host.wait_until(f"Nova has finished its work on {name}", is_done, timeout=timeout, pause=_PAUSE, check=False):
+        raise TimedOutError(f"{name}: Nova has not finished after {timeout / 60:.0f} minutes. Read the log of nova-compute.")

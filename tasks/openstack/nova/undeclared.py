@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from nornir_stack import Result
 
 _DELETE_SECONDS = 300.0
-_PAUSE = 1.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -162,8 +161,8 @@ def _delete_floating_ip(cloud: Any, address: str) -> None:
 
 
 def _wait_until_deleted(node: Node, cloud: OpenStackClient, instance: CloudInstance) -> None:
-    for _ in range(int(_DELETE_SECONDS / _PAUSE)):
-        if all(each.id != instance.id for each in cloud.read("all instances", list_instances)):
-            return
-        node.gate.wait(_PAUSE, f"the deletion of {instance.name}")
-    raise TimedOutError(f"Nova has not deleted {instance.name} yet. Check nova-compute: nova.node_status.")
+    def is_deleted() -> bool:
+        return all(each.id != instance.id for each in cloud.read("all instances", list_instances))
+
+    if not node.wait_until(f"{instance.name} is deleted", is_deleted, timeout=_DELETE_SECONDS, check=False):
+        raise TimedOutError(f"Nova has not deleted {instance.name} yet. Check nova-compute: nova.node_status.")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node, OpenStackClient, RefusedError, Run, TimedOutError, UsageError, bind, chain
@@ -80,17 +79,20 @@ def load_balancer(task: Task, *, load_balancer: str) -> Result[LoadBalancerState
 
 def _wait_until_settled(node: Node, cloud: OpenStackClient, name: str, desired: LoadBalancer) -> LoadBalancerState:
     """Wait until Octavia has finished a change. It refuses the next change before that (HTTP 409)."""
-    deadline = time.monotonic() + _SETTLE_SECONDS
-    while True:
-        current = cloud.read(f"load balancer {name}", lambda c: _read_state(c, name, desired))
-        if why := status_blocker(name, current.status):
-            raise RefusedError(why)
-        if not current.status.startswith("PENDING") or node.dry_run:
-            return current
-        if time.monotonic() > deadline:
-            minutes = f"{_SETTLE_SECONDS / 60:.0f} minutes"
-            raise TimedOutError(f"The load balancer {name} is still {current.status} after {minutes}. Read Octavia's logs.")
-        node.gate.wait(_PAUSE, f"load balancer {name} ({current.status})")
+    current = node.wait_until(
+        f"Octavia has finished its work on {name}",
+        lambda: cloud.read(f"load balancer {name}", lambda c: _read_state(c, name, desired)),
+        lambda now: status_blocker(name, now.status) or not now.status.startswith("PENDING"),
+        timeout=_SETTLE_SECONDS,
+        pause=_PAUSE,
+        check=False,
+    )
+    if why := status_blocker(name, current.status):
+        raise RefusedError(why)
+    if current.status.startswith("PENDING") and not node.dry_run:
+        minutes = f"{_SETTLE_SECONDS / 60:.0f} minutes"
+        raise TimedOutError(f"The load balancer {name} is still {current.status} after {minutes}. Read Octavia's logs.")
+    return current
 
 
 def _missing_network(cloud: Any, desired: LoadBalancer, created: set[str]) -> str:

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, settings_of, sh
+from nornir_stack import Node, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.packstack.answers import VOLUME_GROUP
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result, Survey
 
-_READ_FACTS = Path(__file__).with_name("read_host_facts.sh").read_text()
+_READ_FACTS = read_script("read_host_facts.sh")
 _TIMEOUT = 300.0
 
 

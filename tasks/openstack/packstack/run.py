@@ -5,10 +5,9 @@ from __future__ import annotations
 import hashlib
 import re
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir_stack import Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.packstack.answers import format_answer_file, get_answers
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
 from nornir_stack.text import shorten_list
@@ -23,9 +22,9 @@ FOLDER = "/etc/nornir-stack/packstack"
 ANSWERS = f"{FOLDER}/answers.txt"
 STATE = "/var/lib/nornir-stack/packstack"
 _OUTPUT_LINES = 12
-_RUN, _START, _READ = (
-    Path(__file__).with_name(name).read_text() for name in ("run_packstack.sh", "start_packstack.sh", "read_progress.sh")
-)
+_RUN = read_script("run_packstack.sh")
+_START = read_script("start_packstack.sh")
+_READ = read_script("read_progress.sh")
 _STEP = re.compile(r"^(?P<name>.*?)\s*\[ (?P<state>DONE|ERROR) \]$")
 
 

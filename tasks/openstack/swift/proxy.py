@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
-from nornir_stack import Node, RefusedError, Secret, settings_of, sh
+from nornir_stack import Node, RefusedError, Secret, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import syntax_problems
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.http_probe import probe_service
@@ -24,7 +23,7 @@ if TYPE_CHECKING:
 
 PROXY_CONF = "/etc/swift/proxy-server.conf"
 UNITS = ("swift-proxy.service", "openstack-swift-proxy.service")  # Debian, RDO
-_READ_STATE = Path(__file__).with_name("read_proxy_state.sh").read_text()
+_READ_STATE = read_script("read_proxy_state.sh")
 _DEFAULT_PORT = "8080"
 
 

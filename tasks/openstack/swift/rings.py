@@ -10,10 +10,9 @@ import base64
 import json
 import struct
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Check, Node, RefusedError, Run, UsageError, bind, chain, hosts, settings_of, sh
+from nornir_stack import Check, Node, RefusedError, Run, UsageError, bind, chain, hosts, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.topology import STORAGE, address_of
 from nornir_stack.text import url_host
@@ -30,7 +29,8 @@ SERVERS = {"account": 6202, "container": 6201, "object": 6200}
 _POWER = "10"  # 1024 partitions, enough for some ten disks
 _REPLICAS = 3
 _MAGIC = struct.Struct("!4sHI")  # swift/common/ring/ring.py, RingData.serialize_v1: R1NG, version, length of the JSON
-_READ_RINGS, _CREATE_RING = (Path(__file__).with_name(name).read_text() for name in ("read_rings.sh", "create_ring.sh"))
+_READ_RINGS = read_script("read_rings.sh")
+_CREATE_RING = read_script("create_ring.sh")
 
 
 @dataclass(frozen=True)

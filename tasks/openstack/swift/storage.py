@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir_stack import Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.services.swift import SWIFT
@@ -26,7 +25,7 @@ if TYPE_CHECKING:
     from nornir_stack import Result
     from nornir_stack.tasks.openstack.config.settings import Value
 
-_MOUNTED_DEVICES = Path(__file__).with_name("list_devices.sh").read_text()
+_MOUNTED_DEVICES = read_script("list_devices.sh")
 UPDATERS = ("container-updater", "object-updater")
 # They copy objects to the right devices, and find damaged copies.
 REPLICATORS = tuple(f"{kind}-{duty}" for kind in SERVERS for duty in ("replicator", "auditor"))

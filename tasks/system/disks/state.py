@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 from nornir_stack.text import parse_pairs
 
 if TYPE_CHECKING:
@@ -15,7 +14,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Node
 
-_PROBE = Path(__file__).with_name("probe.sh").read_text()
+_PROBE = read_script("probe.sh")
 
 
 @dataclass(frozen=True)

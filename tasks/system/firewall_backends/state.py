@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import sh
+from nornir_stack import read_script, sh
 from nornir_stack.tasks.system.firewall_backends import iptables, nftables, ufw
 from nornir_stack.tasks.system.firewall_backends.rules import IPV4, IPV6, list_openings
 from nornir_stack.text import parse_pairs
@@ -17,7 +16,7 @@ if TYPE_CHECKING:
     from nornir_stack import Node
     from nornir_stack.tasks.system.firewall_backends.rules import InputChain, RuleSet
 
-_PROBE = sh(Path(__file__).with_name("probe.sh").read_text(), label="read the firewall")
+_PROBE = sh(read_script("probe.sh"), label="read the firewall")
 _POLICY = 'firewall-cmd --policy="nornir-$1" --list-rich-rules 2>/dev/null || echo absent'
 
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Command, sh
+from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.system.package_managers.transaction import (
     MAX_LIST_AGE,
     InstalledPackage,
@@ -18,14 +17,9 @@ from nornir_stack.tasks.system.package_managers.transaction import (
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_APT = "".join(Path(__file__).with_name(name).read_text() for name in ("common.sh", "apt.sh"))
-_SIMULATE = Path(__file__).with_name("apt_simulate.sh").read_text()
-# A library (`Multi-Arch: same`) of another architecture is a separate package. apt reads a plain name as the host's own.
-_QUERY = r"""
-dpkg-query -W -f '${db:Status-Abbrev}\t${Package}\t${Version}\t${Multi-Arch}\t${Architecture}\n' "$@" 2>/dev/null |
-    awk -F '\t' -v OFS='\t' -v own="$(dpkg --print-architecture)" '$4 != "same" || $5 == own { print $1, $2, $3 }'
-if [ -d /var/lib/nornir-stack/no-start ]; then echo unfinished; fi
-"""
+_APT = read_script("common.sh", "apt.sh")
+_SIMULATE = read_script("apt_simulate.sh")
+_QUERY = read_script("query_dpkg.sh")
 _INSTALL_LINE = re.compile(r"^Inst (\S+) (?:\[([^]]+)\] )?\((\S+) ")
 _REMOVE_LINE = re.compile(r"^(?:Remv|Purg) (\S+) \[([^]]+)\]")
 _POLICY = re.compile(r"^(\S+):\n  Installed: .*\n  Candidate: (.*)$", re.MULTILINE)

@@ -7,10 +7,9 @@ The name of a package can include a version (`haproxy-2.4.22`, `haproxy-2.4.22-3
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import Command, sh
+from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.system.package_managers.transaction import (
     MAX_LIST_AGE,
     InstalledPackage,
@@ -22,10 +21,10 @@ from nornir_stack.tasks.system.package_managers.transaction import (
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_DNF = "".join(Path(__file__).with_name(name).read_text() for name in ("common.sh", "dnf.sh"))
-_SIMULATE = Path(__file__).with_name("dnf_simulate.sh").read_text()
-_QUERY = Path(__file__).with_name("dnf_query.sh").read_text()
-_TRUSTED_KEYS = Path(__file__).with_name("dnf_trusted_keys.sh").read_text()
+_DNF = read_script("common.sh", "dnf.sh")
+_SIMULATE = read_script("dnf_simulate.sh")
+_QUERY = read_script("dnf_query.sh")
+_TRUSTED_KEYS = read_script("dnf_trusted_keys.sh")
 
 _LOCK = re.compile(r"^lock ([A-Za-z0-9][A-Za-z0-9+._-]*?)-\d+:([^-\s]+)-(\S+?)(?:\.[^.\s]+)?$")
 # `---> Package app.x86_64 1.0-1.el9 will be installed`

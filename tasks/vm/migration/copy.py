@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, Node, RefusedError, command, settings_of, sh
+from nornir_stack import LibvirtClient, Node, RefusedError, command, read_script, settings_of, sh
 from nornir_stack.tasks.system import known_hosts as hostkeys
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of, migration_id_of, read_domain_xml, relocated_xml
 from nornir_stack.tasks.vm.lifecycle import read_domains, set_autostart, with_domain
@@ -27,7 +26,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.vm.migration.manifest import Manifest
 
 _UNCOMMITTED = 'suffix=$1; shift; for path; do [ -e "$path" ] && [ ! -e "$path$suffix" ] || echo "$path"; done'
-_COMMIT = Path(__file__).with_name("commit_copies.sh").read_text(encoding="utf-8")
+_COMMIT = read_script("commit_copies.sh")
 
 
 @dataclass(frozen=True)

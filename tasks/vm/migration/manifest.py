@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, Node, sh
+from nornir_stack import LibvirtClient, Node, read_script, sh
 from nornir_stack.tasks.vm.libvirt_xml.domain import Backing, backing_chain, boot_files, disk_paths
 from nornir_stack.tasks.vm.lifecycle import read_domains
 from nornir_stack.tasks.vm.networks import vms_of
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
 # For stat(1): the inode and the mtime in nanoseconds. They distinguish a file from its copy.
 STAMP_FORMAT = "%i %.9Y"
 CHECKSUM_SECONDS = 3600.0
-CHECKSUMS = Path(__file__).with_name("checksums.sh").read_text(encoding="utf-8")
+CHECKSUMS = read_script("checksums.sh")
 
 
 @dataclass(frozen=True)

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
-from nornir_stack import LibvirtClient, Node, RefusedError, settings_of, sh
+from nornir_stack import LibvirtClient, Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.vm import capacity
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
@@ -38,7 +37,7 @@ if TYPE_CHECKING:
 
 # The end of a copy's name until its checksum is correct.
 PARTIAL_SUFFIX = ".nornir-stack-moving"
-_FREE_SPACE = Path(__file__).with_name("free_space.sh").read_text(encoding="utf-8")
+_FREE_SPACE = read_script("free_space.sh")
 _MIB = 1 << 20
 # Devices with state or hardware that does not move with the disks.
 _IMMOVABLE = {

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack import read_script
 from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem, severity_above
 from nornir_stack.tasks.maintenance.health.trends import DAY
 from nornir_stack.text import format_days, format_size
@@ -60,7 +60,7 @@ def backup_problems(backups: tuple[BackupFiles, ...], context: Context) -> Itera
 
 BACKUPS = HealthCheck(
     name="backups",
-    script=Path(__file__).with_name("backups.sh").read_text(),
+    script=read_script("backups.sh"),
     parse=lambda sections: parse_backups(sections["backups"]),
     find_problems=backup_problems,
     gauges=lambda backups: [

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack import read_script
 from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
 
@@ -58,7 +58,7 @@ def kernel_problems(kernel: Kernel, _: Context) -> Iterator[HealthProblem]:
 
 KERNEL = HealthCheck(
     name="kernel",
-    script=Path(__file__).with_name("kernel.sh").read_text(),
+    script=read_script("kernel.sh"),
     parse=lambda sections: parse_kernel(sections["kernel"], sections["reboot-packages"]),
     find_problems=kernel_problems,
     gauges=lambda kernel: [Gauge("reboot_required", "1 if the host needs a reboot", bool(kernel.reboot_reason))],

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nornir_stack import read_script
 from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem, severity_above
 from nornir_stack.tasks.maintenance.health.trends import DAY
 from nornir_stack.text import format_days, shorten_list
@@ -94,7 +94,7 @@ def update_problems(updates: Updates | None, context: Context) -> Iterator[Healt
 
 PACKAGES = HealthCheck(
     name="packages",
-    script=Path(__file__).with_name("packages.sh").read_text(),
+    script=read_script("packages.sh"),
     parse=lambda sections: parse_updates(sections["packages"]),
     find_problems=update_problems,
     gauges=lambda updates: (

@@ -1,0 +1,8 @@
+# shellcheck shell=sh
+# Print whether this host has address $1, and which of the two units run.
+ip -o -4 address show to "$1" | grep -q . && echo present
+systemctl is-active keepalived haproxy | for unit in keepalived haproxy; do
+    read -r state
+    case $state in active | reloading | refreshing) echo "$unit" ;; esac
+done
+:
