@@ -105,13 +105,9 @@ def _step_command(disk: str, step: DiskStep) -> tuple[Command, str]:  # noqa: PL
         case "partition", name:
             return sh(_PARTITION, disk, partition_path(disk, 1), name), f"create a GPT with the partition '{name}' on {target}"
         case "mkfs", filesystem, label, uuid:
-            return sh(
-                _MKFS, target, filesystem, label, uuid, label=f"mkfs.{filesystem} {target}"
-            ), f"format {target} with {filesystem}, label '{label}'"
+            return sh(_MKFS, target, filesystem, label, uuid), f"format {target} with {filesystem}, label '{label}'"
         case "label", filesystem, label, mount:
-            return sh(
-                _LABEL, target, filesystem, label, mount, label=f"label {target}"
-            ), f"set the label of {target} to '{label}'"
+            return sh(_LABEL, target, filesystem, label, mount), f"set the label of {target} to '{label}'"
         case "mount", mount, owner:
             return sh(_MOUNT, mount, owner), f"mount {target} on {mount}, owner {owner}"
         case "owner", owner:

@@ -70,7 +70,7 @@ class Model:
     _starting: dict[str, int] = field(default_factory=dict)
 
     def form(self, *names: str) -> None:
-        self.views |= {name: list(names) for name in names}
+        self.views |= dict.fromkeys(names, list(names))  # noqa: RUF024  members share their view
 
     def answer(self, host: str, command: Command) -> str:
         verb = command.argv[1]

@@ -86,7 +86,7 @@ def test_a_command_survives_the_import_of_its_module() -> None:
     code = (
         "import nornir_stack.tasks.galera.deploy; from nornir_stack.tasks import galera; print(type(galera.deploy()).__name__)"
     )
-    assert run_python("-c", code) == "Chain\n"
+    assert run_python("-c", code) == "FunctionChain\n"
 
 
 def test_names_are_known_without_their_modules() -> None:
