@@ -15,7 +15,7 @@ from nornir_stack.inventory.writer import InventoryData, to_host_names
 from nornir_stack.selection import all_hosts, role
 from nornir_stack.settings import merge_data
 from nornir_stack.tasks.galera.adopt import missing_settings, read_running_config, split_shared
-from nornir_stack.tasks.galera.discover import ClusterServer, cluster_server
+from nornir_stack.tasks.galera.setup.discover import ClusterServer, cluster_server
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping

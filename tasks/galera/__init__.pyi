@@ -17,6 +17,7 @@ from .listener_probe import probe_listener as probe_listener
 from .member.metrics import MemberMetrics as MemberMetrics
 from .member.metrics import metrics as metrics
 from .member.observe import member_status as member_status
+from .member.vendors import DB as DB
 from .planning.member import Member as Member
 from .recover import recover as recover
 from .remove_accounts import remove_accounts as remove_accounts
@@ -31,4 +32,3 @@ from .settings import Galera as Galera
 from .status import status as status
 from .tls_check import check_tls as check_tls
 from .upgrade import upgrade as upgrade
-from .vendors import DB as DB

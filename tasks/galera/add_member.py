@@ -9,18 +9,18 @@ from nornir_stack import Check, Run, bind, chain, hosts
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, open_ports_if_declared, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
-from nornir_stack.tasks.galera.checks import check_replication, health_stage
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.disk_space import join_blockers, read_disk_space
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import EXPEL_SECONDS
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.setup.install import enable_service, install_packages, open_galera_ports, write_config
-from nornir_stack.tasks.galera.stages import PlanContext, start_members
+from nornir_stack.tasks.galera.steps.checks import check_replication, health_stage
+from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.hostnames import hosts_file
 
 if TYPE_CHECKING:

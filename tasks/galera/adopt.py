@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Run, chain
 from nornir_stack.settings import Size
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
-from nornir_stack.tasks.galera.provider_options import provider_problems
-from nornir_stack.tasks.galera.refused_options import option_problems
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.setup.install import declared_config, read_config_options
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.setup.provider_options import provider_problems
+from nornir_stack.tasks.galera.setup.refused_options import option_problems
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

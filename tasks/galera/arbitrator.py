@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import Check, Node, RefusedError, Run, bind, chain, hosts, role, settings_of
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
+from nornir_stack.tasks.galera.member.vendors import DB, member_addresses
 from nornir_stack.tasks.galera.planning.health import agreement_problems
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.certificates import (
@@ -16,7 +17,6 @@ from nornir_stack.tasks.galera.setup.certificates import (
     with_library_tls,
     write_member_certificate,
 )
-from nornir_stack.tasks.galera.vendors import DB, member_addresses
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages

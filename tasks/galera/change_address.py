@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, Node, RefusedError, Run, Stage, Survey, bind, chain, hosts, settings_of
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
-from nornir_stack.tasks.galera.checks import check_replication, has_joined
 from nornir_stack.tasks.galera.health_endpoint import drain, health_endpoint
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.service import start_service, stop_service
+from nornir_stack.tasks.galera.member.vendors import DB, member_addresses
 from nornir_stack.tasks.galera.planning.restart_order import left_drained, start_command, stop_blockers
-from nornir_stack.tasks.galera.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.galera.rolling import return_to_service, safe_to_stop, still_drained
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.setup.install import declared_config, open_galera_ports, write_config
+from nornir_stack.tasks.galera.steps.checks import check_replication, has_joined
+from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
+from nornir_stack.tasks.galera.steps.rolling import return_to_service, safe_to_stop, still_drained
 from nornir_stack.tasks.galera.tls_check import tls_preflight
-from nornir_stack.tasks.galera.vendors import DB, member_addresses
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import set_server
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER

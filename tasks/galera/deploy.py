@@ -7,9 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Run, bind, chain
-from nornir_stack.tasks.galera.alive_check import lost_member_stages
-from nornir_stack.tasks.galera.checks import check_replication, first_synced, health_stage, is_complete, members_except
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status, member_status_for_start
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.plan import Blocked
@@ -25,9 +24,10 @@ from nornir_stack.tasks.galera.setup.install import (
     write_config,
 )
 from nornir_stack.tasks.galera.setup.lost_clients import client_blockers, describe_untested_systems, observe_new_config
-from nornir_stack.tasks.galera.stages import PlanContext, start_members
+from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
+from nornir_stack.tasks.galera.steps.checks import check_replication, first_synced, health_stage, is_complete, members_except
+from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.hostnames import hosts_file
 
 if TYPE_CHECKING:

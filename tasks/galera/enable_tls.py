@@ -6,10 +6,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, Node, RefusedError, Run, Survey, chain, hosts, settings_of
-from nornir_stack.tasks.galera.checks import check_replication
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.restart_order import left_drained, plan_restart_order
-from nornir_stack.tasks.galera.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.galera.rolling import member_chain
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.certificates import (
     CertificateState,
@@ -20,8 +18,10 @@ from nornir_stack.tasks.galera.setup.certificates import (
     refuse_plain,
 )
 from nornir_stack.tasks.galera.setup.install import write_config
+from nornir_stack.tasks.galera.steps.checks import check_replication
+from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
+from nornir_stack.tasks.galera.steps.rolling import member_chain
 from nornir_stack.tasks.galera.tls_check import TlsState, certificate_problems, observe_tls
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.system.authority import new_authority
 from nornir_stack.text import join_words

@@ -20,7 +20,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
     restore_chain,
 )
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.member.vendors import DB
 
 if TYPE_CHECKING:
     from nornir.core.task import Task

@@ -7,13 +7,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack import ConnectReason, Run, chain
-from nornir_stack.tasks.galera.checks import check_replication
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.plan import Blocked, Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
-from nornir_stack.tasks.galera.stages import PlanContext, start_members
+from nornir_stack.tasks.galera.steps.checks import check_replication
+from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:

@@ -14,12 +14,12 @@ from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status, read_member
 from nornir_stack.tasks.galera.member.service import stop_service
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import removal_problems
 from nornir_stack.tasks.galera.planning.restart_order import start_command, stop_blockers
-from nornir_stack.tasks.galera.restart_preflight import observe_target
-from nornir_stack.tasks.galera.rolling import safe_to_stop, still_drained
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
+from nornir_stack.tasks.galera.steps.rolling import safe_to_stop, still_drained
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import set_server
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.text import join_words
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result, Survey
-    from nornir_stack.tasks.galera.restart_preflight import RollingTarget
+    from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 
 
 @chain("galera.remove_member", hosts=DB | LOADBALANCER)

@@ -6,7 +6,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts
-from nornir_stack.tasks.galera.alive_check import lost_member_stages
 from nornir_stack.tasks.galera.backup import plan_backup_before_change
 from nornir_stack.tasks.galera.backups.binlogs import parse_time
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, FOLDER
@@ -30,9 +29,9 @@ from nornir_stack.tasks.galera.backups.restore_run import (
     transfer_stages,
 )
 from nornir_stack.tasks.galera.backups.run import install_tools
-from nornir_stack.tasks.galera.checks import check_replication, members_except
 from nornir_stack.tasks.galera.member.datadir import stop_and_discard
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
@@ -44,9 +43,10 @@ from nornir_stack.tasks.galera.setup.install import (
     open_galera_ports,
     write_config,
 )
-from nornir_stack.tasks.galera.stages import PlanContext, build_stages, start_members
+from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
+from nornir_stack.tasks.galera.steps.checks import check_replication, members_except
+from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.transfer import new_tls_identity
 

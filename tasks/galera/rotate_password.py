@@ -6,11 +6,11 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import MySqlClient, Node, RefusedError, Run, bind, chain
-from nornir_stack.tasks.galera.checks import first_synced
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.setup.accounts import require_hashes_accepted
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.steps.checks import first_synced
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import MySqlClient, Node, RefusedError, Run, chain
 from nornir_stack.tasks.galera.member.observe import read_member
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:

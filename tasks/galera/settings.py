@@ -23,8 +23,8 @@ from nornir_stack.settings import (
     matching,
 )
 from nornir_stack.tasks.galera.member.time_limits import STUCK_SECONDS
-from nornir_stack.tasks.galera.provider_options import provider_problems
-from nornir_stack.tasks.galera.refused_options import option_problems, option_warnings
+from nornir_stack.tasks.galera.setup.provider_options import provider_problems
+from nornir_stack.tasks.galera.setup.refused_options import option_problems, option_warnings
 from nornir_stack.tasks.system.settings import Suite, Url
 
 Identifier = Annotated[str, matching(r"[A-Za-z0-9_$]{1,64}", "a plain name: up to 64 letters, digits, _ and $")]

@@ -16,9 +16,9 @@ from nornir_stack.tasks.galera.member.metrics import (
     metrics,
 )
 from nornir_stack.tasks.galera.member.observe import get_member_settings
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import describe_state
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:

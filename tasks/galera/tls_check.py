@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from nornir_stack import DatabaseError, MySqlClient, Node, Run, chain, read_script, sh
-from nornir_stack.tasks.galera.checks import members_except
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.certificates import (
     ACCEPT_PLAIN,
@@ -18,7 +18,7 @@ from nornir_stack.tasks.galera.setup.certificates import (
     is_managed,
     with_library_tls,
 )
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.steps.checks import members_except
 from nornir_stack.text import join_words, parse_lists
 
 if TYPE_CHECKING:

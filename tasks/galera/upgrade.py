@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from nornir_stack import MySqlClient, Node, Run, UsageError, bind, chain
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
-from nornir_stack.tasks.galera.checks import check_replication
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.compatibility import (
     downgrade_problems,
     refuse_upgrade,
@@ -26,13 +26,13 @@ from nornir_stack.tasks.galera.planning.upgrade_order import (
     none_upgraded,
     plan_upgrade_order,
 )
-from nornir_stack.tasks.galera.restart_preflight import observe_target
-from nornir_stack.tasks.galera.rolling import member_chain
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, replace_server
 from nornir_stack.tasks.galera.setup.repository import configure_repository
+from nornir_stack.tasks.galera.steps.checks import check_replication
+from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
+from nornir_stack.tasks.galera.steps.rolling import member_chain
+from nornir_stack.tasks.galera.steps.upgrade_preflight import observe_preflight
 from nornir_stack.tasks.galera.tls_check import tls_preflight
-from nornir_stack.tasks.galera.upgrade_preflight import observe_preflight
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 
 if TYPE_CHECKING:

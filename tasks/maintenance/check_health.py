@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from nornir_stack import Node, RefusedError, Run, bind, chain, hosts, settings_of, shell_hosts
-from nornir_stack.tasks.galera.vendors import DB, PRODUCTS
+from nornir_stack.tasks.galera.member.vendors import DB, PRODUCTS
 from nornir_stack.tasks.maintenance.archives.status import expected_backups
 from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sample, read_health
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack import Chain, Check, Cluster, RefusedError, Run, Stage, Survey, bind, chain, hosts, role, shell_hosts
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
 from nornir_stack.tasks.galera.planning.health import join_problems
-from nornir_stack.tasks.galera.rolling import drain_stage, return_to_service, safe_to_stop
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.steps.rolling import drain_stage, return_to_service, safe_to_stop
 from nornir_stack.tasks.loadbalancer.deploy import FAILOVER_SECONDS
 from nornir_stack.tasks.loadbalancer.keepalived import (
     failover_blockers,

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 from nornir_stack import Check, Node, RefusedError, Run, Selector, bind, chain, hosts, role, sh, shell_hosts
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.member.observe import read_member as look_at_member
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import describe_state, stale_membership_problems
 from nornir_stack.tasks.galera.planning.restart_order import member_survey, writer_last
 from nornir_stack.tasks.galera.recover import recover
-from nornir_stack.tasks.galera.restart_preflight import observe_target
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.maintenance.service_state import (
     GROUPS,
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result, Survey
     from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.restart_preflight import RollingTarget
+    from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 
 
 HYPERVISORS = role("hypervisor")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack import ConnectError, Node, RefusedError, TimedOutError, read_script, sh
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.service import wait_for_mariadb_upgrade
-from nornir_stack.tasks.galera.rolling import restart_member
+from nornir_stack.tasks.galera.steps.rolling import restart_member
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS

@@ -38,7 +38,7 @@ dangerous:
       - tests/unit/galera/test_member_guards.py
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_rolling_restart_guards.py
-  tasks/galera/stages.py:
+  tasks/galera/steps/stages.py:
     danger: Orders the bootstrap, the stops and the SSTs of all commands that start members.
     tests:
       - tests/unit/galera/test_recover_guards.py
@@ -49,14 +49,14 @@ dangerous:
         The mutant only adds a wait, which reads.
       "build_stages: no filter: members":
         A stage without hosts sends nothing.
-  tasks/galera/alive_check.py:
+  tasks/galera/steps/alive_check.py:
     danger: Prevents a bootstrap while another server is alive.
     tests:
       - tests/unit/galera/test_recover_guards.py
     survivors:
       "lost_member_stages: never: not lost":
         Without lost members the stage only reads, and finds no problem.
-  tasks/galera/checks.py:
+  tasks/galera/steps/checks.py:
     danger: Has the checks between the steps, and the guard of the role db.
     tests:
       - tests/unit/galera/test_rolling_guards.py
@@ -73,7 +73,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_rolling_guards.py
-  tasks/galera/rolling.py:
+  tasks/galera/steps/rolling.py:
     danger: Drains and restarts a member.
     tests:
       - tests/unit/galera/test_rolling_restart_guards.py
@@ -84,7 +84,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_rolling_restart_guards.py
       - tests/unit/galera/test_rolling_guards.py
-  tasks/galera/restart_preflight.py:
+  tasks/galera/steps/restart_preflight.py:
     danger: Reads what forbids a restart.
     tests:
       - tests/unit/galera/test_rolling_restart_guards.py
@@ -93,7 +93,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_upgrade_guards.py
       - tests/unit/galera/test_rolling_guards.py
-  tasks/galera/upgrade_preflight.py:
+  tasks/galera/steps/upgrade_preflight.py:
     danger: Reads what forbids an upgrade.
     tests:
       - tests/unit/galera/test_upgrade_guards.py

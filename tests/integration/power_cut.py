@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.lab import images as trees
 from nornir_stack.settings import Size
+from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup import my_cnf as mycnf
-from nornir_stack.tasks.galera.vendors import PRODUCTS
 from tests.integration.usermode import KERNEL, on_one_processor, tree_of
 from tests.vm import image
 

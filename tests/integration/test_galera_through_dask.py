@@ -14,9 +14,9 @@ import pytest
 from nornir_stack import Chain, Result, Stage, Status, role, survey
 from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks.galera.checks import is_complete
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
+from nornir_stack.tasks.galera.steps.checks import is_complete
 from tests.dask_cluster import DaskCluster
 from tests.integration.cluster_lab import CONFIG, DB, measured
 from tests.integration.life import Life, well

@@ -21,9 +21,9 @@ from nornir_stack.secret import Secret
 from nornir_stack.selection import hosts, role
 from nornir_stack.settings import settings_of
 from nornir_stack.tasks import loadbalancer, web
-from nornir_stack.tasks.galera.checks import health_stage
 from nornir_stack.tasks.galera.health_endpoint import check_health, drain
 from nornir_stack.tasks.galera.listener_probe import ListenerProbe, probe_listener
+from nornir_stack.tasks.galera.steps.checks import health_stage
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_config
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import (

@@ -67,5 +67,5 @@ def test_a_chain_function_loses_its_refusals_steps_and_checks() -> None:
 def test_a_mistyped_path_gives_no_score(capsys: pytest.CaptureFixture[str]) -> None:
     """It is an error even next to a correct path."""
     with pytest.raises(SystemExit):
-        main([f"{ROOT}/./tasks/galera/rolling.py", f"{ROOT}/tasks/galera/roll"])
+        main([f"{ROOT}/./tasks/galera/steps/rolling.py", f"{ROOT}/tasks/galera/steps/roll"])
     assert capsys.readouterr().err.endswith(f"no dangerous module in {ROOT}/tasks/galera/roll.\n")

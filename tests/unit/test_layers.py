@@ -97,7 +97,7 @@ PUBLIC = (
 # Methods that people expect on these classes: Chain.run, also in a notebook, and Report._repr_html_.
 LATE = {("chain", "execution"), ("chain", "reports"), ("results", "reports")}
 # The rounds in which Galera starts its members use `Plan`, which is not public.
-INTERNAL_PLAN = ("nornir_stack.tasks.galera.stages", "nornir_stack.chain")
+INTERNAL_PLAN = ("nornir_stack.tasks.galera.steps.stages", "nornir_stack.chain")
 # Today's exceptions, "importing module -> imported module". The list only shrinks.
 EXCEPTIONS: frozenset[str] = frozenset()
 

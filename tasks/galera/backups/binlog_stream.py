@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupSt
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password
 from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.member.observe import find_datadir
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transfer import new_tls_identity

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from nornir_stack import Node, RefusedError, Secret, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import BackupStore, cluster_folder, parse_manifest
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
 

@@ -11,8 +11,8 @@ from dataclasses import asdict, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, Literal
 
 from nornir_stack import Survey, UsageError, read_script, settings_of, sh
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import parse_lists
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Secret, read_script, settings_of, sh
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.galera.vendors import DB
 
 if TYPE_CHECKING:
     from nornir.core.inventory import Inventory

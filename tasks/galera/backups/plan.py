@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups.catalog import FULL, INCREMENTAL, Backup, BackupStore, format_size, restore_chain
+from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_components
 from nornir_stack.tasks.galera.planning.health import agreement_problems, describe_state
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
-from nornir_stack.tasks.galera.restart_preflight import RollingTarget
-from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
+from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:

@@ -24,8 +24,8 @@ from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.backups.verify import SAME_RELEASE, UNPACK_DATA
 from nornir_stack.tasks.galera.member.datadir import SAVED_STATES
 from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings, read_member
+from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.galera.planning.health import describe_state
-from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, socat_send, start_receiver, wait_received
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS, TLS_FILE, run_transient_unit
 

@@ -8,9 +8,9 @@ from nornir_stack import Node, RefusedError, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_folder, format_size
 from nornir_stack.tasks.galera.backups.observe import server_start_id
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
+from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS, DB, get_product, product_on
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.repository import install_without_server_upgrade
-from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS, DB, get_product, product_on
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages

@@ -17,7 +17,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
     read_store,
 )
 from nornir_stack.tasks.galera.backups.encryption import ENCRYPT, with_password
-from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
+from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, wait_received
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
 

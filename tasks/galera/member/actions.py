@@ -22,8 +22,8 @@ from nornir_stack.tasks.galera.member.service import (
     wait_for_transition,
 )
 from nornir_stack.tasks.galera.member.time_limits import REMERGE_SECONDS
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import describe_state
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.tasks.loadbalancer.settings import check_ports
 from nornir_stack.text import join_words
 

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, settings_of, sh
 from nornir_stack.tasks.galera.member import probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
+from nornir_stack.tasks.galera.member.vendors import Product, member_addresses, product_on
 from nornir_stack.tasks.galera.planning.member import ZERO_UUID, with_recovered_position
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.galera.vendors import Product, member_addresses, product_on
 from nornir_stack.tasks.system.facts import facts
 
 if TYPE_CHECKING:

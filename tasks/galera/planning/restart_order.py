@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
     from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.restart_preflight import MemberMaintenance, RollingTarget
+    from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
     from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState
 
 _SHOWN_PACKAGES = 4

@@ -27,7 +27,7 @@ from nornir_stack.tasks.galera.planning.restart_order import (
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from nornir_stack.tasks.galera.restart_preflight import RollingTarget
+    from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 
 
 NO_RELEASE = "The inventory names no release. Set `galera: release: {version: '11.8'}`. galera.upgrade supports only MariaDB."

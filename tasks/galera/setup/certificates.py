@@ -11,10 +11,10 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from nornir_stack import MySqlClient, Node, Run, Secret, Stage, bind, chain, hosts, settings_of
-from nornir_stack.tasks.galera.checks import members_except
 from nornir_stack.tasks.galera.member.observe import read_member
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.steps.checks import members_except
 from nornir_stack.tasks.system.authority import (
     is_valid,
     new_authority,

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 from nornir_stack import Node, RefusedError, settings_of, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.member.probe import parse_options
+from nornir_stack.tasks.galera.member.vendors import member_addresses
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
-from nornir_stack.tasks.galera.refused_options import option_warnings
 from nornir_stack.tasks.galera.settings import OLDEST_RELEASE, PERCONA_RELEASE, TESTED_RELEASES, Galera
 from nornir_stack.tasks.galera.setup import my_cnf
 from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, has_file, with_library_tls
 from nornir_stack.tasks.galera.setup.cluster_address import sst_donors
+from nornir_stack.tasks.galera.setup.refused_options import option_warnings
 from nornir_stack.tasks.galera.setup.repository import configure_repository, install_without_server_upgrade
-from nornir_stack.tasks.galera.vendors import member_addresses
 from nornir_stack.tasks.system.automatic_updates import exclude_from_updates
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.firewall import firewall

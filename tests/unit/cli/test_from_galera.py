@@ -6,7 +6,7 @@ from ipaddress import IPv4Interface
 
 from nornir_stack.importers.galera import with_names
 from nornir_stack.inventory.writer import InventoryData
-from nornir_stack.tasks.galera.discover import ClusterServer
+from nornir_stack.tasks.galera.setup.discover import ClusterServer
 
 
 def test_servers_have_their_names_and_roles() -> None:

@@ -21,10 +21,10 @@ from nornir_stack.execution import executor
 from nornir_stack.remote_files import files
 from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
+from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.setup import install, repository
 from nornir_stack.tasks.galera.setup.certificates import AUTHORITY
-from nornir_stack.tasks.galera.vendors import PRODUCTS
 from nornir_stack.tasks.system.authority import new_authority, sign_certificate
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 from tests.unit.fleets import fleet

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from nornir_stack import Command
-    from nornir_stack.tasks.galera.vendors import Product
+    from nornir_stack.tasks.galera.member.vendors import Product
     from tests.unit.galera.model_cluster import Cluster
     from tests.unit.scripted import Rows, ScriptedHost
 

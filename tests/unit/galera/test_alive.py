@@ -12,7 +12,6 @@ import pytest
 from nornir_stack.errors import RefusedError
 from nornir_stack.execution.threads import survey
 from nornir_stack.results import Result, Survey
-from nornir_stack.tasks.galera import alive_check
 from nornir_stack.tasks.galera.deploy import require_possible_start
 from nornir_stack.tasks.galera.member.probe import SCRIPT, build_member, parse_probe
 from nornir_stack.tasks.galera.planning.alive import alive_problems, later_writes_problems, listed_servers, served_problems
@@ -20,6 +19,7 @@ from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.health import primary_exists_problems
 from nornir_stack.tasks.galera.planning.plan import Blocked
+from nornir_stack.tasks.galera.steps import alive_check
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from tests.unit.fleets import fleet

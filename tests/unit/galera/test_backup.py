@@ -49,8 +49,8 @@ from nornir_stack.tasks.galera.list_backups import (
     parse_age,
     place_problems,
 )
-from nornir_stack.tasks.galera.restart_preflight import MemberMaintenance, RollingTarget
-from nornir_stack.tasks.galera.vendors import PRODUCTS
+from nornir_stack.tasks.galera.member.vendors import PRODUCTS
+from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from nornir_stack.tasks.system.transfer import COMMON_NAME, new_tls_identity, socat_receive, socat_send
 from tests.unit.fleets import fleet

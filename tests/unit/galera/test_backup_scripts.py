@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.galera.backups import binlog_stream, bucket, encryption, restore_observe, restore_run, run, verify
+from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.galera.restore_database import _COPY
-from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS
 from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:

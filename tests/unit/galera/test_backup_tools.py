@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.backups.observe import READ_SIZES, parse_sizes
 from nornir_stack.tasks.galera.backups.plan import BackupInputs, BackupPlan, choose_source
 from nornir_stack.tasks.galera.backups.run import END_BACKUP, TAKE_BACKUP
 from nornir_stack.tasks.galera.backups.verify import DESCRIBE_BACKUP, UNPACK_DATA, VERIFY_BACKUP, build_manifest
-from nornir_stack.tasks.galera.vendors import BACKUP_TOOLS, PRODUCTS
+from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS, PRODUCTS
 from tests import ROOT
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import FULL, MIB, NOW, seen

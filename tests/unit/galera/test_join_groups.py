@@ -10,7 +10,7 @@ import pytest
 from nornir_stack.tasks.galera.member.observe import with_all_addresses
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.plan import StartPlan
-from nornir_stack.tasks.galera.stages import build_stages
+from nornir_stack.tasks.galera.steps.stages import build_stages
 from tests.unit.galera.shorthand import cluster
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from nornir_stack.tasks.galera import restart_preflight
 from nornir_stack.tasks.galera.member import actions, datadir, probe, service
 from nornir_stack.tasks.galera.setup import package_upgrade
+from nornir_stack.tasks.galera.steps import restart_preflight
 from tests.unit.script_shell import Shell
 from tests.unit.shells import until
 

@@ -17,10 +17,10 @@ from nornir_stack.errors import InventoryError, RefusedError, UsageError
 from nornir_stack.settings import Size, settings_of
 from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.member.probe import parse_options
+from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.galera.settings import Galera, Tls
 from nornir_stack.tasks.galera.setup import my_cnf as mycnf
 from nornir_stack.tasks.galera.setup.install import check_release, config_warnings
-from nornir_stack.tasks.galera.vendors import PRODUCTS
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -11,14 +11,14 @@ import pytest
 from nornir_stack.chain import BoundTask, Chain, Check, Plan, Stage
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.checks import check_replication, replication_problems
 from nornir_stack.tasks.galera.member.disk_space import DiskSpace, archive_blockers
 from nornir_stack.tasks.galera.planning.health import primary_exists_problems, promotion_problems
 from nornir_stack.tasks.galera.planning.member import BootstrapLeftover
 from nornir_stack.tasks.galera.planning.plan import Blocked
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.recover import plan_recover, recover
-from nornir_stack.tasks.galera.stages import PlanContext, build_chain
+from nornir_stack.tasks.galera.steps.checks import check_replication, replication_problems
+from nornir_stack.tasks.galera.steps.stages import PlanContext, build_chain
 from tests.unit.galera.shorthand import cluster
 from tests.unit.scripted import reasons
 

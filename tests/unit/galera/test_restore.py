@@ -36,7 +36,6 @@ from nornir_stack.tasks.galera.backups.restore_plan import (
     parse_marker,
 )
 from nornir_stack.tasks.galera.backups.restore_run import SEND_FILES
-from nornir_stack.tasks.galera.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.galera.restore import fetch_stages, replace_chain, running_problems
 from nornir_stack.tasks.galera.restore_database import find_complete_copy, restore_database
 from nornir_stack.tasks.galera.restore_drill import (
@@ -45,6 +44,7 @@ from nornir_stack.tasks.galera.restore_drill import (
     record_warnings,
     table_problems,
 )
+from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import cluster, uuid
 from tests.unit.galera.test_backup import DAY, FULL, MIB, NOW, ONE, WELL, shelf

@@ -19,10 +19,10 @@ from nornir_stack.tasks.galera.planning.restart_order import (
     rotation_problems,
     stop_blockers,
 )
-from nornir_stack.tasks.galera.restart_preflight import _PROBE, MemberMaintenance, RollingTarget, parse_maintenance
-from nornir_stack.tasks.galera.rolling import member_chain
 from nornir_stack.tasks.galera.rolling_restart import release_problems, rolling_restart, upgrade_member
 from nornir_stack.tasks.galera.setup.package_upgrade import parse_check_update
+from nornir_stack.tasks.galera.steps.restart_preflight import _PROBE, MemberMaintenance, RollingTarget, parse_maintenance
+from nornir_stack.tasks.galera.steps.rolling import member_chain
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import cluster

@@ -33,12 +33,12 @@ from nornir_stack.tasks.galera.member.metrics import (
     metric_problems,
     seconds_in_transition,
 )
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.galera.schema_check import Schema, schema_problems
 from nornir_stack.tasks.galera.status import METRICS_FILE, describe_health, format_prometheus, require_health, status
-from nornir_stack.tasks.galera.vendors import DB
 from nornir_stack.text import parse_pairs
 from tests.unit.fleets import fleet
 from tests.unit.galera.model_cluster import steps

@@ -29,9 +29,9 @@ from nornir_stack.tasks.galera.planning.upgrade_order import (
     down_until_upgrade,
     plan_upgrade_order,
 )
-from nornir_stack.tasks.galera.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.galera.setup.package_upgrade import split_removed
-from nornir_stack.tasks.galera.stages import PlanContext, build_chain
+from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
+from nornir_stack.tasks.galera.steps.stages import PlanContext, build_chain
 from nornir_stack.tasks.galera.upgrade import describe_upgrade
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from tests.unit.galera.shorthand import cluster

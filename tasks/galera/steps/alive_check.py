@@ -6,13 +6,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack import Check, Node, Stage, bind, settings_of
-from nornir_stack.tasks.galera.checks import members_except
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import DOWN_SECONDS
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.alive import alive_problems, later_writes_problems, listed_servers, served_problems
 from nornir_stack.tasks.galera.planning.health import primary_exists_problems
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.steps.checks import members_except
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.text import join_words

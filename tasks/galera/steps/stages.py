@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, Check, RefusedError, Run, Stage, bind, hosts, refuse
 from nornir_stack.chain import Plan
-from nornir_stack.tasks.galera.alive_check import lost_member_stages, nothing_is_alive
-from nornir_stack.tasks.galera.checks import has_joined, is_ready, members_except
 from nornir_stack.tasks.galera.member import actions, datadir
 from nornir_stack.tasks.galera.member.disk_space import (
     archive_blockers,
@@ -21,6 +19,7 @@ from nornir_stack.tasks.galera.member.disk_space import (
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.position import recover_position, rollback_prepared_xa
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS, EXPEL_SECONDS, SETTLE_SECONDS
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
@@ -43,7 +42,8 @@ from nornir_stack.tasks.galera.planning.plan import (
     Stop,
     Wait,
 )
-from nornir_stack.tasks.galera.vendors import DB
+from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages, nothing_is_alive
+from nornir_stack.tasks.galera.steps.checks import has_joined, is_ready, members_except
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from nornir_stack import Check, RefusedError, Run, Stage, chain, hosts
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
+from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import (
     completion_problems,
     interruption_problems,
@@ -16,7 +17,6 @@ from nornir_stack.tasks.galera.planning.health import (
     readiness_problems,
 )
 from nornir_stack.tasks.galera.setup.accounts import check_replication_probe, write_replication_probe
-from nornir_stack.tasks.galera.vendors import DB
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
