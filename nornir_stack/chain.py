@@ -287,7 +287,7 @@ class Chain:
             command: The command line that runs this again. The report of a failed run shows it.
 
         Returns:
-            The report, also if hosts failed.
+            The report, even if hosts failed.
 
         Raises:
             UsageError: The chain or a selection does not fit the inventory. Nothing was changed.

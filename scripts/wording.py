@@ -17,7 +17,7 @@ ROOT = PROGRAM.parents[1]
 # Words that readers of other languages stumble over, or that mean something else in this field.
 AVOID = re.compile(
     r"\b(nobody|whoever|anew|lest|told|seen to|of its own|by now|to be had|for want of|no more|way in|strangers?|is no \w+"
-    r"|said|beside|at once|books|cards?"
+    r"|said|beside|at once|books|cards?|also if|also after"
     r"|stands (?:at|on|in|for|under|over|there|here)|boot is due)\b",
     re.IGNORECASE,
 )

@@ -83,7 +83,7 @@ def _roles(args: Namespace) -> list[str]:
 
 
 def _inventory(args: Namespace) -> Inventory:
-    """Load the inventory, also if it has errors."""
+    """Load the inventory, even if it has errors."""
     from nornir_stack.inventory import load  # noqa: PLC0415
 
     return load(args.inventory).inventory

@@ -38,7 +38,7 @@ def to_yaml(report: Report) -> str:
 def to_junit(report: Report) -> str:
     """Format a report as JUnit's XML: a suite for each stage, and a test for each host.
 
-    A test fails if the host failed, and in a dry run also if changes are pending.
+    A test fails if the host failed, or if a dry run has pending changes.
     """
     root = ET.Element("testsuites", name=report.chain, time=f"{report.duration:.3f}")
     for stage in report.stages:

@@ -201,7 +201,7 @@ def _history(site: Site, job: str) -> str:
 def _run(site: Site, args: Namespace) -> int:
     """Run all steps of a job, and report what is new in one message.
 
-    The exit code is 0 if the message was delivered, also if there are problems. Otherwise systemd would have a failed unit, which
+    The exit code is 0 if the message was delivered, even if there are problems. Otherwise systemd would have a failed unit, which
     is another problem for `maintenance.check_health` and stops `maintenance.patch`.
     """
     history = _history(site, args.job)

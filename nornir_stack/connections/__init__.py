@@ -235,7 +235,7 @@ def _shell_name(host: Host) -> str:
 
 
 def _open_connection(host: Host, name: str) -> Any:
-    """Return the connection if one was opened, also if it was lost since."""
+    """Return the connection if one was opened, even if it was lost since."""
     with watched():  # the callers pass the gate, or send nothing
         plugin = host.connections.get(name)
     return None if plugin is None else plugin.connection

@@ -71,7 +71,7 @@ class SshPlugin(Plugin[ShellConnection]):
             sudo: Become root by sudo. By default, if the login is not root.
             sudo_password: The password for sudo.
             connect_timeout: The time limit in seconds for the login (default: 10) and for each new channel (default: 30).
-            open_shell: Returns the shell of the jump host, or None. ProxyJump and ProxyCommand in ssh_config win, also if they are `none`.
+            open_shell: Returns the shell of the jump host, or None. ProxyJump and ProxyCommand in ssh_config win, even if they are `none`.
         """
         if not login.hostname:
             raise UsageError("The connection 'ssh' needs a hostname.")
@@ -243,7 +243,7 @@ class SshTransport:
         ours, theirs = socket.socketpair()
         try:
             near = await asyncio.open_connection(sock=theirs)
-        except BaseException:  # also if it is cancelled
+        except BaseException:  # even if it is cancelled
             for end in (ours, theirs, far[1]):
                 end.close()
             raise

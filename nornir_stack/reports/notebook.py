@@ -31,7 +31,7 @@ def is_shown(run: str) -> bool:
 
 
 def run_in_notebook(execute: Callable[[Listener], Report]) -> Report:
-    """Run a chain and show it in the current cell, also if it is interrupted.
+    """Run a chain and show it in the current cell, even if it is interrupted.
 
     Args:
         execute: Runs the chain with a listener.

@@ -49,7 +49,7 @@ _MIN_PAUSE, _MAX_PAUSE = 0.2, 5.0
 
 @dataclass(frozen=True)
 class WriteFile:
-    """A step that writes a file. The rollback restores the file, also if `Rollback.files` does not name it."""
+    """A step that writes a file. The rollback restores the file, even if `Rollback.files` does not name it."""
 
     path: str
     content: str | bytes | Secret

@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2086,SC2154  # the lists have paths without spaces; common.sh sets them
 # Confirm a network change: stop its timer and delete its state. A second call completes an interrupted one.
 # Exit code 77: too late, the rollback has begun.
-# A verdict on the disk is final, also after a power failure. So the changed files are written to the disk before it.
+# A verdict on the disk is final, even after a power failure. So the changed files are written to the disk before it.
 exec 7>>"$START_LOCK"
 flock 7
 [ "$(readlink "$STATE/verdict")" != rolled-back ] || exit 77

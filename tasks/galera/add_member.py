@@ -81,7 +81,7 @@ def _check_cluster(run: Run, name: str) -> None:
 
 
 def _join(run: Run, name: str) -> None:
-    """Prepare a member and let it join. Its address may be new to the others, also after a replacement."""
+    """Prepare a member and let it join. Its address may be new to the others, even after a replacement."""
     member = hosts(name)
     run.stage("prepare", [hosts_file, install_packages, open_galera_ports], member)
     run.include(certificates())

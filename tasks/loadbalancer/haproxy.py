@@ -97,7 +97,7 @@ def install_on_new_host(task: Task) -> Result[None]:
 
 
 def create_socket_folder(node: Node, mine: LoadBalancer) -> None:
-    """Create the folder of the statistics socket, also after each reboot. Red Hat's package does not include it."""
+    """Create the folder of the statistics socket, even after each reboot. Red Hat's package does not include it."""
     folder = mine.stats_socket.rpartition("/")[0]
     if not folder.startswith("/run/"):
         return

@@ -23,7 +23,7 @@ _PROBE = read_script("virtual_ip.sh")
 
 
 def virtual_address(task: Task) -> Result[str]:
-    """Set up the virtual IP on this load balancer, also after a reboot.
+    """Set up the virtual IP on this load balancer, even after a reboot.
 
     A systemd unit adds the address to the loopback interface. So the host's own network stays unchanged, and the kernel answers
     ARP requests for the address on all interfaces.

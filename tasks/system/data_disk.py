@@ -44,7 +44,7 @@ def data_disk(
     partition: bool = True,
     confirm: str = "",
 ) -> Result[str]:
-    """Format a disk and mount it by UUID, also after a reboot. Return the UUID.
+    """Format a disk and mount it by UUID, even after a reboot. Return the UUID.
 
     A disk that already has this file system is adopted, and an interrupted run continues. A disk in use is never formatted.
 

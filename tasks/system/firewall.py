@@ -44,7 +44,7 @@ class PortStatus:
 
 
 def firewall(task: Task, *, purpose: str, ports: Sequence[str], sources: Sequence[str]) -> Result[PortStatus] | Result[None]:
-    """Open ports for sources, also after a reboot.
+    """Open ports for sources, even after a reboot.
 
     All other rules stay. A host without a firewall is skipped. Raises RefusedError if a reboot would remove the rules.
 

@@ -42,7 +42,7 @@ class SwapState:
 
 
 def swap_file(task: Task, *, size: Size | str, path: str = "/swapfile") -> Result[str]:
-    """Create an active swap file, also after a reboot.
+    """Create an active swap file, even after a reboot.
 
     A file of another size is replaced when the new one is complete. Raises RefusedError if the file system cannot hold a swap
     file, if disk or memory is too small, or if `path` is something else.

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Print the value of each kernel setting (paths below /proc/sys). Then print `file PATH:` and the lines of each file that is read at
-# boot, sysctl.d(5). A file hides those of the same name in later directories, also if it is empty or a link to /dev/null. ufw loads
+# boot, sysctl.d(5). A file hides those of the same name in later directories, even if it is empty or a link to /dev/null. ufw loads
 # its own file later.
 for path; do
     if [ -e "/proc/sys/$path" ]; then printf 'value %s %s\n' "$path" "$(tr '\t\n' '  ' <"/proc/sys/$path")"; fi

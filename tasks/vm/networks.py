@@ -38,7 +38,7 @@ _ATTACH_PORTS = read_script("attach_ports.sh")
 class NetworkStatus:
     """A network in libvirt: its definition, and its running XML or ''.
 
-    `guests` are running VMs with a NIC on it, by name and device, also if the network itself does not run.
+    `guests` are running VMs with a NIC on it, by name and device, even if the network itself does not run.
     """
 
     config: str = ""

@@ -197,7 +197,7 @@ def test_the_second_run_changes_nothing(formed: Cluster) -> None:
 
 
 def test_check_is_content_with_a_formed_cluster(formed: Cluster) -> None:
-    """`nornir-stack check galera.deploy` ends with 0 and no pending change, also after a restart by hand."""
+    """`nornir-stack check galera.deploy` ends with 0 and no pending change, even after a restart by hand."""
     inside(formed.lab, "db2", "systemctl restart mariadb")
     wait_for(lambda: formed.seen()["db2"].get("wsrep_local_state_comment") == "Synced", 60, "db2 Synced")
     ran = formed.cli("check", "galera.deploy")

@@ -30,7 +30,7 @@ systemctl daemon-reload
 def test_two_members_join_together(boot: Callable[..., Lab], tmp_path: Path, suite: str) -> None:
     """Two empty members join together, in a new cluster and while clients write. The writer is not a donor.
 
-    A second run changes nothing, also if the earlier joiner does not list the later one in `wsrep_incoming_addresses`.
+    A second run changes nothing, even if the earlier joiner does not list the later one in `wsrep_incoming_addresses`.
     """
     names = (*DB, "db4", "db5")
     cluster = Served(boot(*names, "lb1", image="db", suite=suite), tmp_path / "inventory", names)

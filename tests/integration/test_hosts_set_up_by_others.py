@@ -231,7 +231,7 @@ PAIRS = [(profile, domain) for profile in PROFILES for domain in profile.domains
 
 @pytest.mark.parametrize(("profile", "domain"), PAIRS, ids=lambda value: getattr(value, "name", value))
 def test_hosts_keep_what_they_had(request: pytest.FixtureRequest, profile: Profile, domain: str) -> None:
-    """The hosts keep all that they had, also after a reboot. A dry run and a second run change nothing."""
+    """The hosts keep all that they had, even after a reboot. A dry run and a second run change nothing."""
     site: Site = request.getfixturevalue("cluster" if profile.is_cluster else "one_host")
     site.prepare(profile)
     before = site.kept(profile)

@@ -240,7 +240,7 @@ def test_partitions_of_a_nodes_disk(boot: Callable[..., Lab]) -> None:
 
 
 def test_more_cards_and_another_debian(boot: Callable[..., Lab]) -> None:
-    """NICs in one segment reach only each other, also after a reboot. Each host can have another Debian release."""
+    """NICs in one segment reach only each other, even after a reboot. Each host can have another Debian release."""
     lab = boot(
         "a",
         "b",

@@ -332,7 +332,7 @@ def test_drained_by_its_own_flag(deployed: Nornir) -> None:
 
 
 def test_drain_keeps_sessions_and_survives_a_reload(deployed: Nornir) -> None:
-    """A drained server keeps its connections and gets no new ones, also after a reload of HAProxy.
+    """A drained server keeps its connections and gets no new ones, even after a reload of HAProxy.
 
     A dry run does not drain it.
     """

@@ -44,7 +44,7 @@ systemctl stop loops broken; systemctl disable idle; systemctl reset-failed; rm 
 
 @pytest.fixture(autouse=True)
 def mended(lab: Lab) -> Iterator[None]:
-    """Remove all problems after each test, also after a failed one."""
+    """Remove all problems after each test, even after a failed one."""
     yield
     inside(lab, f"{MENDED}; rm -rf /var/log/huge.log")
     security_updates.take(lab, "look1")

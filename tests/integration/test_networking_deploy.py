@@ -64,7 +64,7 @@ def lab(boot: Callable[..., Lab]) -> Lab:
 
 @pytest.mark.parametrize("node", ["n1", "n2"])
 def test_links_routes_and_rules(lab: Lab, node: str) -> None:
-    """The declared links, routes and rules exist, also after a reboot. Links that are no longer declared are removed.
+    """The declared links, routes and rules exist, even after a reboot. Links that are no longer declared are removed.
 
     A dry run changes nothing.
     """
@@ -101,7 +101,7 @@ BONDED: dict[str, Any] = {
 
 @pytest.mark.parametrize("node", ["n1", "n2"])
 def test_a_bond_of_open_vswitch(lab: Lab, node: str) -> None:
-    """Two NICs are one port of the bridge in the declared bond mode, also after a reboot."""
+    """Two NICs are one port of the bridge in the declared bond mode, even after a reboot."""
     bring(lab, node, BONDED)
     reboot(lab, node, BONDED)
     assert inside(lab, node, "ovs-vsctl list-ports br-ex; ovs-vsctl get port pair bond_mode").split() == ["pair", "balance-slb"]
@@ -240,7 +240,7 @@ ifup eth3
 
 @pytest.mark.parametrize("node", ["n1", "n2"])
 def test_what_others_configured_stays(lab: Lab, node: str) -> None:
-    """The inventory declares an existing address of a NIC. The NIC keeps its route, hooks and options, also after a reboot."""
+    """The inventory declares an existing address of a NIC. The NIC keeps its route, hooks and options, even after a reboot."""
     inside(lab, node, OF_OTHERS[node])
     declared = {"links": {"eth3": {"addresses": ["10.6.0.2/24"]}}}
     bring(lab, node, declared)

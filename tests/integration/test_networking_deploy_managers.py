@@ -103,7 +103,7 @@ def with_management(lab: Lab, node: str, declared: dict[str, Any]) -> dict[str, 
 
 @BY
 def test_links_routes_and_rules(lab: Lab, node: str) -> None:
-    """The declared links, routes and rules exist, also after a reboot. Links that are no longer declared are removed.
+    """The declared links, routes and rules exist, even after a reboot. Links that are no longer declared are removed.
 
     A dry run changes nothing.
     """
@@ -167,7 +167,7 @@ netplan apply
 
 @BY
 def test_source_routing_of_others_stays(lab: Lab, node: str) -> None:
-    """A declared link keeps the route table of others and the policy rule that selects it, also after a reboot."""
+    """A declared link keeps the route table of others and the policy rule that selects it, even after a reboot."""
 
     def is_routed() -> bool:
         ways = inside(lab, node, "ip rule; ip route show table all")

@@ -112,7 +112,7 @@ def test_a_cloud_with_agents_does_not_change_to_ovn(up: Report, lab: Lab, tmp_pa
 def test_users_reach_the_cloud_by_https(up: Report, nr: Nornir, lab: Lab) -> None:
     """All public endpoints have HTTPS, and links in answers lead there. Plain requests for the dashboard are redirected.
 
-    The other endpoints stay in the internal network. An image arrives complete, also if the client does not know its size before.
+    The other endpoints stay in the internal network. An image arrives complete, even if the client does not know its size before.
     """
     for (name, interface), (_, url) in endpoints(nr).items():
         assert url.startswith("https://") == (interface == "public"), name

@@ -41,7 +41,7 @@ def test_https_comes_and_goes(boot: Callable[..., Lab], tmp_path: Path) -> None:
     """With the setting `https`, the public endpoints of a running cloud move to HTTPS. Without it they return.
 
     Each second run changes nothing. The chain refuses before it moves an endpoint if this machine does not trust the certificate, or
-    logs in by the HTTPS that ends. Clients trust the CA also after its files were lost.
+    logs in by the HTTPS that ends. Clients trust the CA even after its files were lost.
     """
     lab = boot("c1", image="cloud")
     at, files = address(lab, "c1"), AUTHORITY.rpartition("/")[0]

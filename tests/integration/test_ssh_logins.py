@@ -78,7 +78,7 @@ def test_sudo(lab: Lab, user: str, extras: dict[str, Any]) -> None:
 
 @pytest.mark.parametrize("forwarding", ["no", "yes"])
 def test_sockets_of_a_host_are_opened_as_root(lab: Lab, forwarding: str) -> None:
-    """Any login can open the sockets of databases and HAProxy, also if sshd forbids forwarding.
+    """Any login can open the sockets of databases and HAProxy, even if sshd forbids forwarding.
 
     A failed connection has its reason.
     """

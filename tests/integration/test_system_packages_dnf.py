@@ -160,7 +160,7 @@ def test_a_dry_run_on_lists_that_are_there_says_what_would_come(bare: Nornir) ->
 
 
 def test_a_given_version(bare: Nornir) -> None:
-    """A name with a version installs exactly this version, also if a newer one is installed."""
+    """A name with a version installs exactly this version, even if a newer one is installed."""
     nr = bare
     first = converges(nr, packages, present=["stack-sleeper-1.0"])
     assert first.value(packages, "node1") == {"stack-sleeper-1.0": "1.0-1.el9"}
@@ -270,7 +270,7 @@ def test_the_life_of_a_service(bare: Nornir) -> None:
 
 
 def test_a_package_that_enables_its_service_itself(bare: Nornir) -> None:
-    """With `no_start`, a service that its package enables is disabled after the installation, also if it is a dependency.
+    """With `no_start`, a service that its package enables is disabled after the installation, even if it is a dependency.
 
     Without `no_start` it stays enabled.
     """

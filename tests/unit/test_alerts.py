@@ -128,7 +128,7 @@ def report(status: Status, *, dry_run: bool = False, **task: object) -> Report:
     ],
 )
 def test_lines_of_a_report(seen: Report, lines: tuple[str, ...]) -> None:
-    """A successful run has no lines, also if it changed something. A dry run with pending changes has them."""
+    """A successful run has no lines, even if it changed something. A dry run with pending changes has them."""
     assert report_lines(seen) == lines
 
 

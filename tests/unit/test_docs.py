@@ -176,7 +176,7 @@ def test_yaml_snippets_match_the_schema(tmp_path: Path) -> None:
         "DefaultSettings",
     ):  # a misspelled setting must not pass as the user's own key
         schema["$defs"][name]["additionalProperties"] = False
-    hosts, defaults = (Draft202012Validator({**schema, "$ref": f"#/$defs/{name}"}) for name in ("hosts", "defaults"))
+    hosts, groups, defaults = (Draft202012Validator({**schema, "$ref": f"#/$defs/{name}"}) for name in ("hosts", "groups", "defaults"))
     wrong = []
     for page in PAGES:
         for block in re.findall(r"^```yaml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL):
@@ -185,7 +185,8 @@ def test_yaml_snippets_match_the_schema(tmp_path: Path) -> None:
             wrong += [f"{page.name}: {problem.text}" for problem in source.problems]
             for key, value in plain(source.data).items():
                 host = {"host": {"data": value if key == "data" else {key: value}}}
-                if not (hosts.is_valid({key: value}) or hosts.is_valid(host) or defaults.is_valid({key: value})):
+                is_entry = any(kind.is_valid({key: value}) for kind in (hosts, groups, defaults))
+                if not (is_entry or hosts.is_valid(host)):
                     wrong.append(f"{page.name}: {key}")
     assert wrong == []
 

@@ -68,4 +68,4 @@ def test_a_mistyped_path_gives_no_score(capsys: pytest.CaptureFixture[str]) -> N
     """It is an error even next to a correct path."""
     with pytest.raises(SystemExit):
         main([f"{ROOT}/./tasks/galera/steps/rolling.py", f"{ROOT}/tasks/galera/steps/roll"])
-    assert capsys.readouterr().err.endswith(f"no dangerous module in {ROOT}/tasks/galera/roll.\n")
+    assert capsys.readouterr().err.endswith(f"no dangerous module in {ROOT}/tasks/galera/steps/roll.\n")

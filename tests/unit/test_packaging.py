@@ -58,7 +58,7 @@ def test_releases_with_known_holes_are_not_allowed(name: str, vulnerable: str) -
 
 
 def test_every_entry_point_names_something_that_exists() -> None:
-    """Each entry point in setup.cfg can be imported, also after a task was renamed."""
+    """Each entry point in setup.cfg can be imported, even after a task was renamed."""
     points = setup_cfg()["options.entry_points"]
     for group in points:
         for line in points.get(group, "").strip().splitlines():

@@ -95,7 +95,7 @@ def test_the_secret_that_stood_there_before_is_hidden_too(old: str, new: str, go
 
 
 def test_only_the_place_of_a_secret_is_hidden() -> None:
-    """Other removed lines are shown, also if their first word only begins like that of the secret."""
+    """Other removed lines are shown, even if their first word only begins like that of the secret."""
     secret = Secret(literal="s3cret of today").reveal()
     shown = redacted_diff("/x", "auth_pass OLD\nauth_pass_type x\ndebug 1\n", f"auth_pass {secret}\n")
     assert "-auth_pass_type x\n-debug 1\n" in shown

@@ -171,7 +171,7 @@ def test_reveal_of_anything() -> None:
 
 @pytest.mark.parametrize("stream", ["out", "err"])
 def test_a_command_that_prints_a_secret(stream: str) -> None:
-    """The error is redacted in str(), repr() and args, also if the output is truncated within the secret."""
+    """The error is redacted in str(), repr() and args, even if the output is truncated within the secret."""
     Secret(literal=VALUE).reveal()
     said = {"out": b"", "err": b"", stream: f"{VALUE} is wrong{'.' * (2000 - len(VALUE))}".encode()}
     output = Output(command("mysql", VALUE), 1, duration=0.0, **said)

@@ -53,7 +53,7 @@ class VmSpec:
 
     @contextmanager
     def boot(self) -> Iterator[RunningVm]:
-        """Boot the VM and wait for ssh. Kill QEMU at the end, also if this process is killed."""
+        """Boot the VM and wait for ssh. Kill QEMU at the end, even if this process is killed."""
         port = free_port()
         known = self.console.with_name("known_hosts")
         known.write_text(f"[127.0.0.1]:{port} {' '.join(self.host_key.split()[:2])}\n")

@@ -16,6 +16,7 @@ db:
       #datadir: /srv/mysql/data # a folder on that mount
       #buffer_pool_size: auto # computed from the host's memory, or a size such as 24G
       #log_file_size: 2G
+      #join_timeout: 1800 # seconds that a joining member may go without progress
       #gcache_size: 4G # how much a member can miss and still catch up by IST
       #applier_threads: auto # computed from the host's CPUs, or a number
       #max_connections: 1000

@@ -163,7 +163,7 @@ class DaskRunner(Placement):
 
 
 def _site_of(host: Host) -> str:
-    """Return the site of a host, or ''. `connection: local` always means this machine, also if the defaults have a site."""
+    """Return the site of a host, or ''. `connection: local` always means this machine, even if the defaults have a site."""
     return "" if host.get("connection") == "local" else str(host.get("site") or "")
 
 

@@ -252,7 +252,7 @@ def _start_stream(node: Node, what: tuple[str, str, str], store: str, *, access:
 
 
 def _start_service(node: Node, unit: str, script: str, values: Sequence[str], *, description: str, secrets: Secret) -> None:
-    """Run a script as a service, also after a reboot. `values` are its arguments, and `secrets` its standard input."""
+    """Run a script as a service, even after a reboot. `values` are its arguments, and `secrets` its standard input."""
     node.make_directory(_secrets(unit).rpartition("/")[0])
     node.write_file(_secrets(unit), secrets, mode="0600")
     node.write_file(_script(unit), f"#!/bin/sh\n{_NOTE}\nset -- {' '.join(map(shlex.quote, values))}\n{script}", mode="0700")

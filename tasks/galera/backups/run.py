@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 UNIT = "nornir-stack-backup"
 TAKE_BACKUP = read_script("record_tables.sh", "take_backup.sh")
-# Runs after the backup, also if the unit was killed.
+# Runs after the backup, even if the unit was killed.
 END_BACKUP = r"""
 rm -rf -- "$1/tmp" "$1/links"
 desync=$("$client" --user=root -N -B -e 'SELECT @@wsrep_desync')

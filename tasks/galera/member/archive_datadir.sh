@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # Stop UNIT..., then rename the data directory and create an empty one in its place. Arguments: DATADIR UNIT...
 # The state file is renamed before the stop, for the reason that stop_and_discard.sh gives. It gets its name back in the archive.
-data=$(readlink -m -- "$1") # the archive stays on the disk of the data, also if DATADIR is a link
+data=$(readlink -m -- "$1") # the archive stays on the disk of the data, even if DATADIR is a link
 archive=$data.given-up-$(date -u +%Y%m%dT%H%M%SZ)
 shift
 if [ $# -gt 0 ]; then

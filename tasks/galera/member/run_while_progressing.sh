@@ -3,7 +3,7 @@
 # Arguments: STUCK INTERVAL DATADIR FINGERPRINT DRAIN_FLAG NOTICE HEALTH_SCRIPT COMMAND...
 # FINGERPRINT is a script that prints a checksum of the directory. With DRAIN_FLAG, create this file first and wait NOTICE seconds,
 # so that load balancers send clients elsewhere. Skip that if the member is drained already, or has no HEALTH_SCRIPT that a load
-# balancer could ask. Remove the file at the end, also after an interruption.
+# balancer could ask. Remove the file at the end, even after an interruption.
 stuck=$1 interval=$2 data=$3 fingerprint=$4 flag=$5 notice=$6 health=$7
 shift 7
 job="" drained=""

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
 
 def plan_deploy(seen: Survey[Member], *, lost: Sequence[str] = ()) -> Decision:
-    """Plan how the declared members become one complete cluster, also after an interrupted attempt.
+    """Plan how the declared members become one complete cluster, even after an interrupted attempt.
 
     The plan never bootstraps a member while another is Primary or does not answer, or where data would be lost.
     """

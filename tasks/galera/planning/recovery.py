@@ -191,5 +191,5 @@ def _plan_kept_without_uuid(seen: Survey[Member], hosts: Sequence[str], keep: st
 
 
 def _data_position(member: Member) -> Position:
-    """Return how far the data go, also if Galera marked them unsafe."""
+    """Return how far the data go, even if Galera marked them unsafe."""
     return member.recovered_position if member.state_unsafe and member.recovered_position else member.position

@@ -47,7 +47,7 @@ def drain_stage(name: str, safe: Check[RollingTarget]) -> Stage:
 
 
 def return_to_service(name: str) -> Stage:
-    """Undrain a member, also after a failure. A member that is not healthy stays drained."""
+    """Undrain a member, even after a failure. A member that is not healthy stays drained."""
     healthy = Check(member_status, partial(return_problems, name=name), DB)
     trusted = Check(backend_status, partial(rotation_problems, name=name), LOADBALANCER, timeout=RETURN_SECONDS)
     undrain = bind(set_drained, member=name, drained=False)

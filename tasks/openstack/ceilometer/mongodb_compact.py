@@ -27,7 +27,7 @@ def compact_mongodb(*, node: str, drop: bool = False) -> Chain:
     """Free the unused disk space of Ceilometer's MongoDB, by a dump and a restore.
 
     A database with little unused space since the last run stays as it is. Ceilometer is stopped on all controllers meanwhile, and
-    started again, also after a failure. Only if the database is dropped and not restored, Ceilometer stays stopped until the next run
+    started again, even after a failure. Only if the database is dropped and not restored, Ceilometer stays stopped until the next run
     has restored the database. Otherwise the restore would delete new samples.
 
     Args:

@@ -239,7 +239,7 @@ def pools_of(xml: str) -> set[str]:
 
 
 def _volume_path(link: virConnect, pool_name: str, volume: str) -> str:
-    """Return the path of a volume, also if its pool does not run. Return '' if libvirt does not have the pool."""
+    """Return the path of a volume, even if its pool does not run. Return '' if libvirt does not have the pool."""
     import libvirt  # noqa: PLC0415  an extra
 
     pool = next((each for each in link.listAllStoragePools() if each.name() == pool_name), None)

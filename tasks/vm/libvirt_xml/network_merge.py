@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 # These elements of `network` come from the inventory. Their other attributes and elements stay.
 _DECLARED = frozenset({"name", "forward", "bridge", "ip"})
-# These stay also if another program now creates the bridge. All others are only valid for one kind of network.
+# These stay even if another program now creates the bridge. All others are only valid for one kind of network.
 _FOR_ALL = frozenset({"uuid", "title", "description", "metadata"})
 
 

@@ -45,7 +45,7 @@ def test_the_inventory_has_no_problems(folder: Path) -> None:
 
 
 def test_the_script_runs(folder: Path) -> None:
-    """It prints a line for each host, also if it is started in another folder."""
+    """It prints a line for each host, even if it is started in another folder."""
     done = subprocess.run([folder / "status.py"], cwd="/", capture_output=True, text=True, check=True, timeout=60)
     assert [line.partition(":")[0] for line in done.stdout.splitlines()] == ["db1", "db2", "db3", "lb1"]
     assert "no answer" not in done.stdout

@@ -117,7 +117,7 @@ def test_show_works(db: MySqlConnection) -> None:
 
 
 def test_only_change_can_change(db: MySqlConnection) -> None:
-    """A read can change neither rows nor tables, also after a change. A change is committed."""
+    """A read can change neither rows nor tables, even after a change. A change is committed."""
     db.change("CREATE OR REPLACE DATABASE trial")
     db.change("CREATE TABLE trial.t (n INT) ENGINE=InnoDB")
     assert db.change("INSERT INTO trial.t VALUES (%s), (%s)", (1, 2)) == 2

@@ -448,7 +448,7 @@ def forbid_forwarding(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_open_socket_connects_from_the_host(
     server: SshServer, tmp_path: Path, kind: str, monkeypatch: pytest.MonkeyPatch, *, forwarding: bool
 ) -> None:
-    """TCP and Unix sockets work in both directions, also after a login by sudo, and if sshd forbids forwarding."""
+    """TCP and Unix sockets work in both directions, even after a login by sudo, and if sshd forbids forwarding."""
     if not forwarding:
         forbid_forwarding(monkeypatch)
     (tmp_path / "sudo").write_text('#!/bin/sh\nshift 2; exec "$@"\n', "utf-8")  # sudo -n -- COMMAND...

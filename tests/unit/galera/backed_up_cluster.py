@@ -145,7 +145,7 @@ class Member(Store):
         self.answer_changes()
 
     def answer_changes(self) -> None:
-        """Let the steps of a restore work, also after a test made one fail."""
+        """Let the steps of a restore work, even after a test made one fail."""
         host = self.host
         for label in (f"create {STAGING}", f"delete {STAGING}", f"replace {DATADIR} by", f"rm -rf -- {DATADIR}"):
             host.answer(label, self.run_on_files)

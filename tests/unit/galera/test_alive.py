@@ -101,7 +101,7 @@ def test_a_foreign_cluster_is_not_prepared_although_a_member_is_silent() -> None
     ],
 )
 def test_what_answers_is_alive(rows: dict[str, str], answer: tuple[str, int], said: str) -> None:
-    """A server that answers another member prevents the bootstrap, also if the operator declared it lost."""
+    """A server that answers another member prevents the bootstrap, even if the operator declared it lost."""
     seen = answered(rows, db1=(answer,))
     problems = alive_problems(seen)
     assert len(problems) == bool(said)

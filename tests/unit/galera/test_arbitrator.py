@@ -30,7 +30,7 @@ def members(votes: int) -> Survey[Member]:
 
 @pytest.mark.parametrize("votes", [0, 1, 2])
 def test_every_arbitrator_is_counted(votes: int) -> None:
-    """A missing arbitrator is reported, also if other arbitrators joined."""
+    """A missing arbitrator is reported, even if other arbitrators joined."""
     assert missing_arbitrators(members(votes), votes) == []
     assert len(missing_arbitrators(members(votes), votes + 1)) == len(PAIR)
 

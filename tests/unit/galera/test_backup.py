@@ -287,7 +287,7 @@ def test_retention() -> None:
 
 
 def test_retention_keeps_the_last_backup() -> None:
-    """The last full backup stays at any age. The base of the newest increment stays, also if there is a newer full backup."""
+    """The last full backup stays at any age. The base of the newest increment stays, even if there is a newer full backup."""
     assert expired_backups(rows_of(FULL, now=NOW + 1000 * DAY), keep_full=1, keep_days=1) == []
     late = increment("20261121T000000Z-incremental", FULL.label)
     assert expired_backups(rows_of(FULL, SECOND, late), keep_full=1) == []
@@ -349,7 +349,7 @@ def test_copies_in_the_bucket() -> None:
 
 
 def test_bucket_listing() -> None:
-    """The manifests in the bucket follow each other. The bucket is one more place, also if some hosts have no rclone."""
+    """The manifests in the bucket follow each other. The bucket is one more place, even if some hosts have no rclone."""
     found = parse_bucket(f"{NOW}\n{ONE.as_json()}{FULL.as_json()}")
     assert found == BackupStore((FULL, ONE), now=NOW)
     assert parse_bucket(f"{NOW}\n") == BackupStore(now=NOW)

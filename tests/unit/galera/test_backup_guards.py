@@ -137,7 +137,7 @@ def test_the_rest_of_an_interrupted_run_is_removed(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("fails", [False, True])
 def test_the_member_must_be_synced_again(cluster: Cluster, *, fails: bool) -> None:
-    """A member that stays desynced is reported, also after a failed backup. No old backup is deleted."""
+    """A member that stays desynced is reported, even after a failed backup. No old backup is deleted."""
 
     def stay_desynced(_: Command) -> Reply | str:
         cluster["db3"].state = DONOR

@@ -106,7 +106,7 @@ def test_unreachable_members_may_run() -> None:
 
 
 def test_no_member_runs() -> None:
-    """Hosts without data are not a healthy cluster, also if all of them were declared lost."""
+    """Hosts without data are not a healthy cluster, even if all of them were declared lost."""
     assert health_problems(cluster({"db1": "empty"}), lost=["db1"]) == ["No member is running."]
     assert readiness_problems(cluster({"db1": "gone"}), "db1") == ["No answer from db1: unreachable."]
 

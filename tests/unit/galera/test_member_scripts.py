@@ -72,7 +72,7 @@ def test_systemd_does_not_restart_a_killed_server(shell: Shell) -> None:
 
 
 def test_the_server_cannot_start_during_an_upgrade(shell: Shell) -> None:
-    """The unit is masked while the packages are installed, and unmasked also after a failure."""
+    """The unit is masked while the packages are installed, and unmasked even after a failure."""
     shell.replace("apt-get", "exit 100")
     assert shell.run(package_upgrade._INSTALL_STOPPED, "mariadb", "apt-get", "install").returncode == 100
     assert shell.calls("") == [

@@ -183,7 +183,7 @@ def test_the_next_step_waits_for_transfers(busy: str) -> None:
 def test_states_are_saved_once() -> None:
     """A run that has changed something does not save states again.
 
-    It verifies the cluster at its end, also if nothing is left to do.
+    It verifies the cluster at its end, even if nothing is left to do.
     """
     rows = {"db1": "crashed A", "db2": "down A 10", "db3": "down A 9"}
     first = build_chain(cluster(rows), context=course())
@@ -370,7 +370,7 @@ def test_lost_members_are_asked_first() -> None:
 
 
 def test_every_bootstrap_asks_all_other_members() -> None:
-    """A cluster in containers, or an undeclared member, may be alive, also if no member is declared lost."""
+    """A cluster in containers, or an undeclared member, may be alive, even if no member is declared lost."""
     chain = build_chain(cluster({"db1": "down A 9 flag", "db2": "down A 8"}), context=course())
     bootstrap = next(part for part in chain.parts if part.name == "bootstrap db1")
     assert isinstance(bootstrap, Stage)

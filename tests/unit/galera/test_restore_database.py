@@ -136,7 +136,7 @@ def test_no_cleanup_without_a_staging_folder(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize(("restored", "problem"), [(ROWS, ""), (ROWS.replace("1200", "7"), "has 7 instead of 1200 rows")])
 def test_restored_tables_are_compared(cluster: Cluster, restored: str, problem: str) -> None:
-    """The copy is deleted also if a table differs."""
+    """The copy is deleted even if a table differs."""
     leave_file(cluster, f"send {RECENT.label}", f"from/{RECENT.label}/tables/results.txt", ROWS)
     leave_file(cluster, "query the tables of", "found.txt", restored)
     report = cluster.site.run(DRILL())

@@ -92,7 +92,7 @@ def test_members_that_need_a_restart(upkeep: MemberMaintenance) -> None:
 
 
 def test_requested_members() -> None:
-    """Only named members restart, also if another member needs it. With only_changed=no all members restart."""
+    """Only named members restart, even if another member needs it. With only_changed=no all members restart."""
     assert names(plan_restart_order(seen(db2=changed(replaced=True)), members=["db3"])) == ["db3"]
     assert names(plan_restart_order(seen(), only_changed=False)) == ["db1", "db2", "db3"]
 

@@ -92,7 +92,7 @@ def test_old_package_lists_are_refreshed_and_a_pending_reboot_needs_no_upgrade(s
 
 
 def test_a_hypervisor_is_not_patched(scripted: Script) -> None:
-    """Its VMs must move first, also if it has another role too."""
+    """Its VMs must move first, even if it has another role too."""
     site = scripted(fleet({"web": ["hv1"], "hypervisor": ["hv1"]}))
     Updates(site["hv1"])
     assert site.run(patch()).exit_code == 3

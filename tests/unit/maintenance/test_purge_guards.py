@@ -23,7 +23,7 @@ HEAT = "ctl: runuser -u heat -- heat-manage purge_deleted -g days 30"
 
 @pytest.fixture
 def site(scripted: Script) -> Site:
-    """Return a cloud in which each service has old rows, also after a purge."""
+    """Return a cloud in which each service has old rows, even after a purge."""
     site = scripted(fleet({"controller": ["ctl"], "db": ["db1"]}))
     site["ctl"].answer("find the purge commands", lambda command: "\n".join(command.argv[4:]))
     site["db1"].answer("find the purge commands")

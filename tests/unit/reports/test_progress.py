@@ -68,7 +68,7 @@ def part_end(status: Status, problems: tuple[str, ...] = (), **hosts: Status) ->
     [(0, "0.0 s"), (41.23, "41.2 s"), (59.94, "59.9 s"), (59.96, "1 min 00 s"), (185.2, "3 min 05 s"), (3725, "1 h 02 min")],
 )
 def test_durations(seconds: float, text: str) -> None:
-    """60 seconds are a minute, also after rounding."""
+    """60 seconds are a minute, even after rounding."""
     assert format_duration(seconds) == text
 
 

@@ -99,7 +99,7 @@ def test_the_status_of_a_stage_can_differ_from_that_of_its_hosts() -> None:
 
 
 def test_the_last_line_is_a_summary() -> None:
-    """It names the number of changes, also if there are none."""
+    """It names the number of changes, even if there are none."""
     assert text_of(GOOD).splitlines()[-1] == "made.form: 1 changed on 1 host in 41.2 s"
     assert summary_line(dataclasses.replace(GOOD, stages=GOOD.stages[1:])).plain == "made.form: 0 changed in 41.2 s"
     assert summary_line(DRY).plain == "made.form: 1 change pending on 1 host in 41.2 s"

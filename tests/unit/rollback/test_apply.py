@@ -1,4 +1,4 @@
-"""Confirmation and rollback of a network change, also if answers are lost."""
+"""Confirmation and rollback of a network change, even if answers are lost."""
 
 from __future__ import annotations
 

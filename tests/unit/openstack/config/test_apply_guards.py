@@ -102,7 +102,7 @@ def test_other_tasks_do_not_write_an_overridden_value(site: Site) -> None:
 
 @pytest.mark.parametrize(("state", "verbs"), [("current", []), ("stale", ["restart"]), ("stopped", ["start"])])
 def test_only_a_stale_unit_restarts(site: Site, state: str, verbs: list[str]) -> None:
-    """A stopped unit starts once, also if it ran before its file changed."""
+    """A stopped unit starts once, even if it ran before its file changed."""
     if state == "stale":
         site["ctl1"].files[NOVA] += "debug = true\n"
     if state == "stopped":

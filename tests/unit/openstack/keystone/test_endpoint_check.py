@@ -278,7 +278,7 @@ def test_radosgw_needs_no_account_in_its_path(path: str) -> None:
 
 
 def test_users_get_tokens_at_the_public_endpoint() -> None:
-    """Keystone's URL for users is its public endpoint, also if no host reaches it."""
+    """Keystone's URL for users is its public endpoint, even if no host reaches it."""
     edge = "https://cloud.example.org:5000"
     now = catalogue((KEYSTONE, "public", f"{edge}/v3"), (KEYSTONE, "internal", "http://10.0.0.5:5000/v3"))
     hosts = controller({edge: EDGE, "http://10.0.0.5:5000": ProbeResult("identity", 300)})
