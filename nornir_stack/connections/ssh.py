@@ -243,7 +243,7 @@ class SshTransport:
         ours, theirs = socket.socketpair()
         try:
             near = await asyncio.open_connection(sock=theirs)
-        except BaseException:  # even if it is cancelled
+        except BaseException:  # a cancellation too
             for end in (ours, theirs, far[1]):
                 end.close()
             raise

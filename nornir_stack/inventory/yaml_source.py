@@ -111,7 +111,7 @@ class _Yaml12(VersionedResolver):
 def _compose(text: str) -> Node | None:
     """Parse a text with libyaml, which is ten times as fast as the parser in Python.
 
-    The parser in Python reads the text again after an error, because its errors are more exact, and even if the text has a directive
+    The parser in Python reads the text again after an error, because its errors are more exact, and if the text has a directive
     for the version.
     """
     if "%YAML" not in text:

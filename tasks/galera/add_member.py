@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Run, bind, chain, hosts
+from nornir_stack import Check, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, open_ports_if_declared, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
@@ -14,6 +13,7 @@ from nornir_stack.tasks.galera.member.disk_space import join_blockers, read_disk
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import EXPEL_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
@@ -22,10 +22,6 @@ from nornir_stack.tasks.galera.steps.checks import check_replication, health_sta
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
-
-if TYPE_CHECKING:
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member
 
 
 @chain("galera.add_member", hosts=DB | ARBITRATOR)

@@ -4,24 +4,20 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Run, chain
+from nornir.core.task import Task
+
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Run, Survey, chain
 from nornir_stack.settings import Size
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.setup.install import declared_config, read_config_options
 from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import option_problems
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 _DENIED = (1045, 1698)  # ER_ACCESS_DENIED_ERROR, ER_ACCESS_DENIED_NO_PASSWORD_ERROR
 # Server variables that have a setting of their own in the inventory.

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, RefusedError, Run, bind, chain, hosts, role, settings_of
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, bind, chain, hosts, role, settings_of
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB, member_addresses
 from nornir_stack.tasks.galera.planning.health import agreement_problems
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.certificates import (
     find_authority,
@@ -21,13 +24,6 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret, Survey
-    from nornir_stack.tasks.galera.planning.member import Member
 
 ARBITRATOR = role("arbitrator")
 _PORT = "4567/tcp"

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, start_stream, stop_receiver
@@ -35,10 +35,6 @@ from nornir_stack.tasks.galera.steps.checks import is_ready
 from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.system.transfer import new_tls_identity
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
 
 _WITHOUT_BACKUP = "To continue without a backup, use backup_first=no. Then you cannot undo a failure."
 

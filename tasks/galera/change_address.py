@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError, Run, Stage, Survey, bind, chain, hosts, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Node, RefusedError, Result, Run, Stage, Survey, bind, chain, hosts, settings_of
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
 from nornir_stack.tasks.galera.health_endpoint import drain, health_endpoint
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.service import start_service, stop_service
 from nornir_stack.tasks.galera.member.vendors import DB, member_addresses
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.restart_order import left_drained, start_command, stop_blockers
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
@@ -28,12 +30,6 @@ from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member
 
 
 @dataclass(frozen=True)

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError, Run, bind, chain
+from nornir_stack import RefusedError, Run, Survey, bind, chain
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status, member_status_for_start
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
-from nornir_stack.tasks.galera.planning.plan import Blocked
+from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.plan import Blocked, Decision
 from nornir_stack.tasks.galera.settings import PARSEC_RELEASE
 from nornir_stack.tasks.galera.setup.accounts import account_differences, sync_accounts
 from nornir_stack.tasks.galera.setup.certificates import certificates
@@ -29,13 +30,6 @@ from nornir_stack.tasks.galera.steps.checks import check_replication, first_sync
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.planning.plan import Decision
 
 
 @chain("galera.deploy", hosts=DB)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError, Run, Survey, chain, hosts, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, chain, hosts, settings_of
 from nornir_stack.tasks.galera.member.vendors import DB
-from nornir_stack.tasks.galera.planning.restart_order import left_drained, plan_restart_order
+from nornir_stack.tasks.galera.planning.restart_order import RestartStep, left_drained, plan_restart_order
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.certificates import (
     CertificateState,
@@ -25,14 +27,6 @@ from nornir_stack.tasks.galera.tls_check import TlsState, certificate_problems, 
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.system.authority import new_authority
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.restart_order import RestartStep
 
 COMMAND = "galera.enable_tls"
 

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from shlex import quote
-from typing import TYPE_CHECKING
 
-from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, settings_of, sh
+from nornir.core.inventory import Host, Inventory
+from nornir.core.task import Task
+
+from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, settings_of, sh
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients
 from nornir_stack.tasks.galera.settings import Galera
@@ -17,15 +21,6 @@ from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.tasks.system.sysctl import sysctl
 from nornir_stack.tasks.system.templates import render
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from ipaddress import IPv4Address, IPv6Address
-
-    from nornir.core.inventory import Host, Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 SCRIPT = "/usr/local/sbin/galera-health"
 SOCKET = "galera-health.socket"

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, Run, UsageError, bind, chain, hosts
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
 from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket
@@ -21,11 +22,6 @@ from nornir_stack.tasks.galera.backups.catalog import (
 )
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
 from nornir_stack.tasks.galera.member.vendors import DB
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 _UNITS = {"m": 60, "h": 3600, "d": 86400}
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs

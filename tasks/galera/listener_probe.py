@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import pymysql
+from nornir.core.task import Task
 
-from nornir_stack import ConnectError, MySqlClient, Node, NornirStackError, TimedOutError, UsageError, settings_of
+from nornir_stack import (
+    ConnectError,
+    MySqlClient,
+    Node,
+    NornirStackError,
+    Result,
+    Survey,
+    TimedOutError,
+    UsageError,
+    settings_of,
+)
 from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.loadbalancer.haproxy_config import find_listener, list_backends
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 _SECONDS = 10
 _NAMES = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_node_name', 'wsrep_node_address', 'hostname')"

@@ -2,25 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import ConnectReason, Run, chain
+from nornir_stack import ConnectReason, Run, Survey, chain
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import Blocked, Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.steps.checks import check_replication
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member
 
 
 @chain("galera.recover", hosts=DB)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Run, bind, chain
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, bind, chain
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.setup.account_record import (
@@ -17,11 +17,6 @@ from nornir_stack.tasks.galera.setup.accounts import grant_missing
 from nornir_stack.tasks.galera.setup.privileges import read_grants, split_privileges
 from nornir_stack.tasks.galera.steps.checks import first_synced
 from nornir_stack.text import require_confirmation
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 
 @chain("galera.remove_accounts", hosts=DB)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, RefusedError, Run, Stage, bind, chain, hosts
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Check, Node, RefusedError, Result, Run, Stage, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
@@ -18,17 +19,11 @@ from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import removal_problems
 from nornir_stack.tasks.galera.planning.restart_order import start_command, stop_blockers
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
-from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
+from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import safe_to_stop, still_drained
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import set_server
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 
 
 @chain("galera.remove_member", hosts=DB | LOADBALANCER)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backup import plan_backup_before_change
 from nornir_stack.tasks.galera.backups.binlogs import parse_time
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, FOLDER
 from nornir_stack.tasks.galera.backups.observe import backup_hosts
+from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import (
     LATEST,
@@ -33,6 +34,7 @@ from nornir_stack.tasks.galera.member.datadir import stop_and_discard
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import describe_state
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.setup.certificates import certificates
@@ -49,12 +51,6 @@ from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, st
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.transfer import new_tls_identity
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.tasks.galera.backups.plan import BackupInputs
-    from nornir_stack.tasks.galera.planning.member import Member
 
 
 def restore(

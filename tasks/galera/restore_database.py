@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Run, UsageError, bind, chain, hosts, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Survey, UsageError, bind, chain, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from nornir_stack.tasks.galera.backups.private_restore import (
     PrivateRestore,
@@ -18,11 +19,6 @@ from nornir_stack.tasks.galera.backups.restore_plan import least_space
 from nornir_stack.tasks.galera.backups.restore_run import PRIVATE_SERVER, UNIT, prepare_backups, staging_folder
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.system.transient_unit import run_transient_unit
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import BoundTask, Result, Survey
 
 _COPY = PRIVATE_SERVER + read_script("backups/copy_tables.sh")
 _NAME = re.compile(r"[A-Za-z0-9_$-]{1,64}")

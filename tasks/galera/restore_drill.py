@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError, Run, Survey, bind, chain, hosts, read_script
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, read_script
 from nornir_stack.tasks.galera.backups.catalog import FOLDER, Backup
 from nornir_stack.tasks.galera.backups.observe import backup_hosts
 from nornir_stack.tasks.galera.backups.private_restore import (
@@ -24,11 +25,6 @@ from nornir_stack.tasks.galera.backups.restore_run import (
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.system.transient_unit import RUN_DIRECTORY, run_transient_unit
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _QUERY = PRIVATE_SERVER + read_script("backups/query_tables.sh")
 _RECORD = "tables/results.txt"

@@ -2,28 +2,22 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Node, Run, bind, chain
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Run, Survey, bind, chain
 from nornir_stack.tasks.galera.member.observe import read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.restart_order import plan_restart_order
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, refresh_package_lists, replace_server
 from nornir_stack.tasks.galera.steps.checks import check_replication
-from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
+from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import member_chain
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 
 _PREFLIGHT_SECONDS = 180.0  # package managers may answer slowly
 

@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
-from nornir_stack import MySqlClient, Node, RefusedError, Run, bind, chain
+from nornir.core.task import Task
+
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, bind, chain
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.setup.accounts import require_hashes_accepted
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.galera.steps.checks import first_synced
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _NATIVE = "mysql_native_password"
 _NEW = "only the new password"

@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import MySqlClient, Node, RefusedError, Run, chain
+from nornir.core.task import Task
+
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, chain
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 _SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema')"
 _TABLES = f"""

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
-from nornir_stack import Node, RefusedError, Run, Survey, bind, chain, hosts
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.list_backups import local_backups, place_problems
 from nornir_stack.tasks.galera.member.ist_window import describe_ist_window
 from nornir_stack.tasks.galera.member.metrics import (
@@ -20,14 +23,6 @@ from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.backups.catalog import BackupStore
 
 METRICS_FILE = "galera.prom"
 

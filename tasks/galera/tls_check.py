@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, Run, chain, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import DatabaseError, MySqlClient, Node, Result, Run, Secret, Survey, chain, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
@@ -20,13 +22,6 @@ from nornir_stack.tasks.galera.setup.certificates import (
 )
 from nornir_stack.tasks.galera.steps.checks import members_except
 from nornir_stack.text import join_words, parse_lists
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret, Survey
 
 WARNING_SECONDS = 14 * 86400
 READ_CERTIFICATE = read_script("tls_check.sh")

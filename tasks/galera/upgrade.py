@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import MySqlClient, Node, Run, UsageError, bind, chain
+from nornir.core.task import Task
+
+from nornir_stack import MySqlClient, Node, Result, Run, Survey, UsageError, bind, chain
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
@@ -17,6 +19,8 @@ from nornir_stack.tasks.galera.planning.compatibility import (
     upgrade_blockers,
     upgrade_warnings,
 )
+from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.restart_order import RestartStep
 from nornir_stack.tasks.galera.planning.upgrade_order import (
     NO_RELEASE,
     UpgradeState,
@@ -34,15 +38,6 @@ from nornir_stack.tasks.galera.steps.rolling import member_chain
 from nornir_stack.tasks.galera.steps.upgrade_preflight import observe_preflight
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.planning.restart_order import RestartStep
 
 _PREFLIGHT_SECONDS = 300.0  # package managers may answer slowly
 # innodb_fast_shutdown: 0 merges the change buffer and purges everything, 1 writes all pages. Never 2: a new release cannot read the

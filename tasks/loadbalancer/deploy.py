@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, ConnectError, Node, Run, bind, chain, hosts, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Check, ConnectError, Node, Result, Run, Survey, bind, chain, hosts, settings_of
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status
@@ -18,11 +19,6 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
 )
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer
 from nornir_stack.tasks.system.hostnames import hosts_file
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 FAILOVER_SECONDS = 20.0  # until keepalived takes a free address after its start: four seconds, with reserve
 _CHECK_SECONDS = 10.0  # a backend may restart its health endpoint just now

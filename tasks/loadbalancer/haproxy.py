@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 import time
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, command, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, command, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import (
     CHROOT,
     CONFIG,
@@ -24,11 +25,6 @@ from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 TMPFILES = "/etc/tmpfiles.d/nornir-stack-haproxy.conf"
 NO_STATE = "1\n# be_id be_name srv_id srv_name\n"

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import hashlib
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import UsageError, settings_of
 from nornir_stack.inventory import service_address
@@ -15,12 +18,6 @@ from nornir_stack.tasks.loadbalancer.settings import Listener, LoadBalancer, bac
 from nornir_stack.tasks.system.metrics_clients import metrics_clients
 from nornir_stack.tasks.system.templates import render
 from nornir_stack.text import did_you_mean, url_host
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from ipaddress import IPv4Address, IPv6Address
-
-    from nornir.core.inventory import Host, Inventory
 
 CONFIG = "/etc/haproxy/haproxy.cfg"
 CHROOT = "/var/lib/haproxy"

@@ -4,20 +4,16 @@ from __future__ import annotations
 
 import csv
 import re
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import Literal, TypeAlias
 
-from nornir_stack import ConnectError, Node, RefusedError, UsageError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import ConnectError, Node, RefusedError, Result, Survey, UsageError, settings_of
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 AdminState: TypeAlias = Literal["ready", "drain", "maint"]
 _ANSWER_SECONDS = 10.0

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
-from nornir_stack import Check, Node, RefusedError, Survey, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, RefusedError, Result, Survey, read_script, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
     ALIVE_SCRIPT,
@@ -14,6 +17,8 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
     HEADER,
     LOADED,
     RELEASE_SCRIPT,
+    VrrpPair,
+    VrrpProbe,
     check_conflicts,
     find_pair,
     parse_probe,
@@ -25,14 +30,6 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.loadbalancer.keepalived_config import VrrpPair, VrrpProbe
 
 _DROP_IN = "/etc/systemd/system/keepalived.service.d/nornir-stack.conf"
 _PROBE = read_script("keepalived.sh")

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Inventory
 
 from nornir_stack import RefusedError, UsageError
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
-from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, load_balancers
+from nornir_stack.tasks.loadbalancer.settings import Keepalived, LoadBalancer, load_balancers
 from nornir_stack.text import parse_lists
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.tasks.loadbalancer.settings import Keepalived
 
 CONFIG = "/etc/keepalived/keepalived.conf"
 LOADED = "/run/nornir-stack-keepalived.loaded"

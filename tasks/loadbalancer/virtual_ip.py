@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived import remove_keepalived
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, load_balancers
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.sysctl import sysctl
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 UNIT = "nornir-stack-virtual-address.service"
 _FILE = f"/etc/systemd/system/{UNIT}"

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Mapping
 
-from nornir_stack import Chain, Run, Stage, bind, chain, hosts, shell_hosts
+from nornir_stack import Chain, Run, Secret, Stage, Survey, bind, chain, hosts, shell_hosts
 from nornir_stack.tasks.maintenance.archives.run import (
     clean_up_receiver,
     confirm_archives,
@@ -18,19 +18,14 @@ from nornir_stack.tasks.maintenance.archives.run import (
 )
 from nornir_stack.tasks.maintenance.archives.status import (
     CONFIRM_SECONDS,
+    ArchiveStatus,
     archive_name,
     archive_status,
     expired_archives,
     newest_archive,
 )
+from nornir_stack.tasks.maintenance.settings import Archive
 from nornir_stack.tasks.system.transfer import new_tls_identity
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from nornir_stack import Secret, Survey
-    from nornir_stack.tasks.maintenance.archives.status import ArchiveStatus
-    from nornir_stack.tasks.maintenance.settings import Archive
 
 _MODE = "600"
 

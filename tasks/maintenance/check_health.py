@@ -2,25 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Run, bind, chain, hosts, settings_of, shell_hosts
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts, settings_of, shell_hosts
 from nornir_stack.tasks.galera.member.vendors import DB, PRODUCTS
 from nornir_stack.tasks.maintenance.archives.status import expected_backups
+from nornir_stack.tasks.maintenance.health.check import HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sample, read_health
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import append_sample
 from nornir_stack.tasks.maintenance.settings import Care
 from nornir_stack.text import advised_chain, shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.maintenance.health.check import HealthProblem, Readings
 
 METRICS_FILE = "maintenance.prom"
 _DATABASE_UNITS = {unit for product in PRODUCTS.values() for unit in product.units}

@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping  # noqa: TC003  read at run time, with the dataclass
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Survey, read_script, sh
 from nornir_stack.tasks.maintenance.health.trends import Growth, estimate_growth, log_points, read_history
 from nornir_stack.text import format_size, shorten_list
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 FULL_PERCENT = 90
 _LIST_FILES = read_script("disk_usage.sh")

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, Node, RefusedError, Stage, settings_of, sh, shell_hosts
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Check, Node, RefusedError, Result, Stage, settings_of, sh, shell_hosts
 from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.disk_usage import FULL_PERCENT, disk_usage, full_disk_problems
-from nornir_stack.tasks.maintenance.rotate_logs import configure_rotations, parse_size, rotate_logs
+from nornir_stack.tasks.maintenance.rotate_logs import LogFile, configure_rotations, parse_size, rotate_logs
 from nornir_stack.tasks.maintenance.settings import Care
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.maintenance.rotate_logs import LogFile
 
 JOURNAL = "/etc/systemd/journald.conf.d/90-nornir-stack.conf"
 

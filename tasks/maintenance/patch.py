@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack import Chain, Check, Cluster, RefusedError, Run, Stage, Survey, bind, chain, hosts, role, shell_hosts
 from nornir_stack.tasks.galera.member.observe import member_status
@@ -12,6 +13,7 @@ from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
 from nornir_stack.tasks.galera.planning.health import join_problems
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.steps.rolling import drain_stage, return_to_service, safe_to_stop
 from nornir_stack.tasks.loadbalancer.deploy import FAILOVER_SECONDS
 from nornir_stack.tasks.loadbalancer.keepalived import (
@@ -21,7 +23,7 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
     virtual_ip_status,
 )
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.maintenance.pending_updates import ROLE_ORDER, pending_updates
+from nornir_stack.tasks.maintenance.pending_updates import ROLE_ORDER, PendingUpdates, pending_updates
 from nornir_stack.tasks.maintenance.power import stop_member
 from nornir_stack.tasks.maintenance.upgrade_host import (
     reboot_host,
@@ -31,14 +33,7 @@ from nornir_stack.tasks.maintenance.upgrade_host import (
     upgrade_packages,
 )
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
-from nornir_stack.tasks.openstack.nova.node_status import join_names, list_compute_nodes
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates
-    from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, join_names, list_compute_nodes
 
 CLOUD = role("cloud")
 _REJOIN_SECONDS = 3600.0  # systemd may start the member at boot, and then an SST can follow

@@ -3,21 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, read_script, sh
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
+from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_ip_status
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.packages import find_package_error
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_sections
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import posixpath
+from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, RefusedError, Run, Selector, bind, chain, hosts, role, sh, shell_hosts
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, RefusedError, Result, Run, Selector, Survey, bind, chain, hosts, role, sh, shell_hosts
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.member.observe import read_member as look_at_member
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import describe_state, stale_membership_problems
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.restart_order import member_survey, writer_last
 from nornir_stack.tasks.galera.recover import recover
-from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
+from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.maintenance.service_state import (
     GROUPS,
@@ -27,17 +31,6 @@ from nornir_stack.tasks.maintenance.service_state import (
 )
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
-
 
 HYPERVISORS = role("hypervisor")
 # Load balancers only tell which member takes the writes, so a skipped one is not needed. A skipped member may still run.

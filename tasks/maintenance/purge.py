@@ -2,24 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping  # noqa: TC003  read at run time, with the dataclass
+from collections.abc import (
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import MySqlClient, Node, RefusedError, Run, UsageError, bind, chain, hosts, role, sh
+from nornir.core.task import Task
+
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, UsageError, bind, chain, hosts, role, sh
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
 from nornir_stack.tasks.openstack.cloud import CLOUD_DB
 from nornir_stack.tasks.openstack.services.registry import SERVICES
+from nornir_stack.tasks.openstack.services.service import Purge
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.services.service import Purge
-
 
 CONTROLLER = role("controller")
 _PROGRAMS = 'for program; do command -v "$program" >/dev/null && echo "$program"; done; :'

@@ -7,22 +7,17 @@ configuration, state and hourly timer. A second rule for the same log in /etc/lo
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, UsageError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.settings import Rotation
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_size, shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 FOLDER = "/etc/nornir-stack/logrotate.d"
 CONFIG = "/etc/nornir-stack/logrotate.conf"

@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping  # noqa: TC003  read at run time, with the dataclass
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import Literal, TypeAlias
 
-from nornir_stack import Node, RefusedError
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result
 from nornir_stack.tasks.openstack.services.registry import all_units
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import list_running
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 Group: TypeAlias = Literal["services", "web", "messages", "balancer"]
 GROUPS: tuple[Group, ...] = ("services", "web", "messages", "balancer")

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import ConnectError, Node, RefusedError, TimedOutError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import ConnectError, Node, RefusedError, Result, TimedOutError, read_script, sh
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.service import wait_for_mariadb_upgrade
 from nornir_stack.tasks.galera.steps.rolling import restart_member
@@ -14,11 +16,6 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _REBOOT_SECONDS = 600.0
 _LISTS_ARE_FRESH = read_script("lists_are_fresh.sh")

@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Secret, UsageError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Secret, UsageError, settings_of
 from nornir_stack.tasks.monitoring.exporters import Program, install_program
 from nornir_stack.tasks.monitoring.settings import Monitoring
 from nornir_stack.tasks.system.templates import format_yaml, render
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 CONFIG = "/etc/prometheus/alertmanager.yml"
 # A single Alertmanager needs no port for others. With this port it refuses to start on a host that only has public addresses.

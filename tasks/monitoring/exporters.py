@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from nornir_stack import MySqlClient, Node, RefusedError, UsageError, settings_of, sh
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import MySqlClient, Node, RefusedError, Result, UsageError, settings_of, sh
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.loadbalancer.haproxy_config import METRICS_PORT
 from nornir_stack.tasks.system.facts import get_family
@@ -15,14 +18,6 @@ from nornir_stack.tasks.system.metrics_clients import metrics_clients
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.tasks.system.templates import render
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 NODE_PORT = 9100
 MYSQLD_PORT = 9104

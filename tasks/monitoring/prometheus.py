@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, command, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, command, read_script, sh
 from nornir_stack.tasks.monitoring.prometheus_api import read_metric, read_page
 from nornir_stack.tasks.monitoring.prometheus_config import FOLDER, TARGETS_FILE, add_entries, list_targets, render_targets
 from nornir_stack.tasks.monitoring.targets import PROMETHEUS_PORT
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import reload_service, service, service_status
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 UNIT = "prometheus.service"
 CONFIG = "/etc/prometheus/prometheus.yml"

@@ -4,12 +4,8 @@ from __future__ import annotations
 
 import re
 from http.client import HTTPConnection, HTTPException
-from typing import TYPE_CHECKING
 
-from nornir_stack import ConnectError
-
-if TYPE_CHECKING:
-    from nornir_stack import Node
+from nornir_stack import ConnectError, Node
 
 _TIMEOUT = 20.0
 _OK = 200

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
+from nornir.core.inventory import Host, Inventory
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
@@ -13,11 +15,6 @@ from nornir_stack import RefusedError, settings_of, shell_hosts
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.monitoring.exporters import exporter_ports
 from nornir_stack.text import url_host
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Host, Inventory
 
 FOLDER = "/etc/prometheus/nornir-stack"
 TARGETS_FILE = f"{FOLDER}/targets.json"

@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Survey
 from nornir_stack.tasks.monitoring.prometheus_api import read_page
 from nornir_stack.tasks.monitoring.prometheus_config import JOB, list_targets
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 PROMETHEUS_PORT = 9090
 

@@ -3,21 +3,16 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from pydantic import TypeAdapter
 
 from nornir_stack.tasks.networking.diff import format_rule, has_route
 from nornir_stack.tasks.networking.link_order import ip_route, ip_rule, ip_version, kernel_devices, link_of_route
-from nornir_stack.tasks.networking.settings import NetworkSettings
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import Route
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import NetworkSettings, Route
 
 APPLIED_STATE_FILE = "/etc/nornir-stack/network.json"
 

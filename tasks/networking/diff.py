@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Iterator
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.networking.devices import bonds
+from nornir_stack.tasks.networking.devices.ovs_database import PortState
 from nornir_stack.tasks.networking.link_order import bridge_of, kernel_devices, link_of_route, master_of, rules_of
-from nornir_stack.tasks.networking.observe import is_virtual_ip
+from nornir_stack.tasks.networking.observe import LinkState, NetworkState, is_virtual_ip
+from nornir_stack.tasks.networking.settings import Link, NetworkSettings, Route, Rule
 from nornir_stack.tasks.networking.validation import OVS_KINDS
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
-    from nornir_stack.tasks.networking.devices.ovs_database import PortState
-    from nornir_stack.tasks.networking.observe import LinkState, NetworkState
-    from nornir_stack.tasks.networking.settings import Link, NetworkSettings, Route, Rule
 
 _TABLES = {None: "main", 253: "default", 254: "main", 255: "local"}
 _KERNEL_KINDS = {"bridge", "bond", "vlan"}

@@ -6,14 +6,8 @@ DHCP are not included. Netplan's other files keep theirs.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import NetworkSettings
 
 _SERVER_KEYS = {"DNS", "dns", "dns-nameservers", "dns-nameserver"}
 _SEARCH_KEYS = {"Domains", "DOMAIN", "dns-search", "dns-domain"}
@@ -51,16 +45,3 @@ def parse_dns(text: str, names: Mapping[str, str]) -> dict[str, DnsConfig]:
 
 def _join(one: tuple[str, ...], two: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys([*one, *two]))
-
-
-def dns_of_links(settings: NetworkSettings, now: NetworkState) -> dict[str, DnsConfig]:
-    """Return the DNS configuration for each declared link: as declared, or what it has now, or its ports, or its bridge."""
-    found = {}
-    for name, link in settings.links.items():
-        master = now.links[name].master if name in now.links else ""
-        sources = (name, *link.ports, master) if link.addresses or link.dhcp else ()
-        present = next((now.dns[one] for one in sources if one in now.dns), NO_DNS)
-        dns = DnsConfig(tuple(map(str, link.name_servers)) or present.servers, link.search_domains or present.search)
-        if dns != NO_DNS:
-            found[name] = dns
-    return found

@@ -7,21 +7,17 @@ inventory cannot express (a firewall zone, hooks). It follows the address, for e
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
-from typing import TYPE_CHECKING
 
+from nornir_stack.tasks.networking.applied_state import AppliedState
 from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, FileContent
 from nornir_stack.tasks.networking.backends.registry import active_backends
 from nornir_stack.tasks.networking.link_order import heir, ip_version, is_outside, master_of, routes_of, rules_of
+from nornir_stack.tasks.networking.observe import NetworkState, RouteState
 from nornir_stack.tasks.networking.settings import Link, NetworkSettings, Route, Rule
 from nornir_stack.tasks.networking.validation import is_gateway_reachable
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
-    from nornir_stack.tasks.networking.applied_state import AppliedState
-    from nornir_stack.tasks.networking.observe import NetworkState, RouteState
 
 # The first line of the options in our files. Later runs keep what follows it, so an operator can edit these lines.
 KEPT = "# Kept from the file that configured this link before. Edit these lines as you like.\n"

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.networking.settings import Link
+from nornir_stack.tasks.networking.observe import LinkState, NetworkState
+from nornir_stack.tasks.networking.settings import AnyAddress, Link, NetworkSettings, Route, Rule
 from nornir_stack.tasks.networking.validation import OVS_KINDS
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.networking.observe import LinkState, NetworkState
-    from nornir_stack.tasks.networking.settings import AnyAddress, NetworkSettings, Route, Rule
 
 
 def with_implicit_links(settings: NetworkSettings) -> NetworkSettings:

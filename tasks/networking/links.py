@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Rollback, WriteFile, apply_with_rollback, command, interrupts_host, refuse, sh
+from nornir.core.task import Task
+
+from nornir_stack import Command, Node, Result, Rollback, WriteFile, apply_with_rollback, command, interrupts_host, refuse, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.applied_state import (
     APPLIED_STATE_FILE,
+    AppliedState,
     format_applied_state,
     parse_applied_state,
     released_ports,
     stale_routes_and_rules,
 )
 from nornir_stack.tasks.networking.backends import networkd, networkmanager
-from nornir_stack.tasks.networking.backends.base import FileContent
+from nornir_stack.tasks.networking.backends.base import Backend, FileContent, Files
 from nornir_stack.tasks.networking.backends.registry import choose_backend, ovs_blocker
 from nornir_stack.tasks.networking.devices import bonds, offload, ovs_ports, vlans
 from nornir_stack.tasks.networking.devices.interface_names import name_file
@@ -26,7 +29,6 @@ from nornir_stack.tasks.networking.diff import (
     problems_by_link,
     virtual_ip_blockers,
 )
-from nornir_stack.tasks.networking.dns import dns_of_links
 from nornir_stack.tasks.networking.inherited import (
     inherited_options,
     inherited_rules,
@@ -40,22 +42,12 @@ from nornir_stack.tasks.networking.inherited import (
 )
 from nornir_stack.tasks.networking.link_order import is_ovs_port, kernel_devices, with_bridge_macs, with_implicit_links
 from nornir_stack.tasks.networking.management_path import management_blockers, port_blockers, vlan_parent_blockers
-from nornir_stack.tasks.networking.observe import read_network
+from nornir_stack.tasks.networking.observe import NetworkState, dns_of_links, read_network
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.uplink_routes import with_upstream_routes
 from nornir_stack.tasks.networking.uplink_settings import dhcp_addresses, with_uplink_bridges
 from nornir_stack.tasks.networking.validation import networking_problems
 from nornir_stack.tasks.system.packages import packages
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Command, Result
-    from nornir_stack.tasks.networking.applied_state import AppliedState
-    from nornir_stack.tasks.networking.backends.base import Backend, Files
-    from nornir_stack.tasks.networking.observe import NetworkState
 
 TIMEOUT = 60.0
 NETWORKD_DROPIN = "/etc/systemd/system/systemd-networkd.service.d/nornir-stack.conf"

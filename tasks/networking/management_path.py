@@ -6,17 +6,13 @@ cases: a device that is deleted for good, files that are missing at the next boo
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Iterator
 
+from nornir_stack.tasks.networking.applied_state import AppliedState
 from nornir_stack.tasks.networking.backends.registry import active_backends, running_backends
 from nornir_stack.tasks.networking.link_order import master_of
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
-    from nornir_stack.tasks.networking.applied_state import AppliedState
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import NetworkSettings
 
 
 def management_link(now: NetworkState) -> str:

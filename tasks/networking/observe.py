@@ -3,23 +3,17 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_interface, ip_network
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, read_script, sh
-from nornir_stack.tasks.networking.devices.ovs_database import parse_bridges
-from nornir_stack.tasks.networking.dns import parse_dns
+from nornir.core.task import Task
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.networking.devices.ovs_database import BridgeState
-    from nornir_stack.tasks.networking.dns import DnsConfig
-    from nornir_stack.tasks.networking.settings import AnyAddress, AnyInterface, AnyNetwork
+from nornir_stack import Node, Result, read_script, sh
+from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, parse_bridges
+from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig, parse_dns
+from nornir_stack.tasks.networking.settings import AnyAddress, AnyInterface, AnyNetwork, NetworkSettings
 
 _OBSERVE = read_script("observe.sh")
 _UNITS = ("systemd-networkd", "NetworkManager", "networking", "network", "openvswitch-switch", "openvswitch")  # as observe.sh
@@ -133,6 +127,19 @@ def parse_network(text: str) -> NetworkState:
         dns=parse_dns(parts["dns"], by_index),
         link_files=_link_files(parts.get("link_files", ""), by_index),
     )
+
+
+def dns_of_links(settings: NetworkSettings, now: NetworkState) -> dict[str, DnsConfig]:
+    """Return the DNS configuration for each declared link: as declared, or what it has now, or its ports, or its bridge."""
+    found = {}
+    for name, link in settings.links.items():
+        master = now.links[name].master if name in now.links else ""
+        sources = (name, *link.ports, master) if link.addresses or link.dhcp else ()
+        present = next((now.dns[one] for one in sources if one in now.dns), NO_DNS)
+        dns = DnsConfig(tuple(map(str, link.name_servers)) or present.servers, link.search_domains or present.search)
+        if dns != NO_DNS:
+            found[name] = dns
+    return found
 
 
 def _management_address(text: str) -> AnyAddress | None:

@@ -6,12 +6,9 @@ Sources: Cisco IOS Command Reference (ip route, show ip route), VyOS user guide 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, ip_address, ip_network
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
 
 _ADDRESS = r"\d+\.\d+\.\d+\.\d+"
 _ACTIVE = re.compile(rf"^S\S*\s+({_ADDRESS})(?:/\d+)?\s.*?\bvia ({_ADDRESS})", re.MULTILINE)

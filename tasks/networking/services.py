@@ -3,19 +3,26 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
-from nornir_stack import Node, RefusedError, Rollback, apply_with_rollback, command, interrupts_host, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import (
+    Command,
+    Node,
+    RefusedError,
+    Result,
+    Rollback,
+    apply_with_rollback,
+    command,
+    interrupts_host,
+    read_script,
+    sh,
+)
 from nornir_stack.tasks.networking.management_path import networkmanager_blocker
 from nornir_stack.tasks.networking.observe import read_network
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.services import service_status
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Command, Result
-    from nornir_stack.tasks.system.services import UnitState
+from nornir_stack.tasks.system.services import UnitState, service_status
 
 OnOff = Literal["on", "off"]
 _UNITS = {"network_manager": "NetworkManager.service", "firewalld": "firewalld.service"}

@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar, Literal
+from ipaddress import IPv4Network
+from typing import ClassVar, Literal
 
-from nornir_stack import DeviceClient, DeviceError, Node, RefusedError, RollbackError, RolledBackError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import DeviceClient, DeviceError, Node, RefusedError, Result, RollbackError, RolledBackError, settings_of
 from nornir_stack.tasks.networking.links import links
-from nornir_stack.tasks.networking.router_dialects import DIALECTS, parse_active_routes, plan_static_routes
+from nornir_stack.tasks.networking.router_dialects import (
+    DIALECTS,
+    RouterDialect,
+    StaticRoute,
+    parse_active_routes,
+    plan_static_routes,
+)
 from nornir_stack.tasks.networking.uplink_routes import upstream_routes
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from ipaddress import IPv4Network
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.networking.router_dialects import RouterDialect, StaticRoute
 
 # FRR's staticd passes a route to zebra, which first looks for the way to the gateway.
 _ACTIVATION_SECONDS = 3.0

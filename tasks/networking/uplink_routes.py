@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from ipaddress import IPv4Network
+
+from nornir.core.inventory import Inventory
 
 from nornir_stack import RefusedError, all_hosts, settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.router_dialects import StaticRoute
-from nornir_stack.tasks.networking.settings import Route
+from nornir_stack.tasks.networking.settings import NetworkSettings, Route
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, next_hop
-
-if TYPE_CHECKING:
-    from ipaddress import IPv4Network
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.tasks.networking.settings import NetworkSettings
 
 
 def upstream_routes(inventory: Inventory) -> tuple[list[StaticRoute], list[IPv4Network]]:

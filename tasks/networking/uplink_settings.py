@@ -3,20 +3,16 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network, ip_address, ip_interface
-from typing import TYPE_CHECKING, ClassVar, Literal, TypeAlias
+from typing import ClassVar, Literal, TypeAlias
+
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import RefusedError, settings_of
 from nornir_stack.inventory import Network, networks_of, read_networks
 from nornir_stack.settings import Address, Device, SettingsProblem, Text, join_path
-from nornir_stack.tasks.networking.observe import is_virtual_ip
-from nornir_stack.tasks.networking.settings import Link, NetworkSettings, Route
+from nornir_stack.tasks.networking.observe import LinkState, NetworkState, is_virtual_ip
+from nornir_stack.tasks.networking.settings import AnyInterface, Link, NetworkSettings, Route
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Host, Inventory
-
-    from nornir_stack.tasks.networking.observe import LinkState, NetworkState
-    from nornir_stack.tasks.networking.settings import AnyInterface
 
 UplinkMode: TypeAlias = Literal["bridged", "routed", "proxy_arp"]
 

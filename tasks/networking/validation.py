@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import TYPE_CHECKING
 
-from nornir_stack.inventory import reserved_addresses
+from nornir_stack.inventory import Network, reserved_addresses
 from nornir_stack.settings import SettingsProblem, join_path
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from nornir_stack.inventory import Network
     from nornir_stack.tasks.networking.settings import AnyAddress, AnyInterface, AnyNetwork, Link, NetworkSettings, Route
 
-    # Keys and list positions below `networking`, and what is wrong there.
-    Problems = Iterator[tuple[tuple[str | int, ...], str]]
+Problems = Iterator[tuple[tuple[str | int, ...], str]]
 
 OVS_KINDS = {"ovs-bridge", "ovs-bond", "ovs-patch"}
 _KINDS_WITH_PORTS = {"bridge", "bond", "ovs-bridge", "ovs-bond"}

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Callable, Iterable
+from typing import Any, TypeVar
 
-from nornir_stack import ConnectError, DryRunUnknownError, OpenStackClient, RefusedError, UsageError, role, settings_of
+from nornir.core.inventory import Inventory
+
+from nornir_stack import ConnectError, DryRunUnknownError, Node, OpenStackClient, RefusedError, UsageError, role, settings_of
 from nornir_stack.settings import Settings
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack import Node
 
 CLOUD = role("cloud")
 INSTANCES = role("instance")  # hosts that run in this cloud, so its own services cannot need them

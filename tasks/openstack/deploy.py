@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, RefusedError, Run, bind, chain, hosts
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, initiator_name
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
@@ -33,21 +34,13 @@ from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
-from nornir_stack.tasks.openstack.service_probe import service_status, services_not_answering
+from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
-from nornir_stack.tasks.openstack.swift.rings import create_rings, get_layout
+from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, get_layout
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.service_probe import HostServices
-    from nornir_stack.tasks.openstack.swift.rings import SwiftLayout
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE, Topology, get_topology
 
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Survey, settings_of, sh
 from nornir_stack.tasks.openstack.topology import COMPUTE, controller_settings
 from nornir_stack.tasks.vm.capacity import Reservation, check_capacity
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import sizes_of
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 _READ = r"getconf _NPROCESSORS_ONLN; sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo; [ ! -c /dev/kvm ] || echo kvm"
 

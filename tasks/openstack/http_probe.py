@@ -4,18 +4,14 @@ from __future__ import annotations
 
 import json
 import ssl
+from collections.abc import Mapping
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlsplit
 
-from nornir_stack import ConnectError, UsageError
+from nornir_stack import ConnectError, Node, UsageError
 from nornir_stack.text import url_host
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir_stack import Node
 
 _TIMEOUT = 20.0
 _MAX_BYTES = 1 << 16

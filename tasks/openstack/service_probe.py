@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_interface
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, role, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Survey, role, settings_of, sh
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, ProbeResult, http_get, probe_service
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 SERVICE_HOSTS = role("controller") | role("storage") | role("network") | role("compute") | CLOUD_BALANCERS
 # Default ports (OpenStack's install guide, "Firewalls and default ports").

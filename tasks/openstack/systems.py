@@ -5,21 +5,16 @@ Commands that repair or maintain a cloud do not use these checks, because they a
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
-from nornir_stack import Node, RefusedError, Selector, settings_of
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Selector, settings_of
 from nornir_stack.tasks.openstack.settings import CinderSettings, SwiftSettings
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.facts import read_facts
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 SYSTEM, SUITE = ("debian", "13"), "trixie"
 

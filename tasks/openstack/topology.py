@@ -4,24 +4,19 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Secret, UsageError, role, settings_of
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS, CLOUD_DB
 from nornir_stack.tasks.openstack.services.nova import ConsoleProxy
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.openstack.settings import CinderSettings, OpenStackSettings
+from nornir_stack.tasks.openstack.services.service import Service
+from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate, OpenStackSettings
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Host, Inventory
-
-    from nornir_stack.tasks.openstack.services.service import Service
-    from nornir_stack.tasks.openstack.settings import HttpsCertificate
 
 CONTROLLER, STORAGE = role("controller"), role("storage")
 NETWORK, COMPUTE = role("network"), role("compute")

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, Run, bind, chain, settings_of
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Run, Survey, bind, chain, settings_of
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
@@ -29,18 +33,9 @@ from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, 
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
-from nornir_stack.tasks.vm.migration.location import list_domains
+from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.tasks.vm.uplinks import deploy_uplinks
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.vm.migration.location import HostDomains
 
 
 @dataclass(frozen=True)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Chain, Check, Node, Run, Stage, chain
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Check, Node, Result, Run, Stage, chain
 from nornir_stack.tasks.galera.deploy import form_cluster, prepare_members
 from nornir_stack.tasks.galera.listener_probe import listener_problems, probe_listeners, read_listeners
 from nornir_stack.tasks.galera.member.observe import read_last_member
@@ -18,13 +20,6 @@ from nornir_stack.tasks.web.apache import install_on_new_host as install_apache
 from nornir_stack.tasks.web.deploy import WEB
 from nornir_stack.tasks.web.deploy import deploy as deploy_web
 from nornir_stack.tasks.web.page import last_page
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _PROBE_SECONDS = 10.0
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Node, RefusedError, UsageError, command, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, command, read_script, settings_of, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.storage.lvm_plan import LvmState, LvmStep, parse_lvm, plan_logical_volume, plan_volume_group
 from nornir_stack.tasks.storage.settings import Storage
@@ -12,13 +14,6 @@ from nornir_stack.tasks.system.data_disk import WIPE
 from nornir_stack.tasks.system.disks.state import read_disk
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _PROBE = read_script("lvm_probe.sh")
 

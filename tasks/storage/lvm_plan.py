@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system.disks.plan import check_unused, check_usable, wipe_steps
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack.tasks.system.disks.state import Disk
+from nornir_stack.tasks.system.disks.state import Disk
 
 _EXTENT = 4 << 20  # LVM's default. Logical volumes have whole extents.
 

@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
-from nornir_stack import Node, RefusedError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, settings_of
 from nornir_stack.tasks.storage.settings import Export, Storage
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _FILE = "/etc/exports.d/nornir-stack.exports"
 _EXPORTED = "/var/lib/nfs/etab"  # written by exportfs

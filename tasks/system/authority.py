@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
@@ -14,12 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from nornir_stack import Secret
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Node
+from nornir_stack import Node, Secret
 
 RENEWAL = timedelta(days=30)
 _CLOCK_ERROR = timedelta(days=1)  # of a host

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Node, RefusedError, UsageError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
 from nornir_stack.tasks.system.settings import find_public_key
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _PROBE = read_script("authorized_keys_probe.sh")
 

@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Node, UsageError
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, UsageError
 from nornir_stack.remote_files.ini import get_value
 from nornir_stack.tasks.system.facts import get_family
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 CLUSTER_PACKAGES = ("mariadb", "MariaDB", "galera", "percona", "mysql")
 CLUSTER_UNITS = ("mariadb", "mysql")

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _PROBE = read_script("clock_probe.sh")
 _CONTAINER = "the host"

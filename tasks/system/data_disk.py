@@ -4,21 +4,16 @@ from __future__ import annotations
 
 import re
 from functools import partial
-from typing import TYPE_CHECKING
 from uuid import uuid4
 
-from nornir_stack import Command, Node, RefusedError, UsageError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Command, Node, RefusedError, Result, UsageError, read_script, sh
 from nornir_stack.tasks.system.disks import fstab
-from nornir_stack.tasks.system.disks.plan import MAX_LABEL_LENGTH, DesiredDisk, DiskStep, fstab_entry, plan_disk
+from nornir_stack.tasks.system.disks.plan import MAX_LABEL_LENGTH, DesiredDisk, DiskStep, Filesystem, fstab_entry, plan_disk
 from nornir_stack.tasks.system.disks.state import partition_path, read_disk
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.system.disks.plan import Filesystem
 
 WIPE = read_script("disks/wipe.sh")
 _PARTITION = read_script("disks/partition.sh")

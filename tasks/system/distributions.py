@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, TypeVar
+from typing import Literal, TypeVar
 
 from nornir_stack import RefusedError
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _V = TypeVar("_V")
 

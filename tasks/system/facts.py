@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
-from nornir_stack import Node, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.system.distributions import DEBIAN, REDHAT, Family, detect_family, parse_os_release
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 SelinuxMode = Literal["enforcing", "permissive", "disabled", "absent"]
 

@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
-from nornir_stack import Node, RefusedError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Survey, read_script, sh
 from nornir_stack.tasks.system.firewall_backends import firewalld, iptables, nftables, ufw
-from nornir_stack.tasks.system.firewall_backends.rules import is_accepted, list_openings, rule_set
+from nornir_stack.tasks.system.firewall_backends.rules import (
+    AcceptRule,
+    InputChain,
+    RuleSet,
+    is_accepted,
+    list_openings,
+    rule_set,
+)
 from nornir_stack.tasks.system.firewall_backends.state import Firewall, read_firewall
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.system.firewall_backends.rules import AcceptRule, InputChain, RuleSet
 
 _BOOT_CHAINS = read_script("firewall_backends/boot_chains.sh")
 NO_FIREWALL = "no firewall on this host, all ports are open"

@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, RefusedError, UsageError, settings_of
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, settings_of
 from nornir_stack.settings import without_zone
 from nornir_stack.tasks.system.settings import HOST_NAME, System
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 BEGIN = "# BEGIN nornir-stack: names of the inventory"
 END = "# END nornir-stack"

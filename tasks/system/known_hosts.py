@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import fcntl
 import os
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from nornir_stack import Secret, login_parameters
+from nornir.core.inventory import Host
+
+from nornir_stack import Node, Secret, login_parameters
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.inventory import Host
-
-    from nornir_stack import Node
 
 _DEFAULT_FILE = Path("~/.ssh/known_hosts")
 

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.inventory import Inventory
 
 from nornir_stack.inventory import addresses_of
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
 
 
 def metrics_clients(inventory: Inventory) -> tuple[str, ...]:

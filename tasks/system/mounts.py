@@ -2,14 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import Node
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
+from nornir_stack import Node, Result
 
 # systemd.unit(5): RequiresMountsFor= starts the mount first, if systemd has a mount unit for the path. Without one (no line in
 # fstab, a container) only the assertion helps. It fails the start. A Condition would skip the start and report success.

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
-from nornir_stack import CommandError, Node, RefusedError, UsageError
+from nornir.core.task import Task
+
+from nornir_stack import Command, CommandError, Node, RefusedError, Result, UsageError
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import apt, dnf
 from nornir_stack.tasks.system.package_managers.transaction import (
@@ -20,13 +23,6 @@ from nornir_stack.tasks.system.package_managers.transaction import (
     unknown_packages_error,
 )
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Command, Result
 
 LOCK_SECONDS = 300
 # A slow host or mirror needs more than the time of other commands, and an abort leaves packages half configured.

@@ -3,22 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from nornir_stack import Node, RefusedError, UsageError, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, read_script, settings_of, sh
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import dnf
 from nornir_stack.tasks.system.packages import LOCK_SECONDS
 from nornir_stack.tasks.system.settings import URL, System
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _HEAD = "# Written by nornir_stack.\n"
 _PROXY_FILE = "/etc/apt/apt.conf.d/80nornir-stack-proxy"

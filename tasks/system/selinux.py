@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
-from nornir_stack import Node, RefusedError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack.tasks.system.facts import SelinuxMode
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.system.facts import SelinuxMode
 
 _READ_MODE = read_script("read_selinux_mode.sh")
 _MODES: dict[str, SelinuxMode] = {

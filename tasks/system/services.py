@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
+
+from nornir.core.task import Task
 
 from nornir_stack import (
     Command,
@@ -12,6 +15,7 @@ from nornir_stack import (
     Node,
     Output,
     RefusedError,
+    Result,
     UsageError,
     command,
     interrupts_host,
@@ -19,13 +23,6 @@ from nornir_stack import (
     sh,
 )
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 SETTLE_SECONDS = 90
 _START_SECONDS = 900.0

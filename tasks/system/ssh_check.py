@@ -2,14 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Survey
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Selector
+from nornir_stack import Check, Node, Result, Selector, Survey
 
 
 def ssh_check(hosts: Selector, *, timeout: float) -> Check[str]:

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, RefusedError, UsageError, command, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, command, read_script, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _PROBE = read_script("swap_probe.sh")
 _CREATE = read_script("swap_create.sh")

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
-from nornir_stack import Node, RefusedError, UsageError, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, read_script, settings_of, sh
 from nornir_stack.tasks.system.firewall_backends.rules import format_ports, merge_ranges
 from nornir_stack.tasks.system.settings import SYSCTL_KEY, System
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _PROBE = read_script("sysctl_probe.sh")
 _WRITE = read_script("write_sysctl.sh")

@@ -5,20 +5,14 @@ from __future__ import annotations
 import json
 import re
 import traceback
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
-from jinja2 import Environment, FunctionLoader, StrictUndefined, TemplateError, TemplateSyntaxError
+from jinja2 import Environment, FunctionLoader, StrictUndefined, Template, TemplateError, TemplateSyntaxError
+from nornir.core.task import Task
 
-from nornir_stack import Node, Secret, UsageError
+from nornir_stack import Node, Result, Secret, UsageError
 from nornir_stack.caching import shared_cache
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from jinja2 import Template
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 # YAML does not allow these characters, or reads them as the end of a line.
 _NOT_IN_YAML = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")

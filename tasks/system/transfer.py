@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta, timezone
 from ipaddress import IPv6Address, ip_address
-from typing import TYPE_CHECKING
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
@@ -16,13 +15,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from nornir_stack import Secret, read_script, sh
+from nornir_stack import Node, Secret, read_script, sh
 from nornir_stack.tasks.system.transient_unit import RUN_DIRECTORY, TLS_FILE, run_transient_unit
 from nornir_stack.text import url_host
-
-if TYPE_CHECKING:
-    from nornir_stack import Node
-
 
 PORT = 4569
 COMMON_NAME = "nornir-stack-backup"

@@ -6,12 +6,8 @@ The unit can outlive a run that was killed. The next run holds the lock of the h
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, read_script, sh
-
-if TYPE_CHECKING:
-    from nornir_stack import Node, Secret
+from nornir_stack import CommandError, Node, Secret, read_script, sh
 
 RUN_DIRECTORY = "/run/nornir-stack-backup"
 TLS_FILE = f"{RUN_DIRECTORY}/tls.pem"

@@ -4,9 +4,9 @@ from .hotplug import attach_disk as attach_disk
 from .hotplug import attach_nic as attach_nic
 from .hotplug import detach_disk as detach_disk
 from .hotplug import detach_nic as detach_nic
-from .images import ImageFiles as ImageFiles
 from .images import image as image
 from .libvirt_xml.domain import DomainState as DomainState
+from .libvirt_xml.domain import ImageFiles as ImageFiles
 from .lifecycle import delete as delete
 from .lifecycle import start as start
 from .lifecycle import status as status

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 from ipaddress import ip_interface
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Host
 
 from nornir_stack import settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.dns import DnsConfig
 from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.tasks.vm.seed_disk import GuestNic
-from nornir_stack.tasks.vm.settings import HypervisorSettings
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Host
-
-    from nornir_stack.tasks.vm.settings import VmSettings
+from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 
 
 def nics_of(host: Host, vm: VmSettings, hypervisor: Host) -> list[GuestNic]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from nornir_stack.settings import Size
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from libvirt import virConnect
 
 # Virtual CPUs for each CPU of the hypervisor. Nova has an option of this name.

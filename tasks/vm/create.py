@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 import uuid
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, read_script, settings_of, sh
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system import known_hosts as hostkeys
 from nornir_stack.tasks.vm import capacity, hotplug, volumes
 from nornir_stack.tasks.vm.addresses import declared_dns, nics_of
-from nornir_stack.tasks.vm.images import ImageFiles, image_files
+from nornir_stack.tasks.vm.images import image_files
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DiskAttachment,
     DomainSpec,
     DomainState,
+    ImageFiles,
     check_not_nova,
     domain_xml,
     host_key_of,
@@ -28,20 +33,13 @@ from nornir_stack.tasks.vm.lifecycle import check_not_paused, read_domains, set_
 from nornir_stack.tasks.vm.naming import mac_of, volume_of
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.seed_disk import GuestIdentity, seed_disk
-from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
+from nornir_stack.tasks.vm.settings import HypervisorSettings, VirtualNetwork, VmSettings
 from nornir_stack.tasks.vm.specs import desired_disks, seed_pool, sizes_of
+from nornir_stack.tasks.vm.volumes import Volume, VolumeSpec
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-
     from libvirt import virConnect
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.vm.settings import VirtualNetwork
-    from nornir_stack.tasks.vm.volumes import Volume, VolumeSpec
 
 _SEED_SIZE = Size.parse("1M")
 KVM_PROBE = read_script("kvm_probe.sh")

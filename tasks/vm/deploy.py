@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Node, Run, Selector, bind, chain, role, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Run, Selector, Survey, bind, chain, role, settings_of
 from nornir_stack.tasks.storage.lvm import volume_groups
 from nornir_stack.tasks.storage.nfs import nfs_exports
 from nornir_stack.tasks.system.ssh_check import ssh_check
@@ -12,20 +14,13 @@ from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.guest_nics import configure_new_nics
 from nornir_stack.tasks.vm.images import image
 from nornir_stack.tasks.vm.install import libvirt
+from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.lifecycle import status
 from nornir_stack.tasks.vm.migration.location import list_domains, misplaced_vms
 from nornir_stack.tasks.vm.networks import networks
 from nornir_stack.tasks.vm.ovs_bridges import ovs_bridges
 from nornir_stack.tasks.vm.pools import pools
 from nornir_stack.tasks.vm.settings import HypervisorSettings
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 
 HYPERVISORS, VMS = role("hypervisor"), role("vm")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_interface
@@ -15,16 +16,12 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import is_nova_instance
 from nornir_stack.tasks.vm.libvirt_xml.network import NetworkChange, network_xml, plan_network_change
 from nornir_stack.tasks.vm.libvirt_xml.network_merge import merge_network
 from nornir_stack.tasks.vm.lifecycle import read_domains
-from nornir_stack.tasks.vm.networks import read_network
+from nornir_stack.tasks.vm.networks import NetworkStatus, read_network
 from nornir_stack.tasks.vm.pools import pool_xml, read_pools
 from nornir_stack.tasks.vm.settings import HypervisorSettings, Pool, VirtualNetwork
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from libvirt import virConnect, virDomain
-
-    from nornir_stack.tasks.vm.networks import NetworkStatus
 
 
 _MODES = ("isolated", "nat", "route", "bridge")

@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import struct
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from collections.abc import Mapping
 
 _SIZE = 1 << 20
 _SECTOR, _ENTRY, _FATS, _ROOT_ENTRIES, _SECTORS_PER_FAT = 512, 32, 2, 112, 6

@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
-from nornir_stack import Node, Rollback, WriteFile, apply_with_rollback, command, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Rollback, WriteFile, apply_with_rollback, command, read_script, settings_of, sh
 from nornir_stack.tasks.vm.addresses import nics_of
 from nornir_stack.tasks.vm.seed_disk import FIRST_BOOT_STAMP, networkd_file
 from nornir_stack.tasks.vm.settings import VmSettings
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 FOLDER = "/etc/systemd/network"
 _PROBE = read_script("guest_nics.sh")

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
-from nornir_stack import LibvirtClient, Node, RefusedError, UsageError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, UsageError, settings_of
 from nornir_stack.settings import Size
 from nornir_stack.tasks.vm import volumes
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
@@ -28,12 +31,7 @@ from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.text import did_you_mean, require_confirmation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from libvirt import virConnect
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _DETACH_SECONDS = 15
 AFTER_SAVED = " (only after its next shutdown: it starts from saved memory)"

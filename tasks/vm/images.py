@@ -3,23 +3,18 @@
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, Node, RefusedError, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Command, LibvirtClient, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.settings import System
+from nornir_stack.tasks.vm.libvirt_xml.domain import ImageFiles
 from nornir_stack.tasks.vm.seed_disk import first_boot_files
-from nornir_stack.tasks.vm.settings import HypervisorSettings
+from nornir_stack.tasks.vm.settings import HypervisorSettings, Image
 from nornir_stack.tasks.vm.volumes import backing_files, refresh_pools
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Command, Result
-    from nornir_stack.tasks.vm.settings import Image
 
 # Increase this number when build_image.sh builds something else from the same packages.
 _RECIPE = "4"
@@ -54,16 +49,6 @@ _BUILD_SECONDS = 1800.0
 _FIND = read_script("find_image.sh")
 _BUILD = read_script("build_image.sh")
 _FETCH = read_script("fetch_image.sh")
-
-
-@dataclass(frozen=True)
-class ImageFiles:
-    """The files of an image in its pool. `kernel` and `initrd` are '' if the disk has a boot loader."""
-
-    disk: str
-    kernel: str = ""
-    initrd: str = ""
-    kernel_cmdline: str = ""
 
 
 def image_files(image: Image, folder: str) -> ImageFiles:

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, sh
+from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.vm.networks import vms_of
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 # Without recommended packages, libvirt has no DHCP server for its networks. `uplink_rules` needs nftables.
 PACKAGES = ("libvirt-daemon-system", "qemu-system-x86", "qemu-utils", "dnsmasq-base", "nftables")

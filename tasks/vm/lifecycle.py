@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack import ConnectError, LibvirtClient, Node, RefusedError, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import ConnectError, LibvirtClient, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DomainState,
@@ -23,12 +26,7 @@ from nornir_stack.tasks.vm.volumes import backing_files, map_volumes
 from nornir_stack.text import did_you_mean, require_confirmation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from libvirt import virConnect, virDomain
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _POLL_SECONDS = 0.5
 _CHECKPOINTS = 5_006_000  # the first version of libvirt with checkpoints

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import LibvirtClient, Node, RefusedError, Run, bind, chain, hosts, role
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts, role
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths
 from nornir_stack.tasks.vm.lifecycle import (
@@ -22,13 +24,6 @@ from nornir_stack.tasks.vm.migration.location import list_domains, locate
 from nornir_stack.tasks.vm.migration.manifest import ALREADY_THERE, checksum_files
 from nornir_stack.tasks.vm.migration.preflight import preflight_source, preflight_target
 from nornir_stack.text import confirmation_token, require_confirmation
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 HYPERVISORS = role("hypervisor")
 

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, read_script, settings_of, sh
+from nornir.core.inventory import Host, Inventory
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.network import (
@@ -22,13 +26,7 @@ from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from libvirt import virConnect, virNetwork
-    from nornir.core.inventory import Host, Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _BRIDGE_PORTS = read_script("bridge_ports.sh")
 _ATTACH_PORTS = read_script("attach_ports.sh")

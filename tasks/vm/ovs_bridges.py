@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
-from nornir_stack import Node, RefusedError, read_script, settings_of, sh
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
 from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.tasks.vm.settings import VmSettings
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _NIC_NAMES = read_script("nic_names.sh")
 

@@ -6,16 +6,14 @@ from functools import partial
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
-from nornir_stack import LibvirtClient, Node, RefusedError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, settings_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import POOL_ADDED, differences
-from nornir_stack.tasks.vm.settings import HypervisorSettings
+from nornir_stack.tasks.vm.settings import HypervisorSettings, Pool
 
 if TYPE_CHECKING:
     from libvirt import virConnect
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.vm.settings import Pool
 
 
 def pools(task: Task) -> Result[tuple[str, ...]]:

@@ -8,18 +8,13 @@ from __future__ import annotations
 
 import io
 import tarfile
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from ipaddress import IPv4Interface, IPv6Interface
 
-from nornir_stack import read_script
+from nornir_stack import Secret, read_script
 from nornir_stack.tasks.system.templates import format_yaml
 from nornir_stack.tasks.vm.fat12 import fat12_image
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from ipaddress import IPv4Interface, IPv6Interface
-
-    from nornir_stack import Secret
 
 UNIT = "nornir-stack-seed.service"
 SCRIPT = "usr/local/sbin/nornir-stack-seed"

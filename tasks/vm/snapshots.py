@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
-from nornir_stack import LibvirtClient, Node, RefusedError
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Result
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths, target_of
 from nornir_stack.tasks.vm.lifecycle import get_domain, with_domain
 from nornir_stack.text import did_you_mean, require_confirmation
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 # qemu-img looks for an ID first, and then for a name (https://bugzilla.redhat.com/733143).
 _NUMBER = "QEMU reads a number as the ID of a snapshot, and may revert to another snapshot"

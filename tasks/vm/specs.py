@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import settings_of
 from nornir_stack.settings import Size
 from nornir_stack.tasks.vm import capacity
+from nornir_stack.tasks.vm.libvirt_xml.domain import ImageFiles
 from nornir_stack.tasks.vm.naming import volume_of
 from nornir_stack.tasks.vm.networks import vms_of
-from nornir_stack.tasks.vm.settings import HypervisorSettings
+from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.tasks.vm.volumes import VolumeSpec
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Host, Inventory
-
-    from nornir_stack.tasks.vm.images import ImageFiles
-    from nornir_stack.tasks.vm.settings import VmSettings
 
 
 def sizes_of(host: Host, vm: VmSettings) -> capacity.Sizes:

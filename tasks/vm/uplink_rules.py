@@ -6,14 +6,11 @@ packets from instances with a foreign source address. Instances cannot connect t
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from nornir_stack.tasks.networking.observe import NetworkState, RouteState
-    from nornir_stack.tasks.networking.uplink_settings import UplinkMode
+from nornir_stack.tasks.networking.observe import NetworkState, RouteState
+from nornir_stack.tasks.networking.uplink_settings import UplinkMode
 
 # Hosts have a table of this name. A new name would leave the old rules loaded.
 TABLE = "nornir_stack_external"

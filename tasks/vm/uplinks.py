@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_network
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Host
+from nornir.core.task import Task
 
 from nornir_stack import (
     Chain,
+    Command,
     Node,
     RefusedError,
+    Result,
     Rollback,
     Stage,
     WriteFile,
@@ -23,24 +28,15 @@ from nornir_stack import (
     settings_of,
     sh,
 )
+from nornir_stack.inventory import Network as PlannedNetwork
 from nornir_stack.inventory import networks_of
 from nornir_stack.settings import join_path
 from nornir_stack.tasks.networking.links import links
-from nornir_stack.tasks.networking.observe import read_network
+from nornir_stack.tasks.networking.observe import NetworkState, read_network
 from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.uplink_rules import FAMILIES, TABLE, PublicNetwork, proxied_routes, rules
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Command, Result
-    from nornir_stack.inventory import Network as PlannedNetwork
-    from nornir_stack.tasks.networking.observe import NetworkState
 
 # Hosts have files of these names. New names would leave the old rules loaded.
 RULES = "/etc/nornir-stack/external.nft"

@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 from xml.etree import ElementTree as ET
 
-from nornir_stack import LibvirtClient, RefusedError
+from nornir_stack import LibvirtClient, Node, RefusedError
 from nornir_stack.settings import Size
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths, read_domain_xml
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from libvirt import virConnect, virStoragePool, virStorageVol
-
-    from nornir_stack import Node
 
 T = TypeVar("T")
 _SECTOR = 512

@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, Secret, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Secret, settings_of
+from nornir_stack.tasks.system.distributions import Family
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import reload_service, service, service_status
 from nornir_stack.tasks.system.templates import render
 from nornir_stack.tasks.web.settings import Web
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.system.distributions import Family
 
 _TEMPLATES = Path(__file__).with_name("templates")
 _GROUPS = {"debian": "www-data", "redhat": "apache"}

@@ -5,14 +5,10 @@ from __future__ import annotations
 import html
 import re
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, UsageError, read_script, sh
+from nornir.core.task import Task
 
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
+from nornir_stack import Node, Result, Survey, UsageError, read_script, sh
 
 TRIES = 6
 _MARK = "---- nornir-stack: status "

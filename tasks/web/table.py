@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, DryRunUnknownError, MySqlClient, Node, role, settings_of
+from nornir_stack import DatabaseError, DryRunUnknownError, MySqlClient, Node, Result, role, settings_of
 from nornir_stack.tasks.web.settings import Web
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _NO_TABLE = (1146, 1049)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR
 _ROW = "It works"

@@ -176,7 +176,9 @@ def test_yaml_snippets_match_the_schema(tmp_path: Path) -> None:
         "DefaultSettings",
     ):  # a misspelled setting must not pass as the user's own key
         schema["$defs"][name]["additionalProperties"] = False
-    hosts, groups, defaults = (Draft202012Validator({**schema, "$ref": f"#/$defs/{name}"}) for name in ("hosts", "groups", "defaults"))
+    hosts, groups, defaults = (
+        Draft202012Validator({**schema, "$ref": f"#/$defs/{name}"}) for name in ("hosts", "groups", "defaults")
+    )
     wrong = []
     for page in PAGES:
         for block in re.findall(r"^```yaml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL):

@@ -98,6 +98,14 @@ PUBLIC = (
 LATE = {("chain", "execution"), ("chain", "reports"), ("results", "reports")}
 # The rounds in which Galera starts its members use `Plan`, which is not public.
 INTERNAL_PLAN = ("nornir_stack.tasks.galera.steps.stages", "nornir_stack.chain")
+# What tasks import for type checkers only: an optional package, and types whose module calls the functions that take them.
+ONLY_FOR_TYPES = {
+    "libvirt",
+    "nornir_stack.tasks.networking.settings",
+    "nornir_stack.tasks.openstack.config.settings",
+    "nornir_stack.tasks.openstack.packstack.settings",
+    "nornir_stack.tasks.openstack.topology",
+}
 # Today's exceptions, "importing module -> imported module". The list only shrinks.
 EXCEPTIONS: frozenset[str] = frozenset()
 
@@ -179,6 +187,16 @@ def test_no_import_cycle() -> None:
     """The imports that run when a module is loaded form no cycle."""
     graph = {name: imports(name, late=False) & set(FILES) - {name, "nornir_stack"} for name in FILES if name != "nornir_stack"}
     assert list(TopologicalSorter(graph).static_order())
+
+
+def test_tasks_import_plainly() -> None:
+    """An import for type checkers only could hide a cycle."""
+    hidden = set()
+    for name, path in FILES.items():
+        for node in ast.parse(path.read_text()).body:
+            if ".tasks." in name and isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
+                hidden |= {one.module for one in node.body if isinstance(one, ast.ImportFrom)}
+    assert hidden == ONLY_FOR_TYPES
 
 
 @pytest.mark.parametrize("module", ["asyncssh", "socket", "threading", "rich"])

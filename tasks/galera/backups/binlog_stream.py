@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import json
 import shlex
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Run, Secret, Stage, bind, hosts, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Run, Secret, Stage, bind, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.binlogs import next_binlog
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access
 from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest
@@ -24,13 +26,6 @@ from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transfer import new_tls_identity
 from nornir_stack.text import url_host
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 PORT = 4570
 UNIT, RECEIVER = "galera-binlogs", "galera-binlogs-receiver"

@@ -8,17 +8,12 @@ from __future__ import annotations
 
 import itertools
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING
 
 from nornir_stack import UsageError, read_script
-from nornir_stack.tasks.galera.backups.catalog import LOGS, STREAM
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore
+from nornir_stack.tasks.galera.backups.catalog import LOGS, STREAM, Backup, BackupStore
 
 READ_BINLOGS = read_script("read_binlogs.sh")
 _TIME = re.compile(r"^#(\d{6}) +(\d+:\d+:\d+) ", re.MULTILINE)

@@ -8,24 +8,18 @@ from __future__ import annotations
 
 import json
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Node, RefusedError, Secret, read_script, settings_of, sh
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Command, Node, RefusedError, Result, Secret, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import BackupStore, cluster_folder, parse_manifest
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
 from nornir_stack.tasks.galera.member.vendors import DB
-from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.galera.settings import BackupBucket, Galera
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Command, Result
-    from nornir_stack.tasks.galera.settings import BackupBucket
 
 _LIST_SECONDS = 60.0
 _NO_COMMAND = 127  # the shell's exit code if a program is not installed

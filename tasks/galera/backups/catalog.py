@@ -7,18 +7,14 @@ begins with a dot.
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
-from nornir_stack import Survey, UsageError, read_script, settings_of, sh
+from nornir_stack import Node, Survey, UsageError, read_script, settings_of, sh
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.text import parse_lists
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack import Node
 
 FOLDER = "/var/backups/galera"
 MANIFEST, DATA, LOGS, STREAM = "manifest.json", "data", "binlogs", "stream"

@@ -7,16 +7,12 @@ from __future__ import annotations
 
 import hashlib
 from functools import cache
-from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError, Secret, read_script, settings_of, sh
+from nornir.core.inventory import Inventory
+
+from nornir_stack import Command, RefusedError, Secret, read_script, settings_of, sh
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import Galera
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack import Command
 
 USE_CRYPT = read_script("encryption.sh")
 READ_PASSWORD = f"IFS= read -r password\n{USE_CRYPT}"

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Selector, hosts, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Selector, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
 from nornir_stack.tasks.galera.backups.catalog import read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
@@ -14,11 +15,6 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS, DB
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 SIZE_SECONDS = 50.0
 OBSERVE_SECONDS = 180.0  # includes all other observations of the host

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
-from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups.catalog import FULL, INCREMENTAL, Backup, BackupStore, format_size, restore_chain
@@ -15,9 +15,6 @@ from nornir_stack.tasks.galera.planning.health import agreement_problems, descri
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 SPARE = 1.1  # reserve for writes during the copy
 _PACKING = 1.5  # the data, and the compressed copy of its largest table

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir_stack import Node, RefusedError, Stage, Survey, bind, hosts, sh
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, Backup, newest_backup, restore_chain
 from nornir_stack.tasks.galera.backups.plan import rolling_targets
-from nornir_stack.tasks.galera.backups.restore_plan import backup_places, member_survey, require_password, require_space
+from nornir_stack.tasks.galera.backups.restore_plan import (
+    RestoreInputs,
+    backup_places,
+    member_survey,
+    require_password,
+    require_space,
+)
 from nornir_stack.tasks.galera.backups.restore_run import UNIT, create_staging, decrypt_stages, staging_folder, transfer_stages
 from nornir_stack.tasks.galera.backups.run import install_tools
 from nornir_stack.tasks.galera.planning.restart_order import current_writers
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, new_tls_identity
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs
 
 _REMOVE = 'systemctl stop -- "$2" "$3" 2>/dev/null; rm -rf -- "$1"'
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, replace
 from shlex import quote
-from typing import TYPE_CHECKING
 
 from nornir_stack import ConnectReason, RefusedError, Survey
 from nornir_stack.tasks.galera.backups.binlogs import BinlogSources, find_binlogs, format_time
@@ -13,12 +13,8 @@ from nornir_stack.tasks.galera.backups.catalog import BUCKET, Backup, BackupStor
 from nornir_stack.tasks.galera.backups.plan import SPARE, BackupInputs
 from nornir_stack.tasks.galera.planning.components import unresponsive_message
 from nornir_stack.tasks.galera.planning.health import transition_problems
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.tasks.galera.planning.member import Member
 
 _UNKNOWN_SPACE = 1 << 60  # no limit
 LATEST = "latest"

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, Stage, bind, hosts, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Secret, Stage, bind, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.binlogs import (
     READ_BINLOGS,
     binlog_gap,
@@ -16,28 +18,19 @@ from nornir_stack.tasks.galera.backups.binlogs import (
     parse_time,
 )
 from nornir_stack.tasks.galera.backups.bucket import download_files, install_rclone
-from nornir_stack.tasks.galera.backups.catalog import BUCKET, cluster_folder
+from nornir_stack.tasks.galera.backups.catalog import BUCKET, Backup, cluster_folder
 from nornir_stack.tasks.galera.backups.encryption import DECRYPT, with_password
 from nornir_stack.tasks.galera.backups.restore_observe import PLACED, STAGED
-from nornir_stack.tasks.galera.backups.restore_plan import LATEST, RestoreMarker, parse_marker
+from nornir_stack.tasks.galera.backups.restore_plan import LATEST, RestoreMarker, RestorePlan, parse_marker
 from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.backups.verify import SAME_RELEASE, UNPACK_DATA
 from nornir_stack.tasks.galera.member.datadir import SAVED_STATES
 from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.galera.planning.health import describe_state
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, socat_send, start_receiver, wait_received
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS, TLS_FILE, run_transient_unit
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret
-    from nornir_stack.tasks.galera.backups.catalog import Backup
-    from nornir_stack.tasks.galera.backups.restore_plan import RestorePlan
-    from nornir_stack.tasks.galera.planning.member import Member
 
 UNIT = "nornir-stack-restore"
 READ_SECONDS = 3600.0  # reading all binary logs takes long

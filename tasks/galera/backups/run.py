@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, Secret, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_folder, format_size
 from nornir_stack.tasks.galera.backups.observe import server_start_id
+from nornir_stack.tasks.galera.backups.plan import BackupPlan
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS, DB, get_product, product_on
 from nornir_stack.tasks.galera.settings import Galera
@@ -16,13 +18,6 @@ from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transfer import PORT, socat_send, start_receiver
 from nornir_stack.tasks.system.transient_unit import TLS_FILE, run_transient_unit
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret
-    from nornir_stack.tasks.galera.backups.plan import BackupPlan
 
 UNIT = "nornir-stack-backup"
 TAKE_BACKUP = read_script("record_tables.sh", "take_backup.sh")

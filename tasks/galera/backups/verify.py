@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Node, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.galera.backups.catalog import (
     DATA,
     FULL,
@@ -17,17 +19,10 @@ from nornir_stack.tasks.galera.backups.catalog import (
     read_store,
 )
 from nornir_stack.tasks.galera.backups.encryption import ENCRYPT, with_password
+from nornir_stack.tasks.galera.backups.plan import BackupPlan
 from nornir_stack.tasks.galera.member.vendors import BACKUP_TOOLS
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, wait_received
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.backups.plan import BackupPlan
 
 SAME_RELEASE = read_script("same_release.sh")
 UNPACK_DATA = read_script("unpack_data.sh")

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
+from nornir_stack import Survey
 from nornir_stack.tasks.galera.backups.binlogs import find_binlogs, format_time
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, restore_chain
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from nornir_stack import Survey
 
 Window = tuple[int, int]
 """The first and last second, since 1970, of a period without a gap."""

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, command, read_script, refuse, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, command, read_script, refuse, sh
 from nornir_stack.tasks.galera.member.datadir import archive_grastate, set_safe_to_bootstrap
 from nornir_stack.tasks.galera.member.disk_space import start_blockers
 from nornir_stack.tasks.galera.member.observe import (
@@ -24,15 +24,10 @@ from nornir_stack.tasks.galera.member.service import (
 from nornir_stack.tasks.galera.member.time_limits import REMERGE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import describe_state
+from nornir_stack.tasks.galera.planning.member import Member, Position
+from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
 from nornir_stack.tasks.loadbalancer.settings import check_ports
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member, Position
-    from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
 
 _INITIALIZE_DATADIR = read_script("initialize_datadir.sh")
 _KILL_STALE_SST = read_script("kill_stale_sst.sh")

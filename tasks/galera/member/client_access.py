@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping
 
 # With any other value than OFF, 0, NONE or DISABLED the server refuses clients, or their writes. Not every release has each.
 _VARIABLES = (

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, read_script, refuse, sh
+from nornir.core.task import Task
+
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, read_script, refuse, sh
 from nornir_stack.tasks.galera.member.observe import (
     forget_position,
     get_member_settings,
@@ -15,12 +16,7 @@ from nornir_stack.tasks.galera.member.observe import (
 from nornir_stack.tasks.galera.member.position import invalidate_seqno
 from nornir_stack.tasks.galera.member.service import run_while_progressing
 from nornir_stack.tasks.galera.planning.health import describe_state
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member, Position
+from nornir_stack.tasks.galera.planning.member import Member, Position
 
 SAVED_STATES = "/var/lib/nornir-stack/galera-states"
 _SAVE_STATE = read_script("save_state.sh")

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, Survey, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Survey, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
-from nornir_stack.tasks.galera.planning.compatibility import parse_version, sst_version_problems
+from nornir_stack.tasks.galera.planning.compatibility import Version, parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.health import health_problems
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.text import join_words, parse_pairs
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.compatibility import Version
-    from nornir_stack.tasks.galera.planning.member import Member
 
 _SCRIPT = read_script("disk_space.sh")
 _SIZE_SECONDS = 50.0

@@ -2,26 +2,14 @@
 
 from __future__ import annotations
 
-import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from nornir_stack.settings import Size
+from nornir_stack.tasks.galera.member.metrics import Counters
 from nornir_stack.text import format_days
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from nornir_stack.tasks.galera.member.metrics import Counters
 
 _SHORTEST = 600  # A reboot with updates takes up to ten minutes.
 _MEASURED = 3600  # The average of a shorter time may only show the import of a dump.
-_GCACHE_SIZE = re.compile(r"\bgcache\.size = (\w+)")
-
-
-def parse_gcache_size(provider_options: str) -> int:
-    """Return `gcache.size` in bytes from the value of wsrep_provider_options. 0: it is not there."""
-    found = _GCACHE_SIZE.search(provider_options)
-    return int(Size.parse(int(found[1]) if found[1].isdigit() else found[1])) if found else 0
 
 
 def describe_ist_window(members: Iterable[Counters]) -> tuple[str, bool]:

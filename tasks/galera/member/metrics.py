@@ -2,32 +2,27 @@
 
 from __future__ import annotations
 
+import re
 import time
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, Survey, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import DatabaseError, MySqlClient, Node, Result, Size, Survey, read_script, sh
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.disk_space import stale_sst_message
-from nornir_stack.tasks.galera.member.ist_window import parse_gcache_size
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.probe import PROCESSES
 from nornir_stack.tasks.galera.planning.health import as_synced, deployment_problems, describe_state
-from nornir_stack.tasks.galera.planning.member import DONOR
+from nornir_stack.tasks.galera.planning.member import DONOR, Member
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member
 
 _NANOSECONDS = 1e9
 _MAINTENANCE_SECONDS = 8 * 3600  # A member may be drained for a working day. After that it was probably forgotten.
 _SCRIPT = PROCESSES + read_script("metrics.sh")
+_GCACHE_SIZE = re.compile(r"\bgcache\.size = (\w+)")
 _COUNTERS = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_flow_control_paused_ns', 'wsrep_local_cert_failures',"
     " 'wsrep_replicated', 'wsrep_replicated_bytes', 'wsrep_received_bytes', 'wsrep_local_recv_queue',"
@@ -139,6 +134,12 @@ def _read_counters(node: Node, window: float) -> Counters | None:
         return replace(found, gcache_size=parse_gcache_size(sql.pairs(_OPTIONS).get("wsrep_provider_options", "")))
     except DatabaseError:
         return None  # the server stopped in between
+
+
+def parse_gcache_size(provider_options: str) -> int:
+    """Return `gcache.size` in bytes from the value of wsrep_provider_options. 0: it is not there."""
+    found = _GCACHE_SIZE.search(provider_options)
+    return int(Size.parse(int(found[1]) if found[1].isdigit() else found[1])) if found else 0
 
 
 def count_between(first: Mapping[str, str], last: Mapping[str, str], window: float) -> Counters:

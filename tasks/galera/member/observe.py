@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, settings_of, sh
 from nornir_stack.tasks.galera.member import probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.member.vendors import Product, member_addresses, product_on
-from nornir_stack.tasks.galera.planning.member import ZERO_UUID, with_recovered_position
+from nornir_stack.tasks.galera.planning.member import ZERO_UUID, Member, Position, with_recovered_position
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.facts import facts
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member, Position
 
 _VARIABLES = (
     "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'datadir', 'innodb_flush_log_at_trx_commit', 'wsrep_on', "

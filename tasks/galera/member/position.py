@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
-from nornir_stack import MySqlClient, Node, RefusedError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import MySqlClient, Node, RefusedError, Result, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, remember_position
 from nornir_stack.tasks.galera.member.service import NO_PROGRESS, run_while_progressing
 from nornir_stack.tasks.galera.planning.health import describe_state
-from nornir_stack.tasks.galera.planning.member import UNDEFINED, ZERO_UUID, with_recovered_position
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member, Position
+from nornir_stack.tasks.galera.planning.member import UNDEFINED, ZERO_UUID, Member, Position, with_recovered_position
 
 _WSREP_RECOVER = read_script("wsrep_recover.sh")
 UNREADABLE = f"WSREP: Recovered position: {ZERO_UUID}:-1"

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from nornir_stack import read_script
 from nornir_stack.tasks.galera.member.client_access import client_blockers
@@ -17,9 +17,6 @@ from nornir_stack.tasks.galera.planning.member import (
     Position,
     Wsrep,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 # Shell functions that other scripts need too.
 PROCESSES = read_script("processes.sh")

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, command, read_script, sh
+from nornir_stack import Command, CommandError, Node, Output, Result, command, read_script, sh
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG, SCRIPT
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.probe import PROCESSES
@@ -17,10 +16,7 @@ from nornir_stack.tasks.galera.member.time_limits import (
     STUCK_SECONDS,
     UPGRADE_SECONDS,
 )
-
-if TYPE_CHECKING:
-    from nornir_stack import Command, Node, Output, Result
-    from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.member import Member
 
 NO_PROGRESS = 124  # exit code of run_while_progressing.sh
 _CHECK_SECONDS = 30.0

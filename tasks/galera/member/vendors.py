@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import RefusedError, role, settings_of
 from nornir_stack.tasks.galera.settings import Galera
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Host, Inventory
 
 DB = role("db")
 

@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
+from nornir_stack import Survey
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.text import confirmation_token, join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member
 
 _PORT = re.compile(r":\d+$")
 

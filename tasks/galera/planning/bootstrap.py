@@ -6,9 +6,10 @@ component, recovery.py chooses one of them.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_components, unknown_state_problems
 from nornir_stack.tasks.galera.planning.divergence import (
@@ -24,6 +25,7 @@ from nornir_stack.tasks.galera.planning.health import (
     is_in_transition,
     stays_in_bootstrap_mode,
 )
+from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.tasks.galera.planning.plan import (
     Blocked,
     BootstrapTarget,
@@ -34,12 +36,6 @@ from nornir_stack.tasks.galera.planning.plan import (
     Wait,
 )
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member, Position
 
 
 def plan_deploy(seen: Survey[Member], *, lost: Sequence[str] = ()) -> Decision:

@@ -8,15 +8,13 @@ with each name that only the older release has. The rest is from MariaDB's manua
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from nornir_stack import RefusedError
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 
 class Version(NamedTuple):

@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
-from nornir_stack import ConnectReason
+from nornir_stack import ConnectReason, Survey
+from nornir_stack.tasks.galera.planning.member import Member, Wsrep
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member, Wsrep
 
 NO_MEMBERS = "The inventory has no host with the role 'db'. Add 'groups: [db]' to each member in hosts.yaml."
 

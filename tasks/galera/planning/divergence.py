@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING
 
+from nornir_stack import Survey
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member
 
 _CHOOSE = "Choose the data to keep: galera.recover keep_data_of=HOST."
 

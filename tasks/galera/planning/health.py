@@ -6,20 +6,15 @@ also hold when an interrupted command runs again.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version
 from nornir_stack.tasks.galera.planning.components import membership_problems, primary_components, unknown_state_problems
-from nornir_stack.tasks.galera.planning.member import DONOR, SYNCED
+from nornir_stack.tasks.galera.planning.member import DONOR, SYNCED, Member, Wsrep
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member, Wsrep
 
 
 def describe_state(host: str, member: Member) -> str:

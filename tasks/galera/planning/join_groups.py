@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
+from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
-from nornir_stack.tasks.galera.planning.member import UNDEFINED
+from nornir_stack.tasks.galera.planning.member import UNDEFINED, Member
+from nornir_stack.tasks.galera.planning.plan import StartPlan
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.planning.plan import StartPlan
 
 
 def join_groups(plan: StartPlan, seen: Survey[Member]) -> list[tuple[str, ...]]:

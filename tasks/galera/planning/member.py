@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 ZERO_UUID = "00000000-0000-0000-0000-000000000000"
 # Values of wsrep_local_state. A server outside of a Primary component reports 0, Initialized.

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.bootstrap import (
     active_members,
     bootstrap_steps,
@@ -25,6 +26,7 @@ from nornir_stack.tasks.galera.planning.divergence import (
     split_brain_message,
 )
 from nornir_stack.tasks.galera.planning.health import stays_in_bootstrap_mode
+from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.tasks.galera.planning.plan import (
     Blocked,
     BootstrapTarget,
@@ -35,12 +37,6 @@ from nornir_stack.tasks.galera.planning.plan import (
     Stop,
 )
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.galera.planning.member import Member, Position
 
 # From this MariaDB on, pc.bootstrap cannot be set as a provider option while the server runs (MDEV-32800). Where the
 # wsrep-provider plugin is loaded, as in Debian's 11.8, it is a separate variable, which can be set (measured).

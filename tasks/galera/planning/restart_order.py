@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import agreement_problems
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import haproxy_problems
+from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState, haproxy_problems
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
-
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
-    from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState
 
 _SHOWN_PACKAGES = 4
 

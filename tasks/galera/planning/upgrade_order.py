@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.planning.compatibility import (
@@ -23,12 +23,7 @@ from nornir_stack.tasks.galera.planning.restart_order import (
     stop_blockers,
     writer_last,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
-
+from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 
 NO_RELEASE = "The inventory names no release. Set `galera: release: {version: '11.8'}`. galera.upgrade supports only MariaDB."
 

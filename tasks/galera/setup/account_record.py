@@ -5,10 +5,11 @@ MariaDB has no comments on accounts. A table is replicated with the accounts, an
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir_stack import DatabaseError, MySqlClient
+from nornir_stack.tasks.galera.settings import User
 from nornir_stack.tasks.galera.setup.privileges import (
     ALL,
     OPTION,
@@ -20,13 +21,8 @@ from nornir_stack.tasks.galera.setup.privileges import (
     unquote,
 )
 
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
-    from nornir_stack.tasks.galera.settings import User
-
-    Account = tuple[str, str]
-    Privileges = frozenset[tuple[str, str]]
+Account = tuple[str, str]
+Privileges = frozenset[tuple[str, str]]
 
 # Accounts of the server and its packages. They are never recorded, so never dropped.
 _SYSTEM = frozenset({"root", "mysql", "mariadb.sys", "mysql.sys", "mysql.session", "mysql.infoschema", "debian-sys-maint"})

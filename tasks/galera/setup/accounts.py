@@ -6,22 +6,17 @@ Galera replicates CREATE USER and GRANT (total order isolation), but not writes 
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Mapping
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError
+from nornir.core.task import Task
+
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Secret
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
+from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.galera.setup.account_record import NO_TABLE, read_removals, record_accounts
 from nornir_stack.tasks.galera.setup.password_hashes import ed25519_hash, native_hash, parsec_hash
 from nornir_stack.tasks.galera.setup.privileges import has_grant, read_grants, split_privileges, undeclared_grants
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.settings import Galera, User
 
 PROBE_SCHEMA = "nornir_stack"
 _WITH_OPTION = " WITH GRANT OPTION"

@@ -6,11 +6,13 @@ encrypts: a cluster that started without encryption has no such files until `gal
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
-from nornir_stack import MySqlClient, Node, Run, Secret, Stage, bind, chain, hosts, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import MySqlClient, Node, Result, Run, Secret, Stage, Survey, bind, chain, hosts, settings_of
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
@@ -22,13 +24,6 @@ from nornir_stack.tasks.system.authority import (
     read_secret_file,
     write_host_certificate,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 FOLDER = str(PurePosixPath(LIBRARY_TLS.ca).parent)
 AUTHORITY = f"{FOLDER}/ca.key"  # the key and the certificate of the CA, for root only

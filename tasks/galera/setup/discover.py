@@ -4,14 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from ipaddress import IPv4Interface
-from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, sh
+from nornir.core.task import Task
 
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, sh
 
 # Each server of a cluster has a connection with all others on this port of Galera's group communication.
 _CONNECTIONS = sh(

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
-from nornir_stack import Node, RefusedError, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, settings_of, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.member.vendors import member_addresses
@@ -22,13 +24,6 @@ from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.mounts import require_mount
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import list_running, service
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _READ_CONFIG = "my_print_defaults --defaults-file=/dev/stdin --mysqld || true"  # a new host does not have the program
 _SHOWN_OPTIONS = 5

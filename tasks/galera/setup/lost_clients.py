@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError, MySqlClient, Node, sh
+from nornir.core.task import Task
+
+from nornir_stack import DatabaseError, MySqlClient, Node, Result, Survey, sh
 from nornir_stack.tasks.galera.setup.install import declared_config, read_config_options
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 # One row. Names of hosts have letters, unlike IPv4 addresses; IPv6 addresses have colons. A server also knows users by its own name.
 _QUERY = """

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from importlib.resources import files
-from typing import TYPE_CHECKING
 
 from nornir_stack import UsageError
-from nornir_stack.tasks.galera.settings import LIBRARY_TLS
+from nornir_stack.tasks.galera.member.vendors import Product
+from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import option_problems
 from nornir_stack.tasks.system.templates import render
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.tasks.galera.member.vendors import Product
-    from nornir_stack.tasks.galera.settings import Galera
 
 _MIB = 1 << 20
 _MOST_THREADS = 16

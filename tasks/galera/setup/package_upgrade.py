@@ -2,24 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, read_script, sh
 from nornir_stack.tasks.galera.member.actions import prepare_to_join
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member
 
 CHECK_UPDATE = read_script("check_update.sh")
 _LIST_SECONDS = 90.0

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from nornir_stack import MySqlClient
+from nornir_stack import MySqlClient
 
 ALL, OPTION = "ALL PRIVILEGES", "GRANT OPTION"
 _GRANT = re.compile(r"(.*?) ON (.*?)( WITH GRANT OPTION)?", re.IGNORECASE)

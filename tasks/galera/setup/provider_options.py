@@ -5,12 +5,9 @@ The names are those that Galera 26.4 lists in `wsrep_provider_options`. A server
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 KNOWN = frozenset(
     [

@@ -6,10 +6,7 @@ Tested with MariaDB 10.11.19: it ignores options that were removed, and warns. M
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from collections.abc import Mapping
 
 # These would contradict our file or endanger the cluster. Each has its own setting, or no use.
 REFUSED: Mapping[str, str] = {

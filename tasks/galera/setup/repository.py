@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
-from nornir_stack import Node, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, settings_of
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.facts import get_family
@@ -12,13 +14,6 @@ from nornir_stack.tasks.system.package_managers.transaction import PackageTransa
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, packages
 from nornir_stack.tasks.system.repositories import repository
 from nornir_stack.tasks.system.services import service_status
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 LABEL = "nornir-stack-mariadb"
 

@@ -2,28 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, Stage, bind, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, Result, Stage, Survey, bind, settings_of
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import DOWN_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.alive import alive_problems, later_writes_problems, listed_servers, served_problems
 from nornir_stack.tasks.galera.planning.health import primary_exists_problems
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.steps.checks import members_except
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.galera.planning.member import Member
 
 
 def lost_member_stages(lost: Sequence[str], *, confirm: str | None = None) -> list[Stage]:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, RefusedError, Run, Stage, chain, hosts
+from nornir_stack import Check, RefusedError, Run, Selector, Stage, Survey, chain, hosts
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
@@ -16,13 +16,8 @@ from nornir_stack.tasks.galera.planning.health import (
     join_problems,
     readiness_problems,
 )
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.setup.accounts import check_replication_probe, write_replication_probe
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Selector, Survey
-    from nornir_stack.tasks.galera.planning.member import Member
 
 
 def members_except(lost: Sequence[str]) -> Selector:

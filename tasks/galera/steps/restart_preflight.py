@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import DB
+from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.setup.lost_clients import lost_clients, read_server_use
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState, backend_status
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.text import parse_lists
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member
 
 # Configuration files, and folders with `*.cnf` in them: my.cnf(5), on Red Hat and on Debian.
 _CONFIG = ("/etc/my.cnf", "/etc/my.cnf.d", "/etc/mysql")

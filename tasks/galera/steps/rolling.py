@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Chain, Check, Node, Stage, bind, hosts
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Check, Node, Result, Stage, bind, hosts
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.actions import prepare_to_join
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status, read_member, require_no_leftovers
@@ -13,22 +16,13 @@ from nornir_stack.tasks.galera.member.service import start_service
 from nornir_stack.tasks.galera.member.time_limits import DONOR_SECONDS, RETURN_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import return_problems
-from nornir_stack.tasks.galera.planning.restart_order import rotation_problems, stop_blockers
+from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.restart_order import RestartStep, rotation_problems, stop_blockers
 from nornir_stack.tasks.galera.setup.package_upgrade import download_packages, upgrade_tables
 from nornir_stack.tasks.galera.steps.checks import has_joined
-from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
+from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status, set_server
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.galera.planning.member import Member
-    from nornir_stack.tasks.galera.planning.restart_order import RestartStep
-    from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 
 
 def safe_to_stop(name: str, waiting: Sequence[str] = ()) -> Check[RollingTarget]:

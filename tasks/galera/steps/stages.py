@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Check, RefusedError, Run, Stage, bind, hosts, refuse
+from nornir_stack import Chain, Check, RefusedError, Result, Run, Stage, Survey, bind, hosts, refuse
 from nornir_stack.chain import Plan
 from nornir_stack.tasks.galera.member import actions, datadir
 from nornir_stack.tasks.galera.member.disk_space import (
@@ -21,7 +21,7 @@ from nornir_stack.tasks.galera.member.position import recover_position, rollback
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS, EXPEL_SECONDS, SETTLE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.alive import alive_problems
-from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version, sst_version_problems
+from nornir_stack.tasks.galera.planning.compatibility import Version, newer_donors, parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.health import (
     health_problems,
@@ -31,7 +31,7 @@ from nornir_stack.tasks.galera.planning.health import (
     transition_problems,
 )
 from nornir_stack.tasks.galera.planning.join_groups import donor_problems, join_groups
-from nornir_stack.tasks.galera.planning.member import UNDEFINED
+from nornir_stack.tasks.galera.planning.member import UNDEFINED, Member
 from nornir_stack.tasks.galera.planning.plan import (
     Blocked,
     Decision,
@@ -45,13 +45,6 @@ from nornir_stack.tasks.galera.planning.plan import (
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages, nothing_is_alive
 from nornir_stack.tasks.galera.steps.checks import has_joined, is_ready, members_except
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.galera.planning.compatibility import Version
-    from nornir_stack.tasks.galera.planning.member import Member
 
 _COMPARE = "galera.member_status --limit db"
 _EXTRA_ROUNDS = 3  # rounds beyond one for each member, before the run gives up

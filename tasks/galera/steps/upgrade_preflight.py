@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import MySqlClient, Node, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import MySqlClient, Node, Result, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.planning.compatibility import UpgradePreflight, parse_version
 from nornir_stack.tasks.galera.schema_check import read_schema
@@ -14,11 +15,6 @@ from nornir_stack.tasks.galera.setup.repository import has_repository
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import MANAGERS
 from nornir_stack.text import parse_lists, parse_pairs
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _PROBE = read_script("upgrade_preflight.sh")
 _SIZES = read_script("package_sizes.sh")

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import CommandError, Node, RefusedError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import CommandError, Node, RefusedError, Result, Secret, read_script, sh
 from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.maintenance.archives.status import CONTENT, tar_paths
+from nornir_stack.tasks.maintenance.settings import Archive
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transfer import PORT, RECEIVE_UNIT, socat_send, start_receiver, wait_received
 from nornir_stack.tasks.system.transient_unit import TLS_FILE, run_transient_unit
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret
-    from nornir_stack.tasks.maintenance.settings import Archive
 
 STATE = "/var/lib/nornir-stack/archive"
 SEND_UNIT = "nornir-stack-archive"

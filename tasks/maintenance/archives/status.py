@@ -7,20 +7,14 @@ only confirmed, by the time of its file.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, read_script, settings_of, sh
-from nornir_stack.tasks.maintenance.settings import Backup, Care
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.maintenance.settings import Archive
+from nornir_stack import Node, Result, read_script, settings_of, sh
+from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
 
 DIGITS = 12
 CONFIRM_SECONDS = 12 * 3600  # confirm an archive only once a night

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeAlias, TypeVar, cast
+from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
-    from nornir_stack.tasks.maintenance.health.trends import Sample
-    from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.tasks.maintenance.health.trends import Sample
+from nornir_stack.tasks.maintenance.settings import Care
 
 T = TypeVar("T")
 Severity: TypeAlias = Literal["severe", "warning"]

@@ -3,21 +3,16 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import read_script, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.maintenance.health.check import Context, HealthProblem, Readings, Sections
 from nornir_stack.tasks.maintenance.health.checks import CHECKS
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS
 from nornir_stack.tasks.maintenance.health.checks.memory import MEMORY
 from nornir_stack.tasks.maintenance.health.trends import Sample
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Node
-    from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.tasks.maintenance.settings import Care
 
 PRELUDE = read_script("prelude.sh")
 # The arguments are the name and the argument of each check. A check sees only its own argument, as $1.

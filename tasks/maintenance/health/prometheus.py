@@ -3,15 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack.tasks.maintenance.health.check import Gauge
+from nornir_stack.tasks.maintenance.health.check import Gauge, HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.checks import CHECKS
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.tasks.maintenance.health.check import HealthProblem, Readings
 
 
 def format_metrics(readings: Readings, problems: Sequence[HealthProblem], *, host: str) -> str:

@@ -7,17 +7,16 @@ import json
 import os
 import re
 import time
-from collections.abc import Mapping  # noqa: TC003  read at run time, with the dataclass
+from collections.abc import (
+    Mapping,
+    Sequence,
+)
 from dataclasses import asdict, dataclass, field
+from pathlib import Path
 from statistics import median
-from typing import TYPE_CHECKING
 
 from nornir_stack import state_folder
 from nornir_stack.text import format_size
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
 
 DAY = 86400.0
 # One sample in half an hour is kept for two days, and one a day for 400 days.

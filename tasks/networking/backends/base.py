@@ -5,17 +5,15 @@ For a new option of a link, add a field in `networking/settings.py`, and write i
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-if TYPE_CHECKING:
-    import re
-    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-
-    from nornir_stack import Command, Node
-    from nornir_stack.tasks.networking.dns import DnsConfig
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import BackendName, NetworkSettings
+from nornir_stack import Command, Node
+from nornir_stack.tasks.networking.dns import DnsConfig
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import BackendName, NetworkSettings
 
 HEADER = "# written by nornir_stack from the inventory's `networking`\n"
 # Types of routes that the inventory cannot express. The kernel shows them without a link (ip-route(8)).

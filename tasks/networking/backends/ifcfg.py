@@ -7,12 +7,12 @@ whose route comes later in the file.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import TYPE_CHECKING
 
-from nornir_stack import sh
+from nornir_stack import Command, Node, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, Backend, FileContent, Files, ForeignConfig
-from nornir_stack.tasks.networking.dns import NO_DNS
+from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
 from nornir_stack.tasks.networking.link_order import (
     bridge_of,
     has_other_default_route,
@@ -26,14 +26,8 @@ from nornir_stack.tasks.networking.link_order import (
     rules_of,
     vlans_on,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from nornir_stack import Command, Node
-    from nornir_stack.tasks.networking.dns import DnsConfig
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
 _FOLDER = "/etc/sysconfig/network-scripts"
 _REPLACED = re.compile(

@@ -5,13 +5,13 @@ iproute2 creates bridges, bonds and VLANs in `pre-up`, so bridge-utils and ifens
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import TYPE_CHECKING
 
-from nornir_stack import read_script, sh
+from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files
 from nornir_stack.tasks.networking.backends.interfaces_file import OUR_FILE, foreign_config
-from nornir_stack.tasks.networking.dns import NO_DNS
+from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
 from nornir_stack.tasks.networking.link_order import (
     bridge_of,
     ip_route,
@@ -23,13 +23,7 @@ from nornir_stack.tasks.networking.link_order import (
     routes_of,
     rules_of,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from nornir_stack import Command
-    from nornir_stack.tasks.networking.dns import DnsConfig
-    from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
 _APPLY = read_script("ifupdown_apply.sh")
 _ROLLBACK = read_script("ifupdown_rollback.sh")

@@ -8,21 +8,17 @@ from __future__ import annotations
 
 import posixpath
 import re
+from collections.abc import Collection, Iterator, Sequence
 from fnmatch import fnmatchcase
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-from nornir_stack import read_script, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.networking.backends.base import REJECTING, FileContent, ForeignConfig
 from nornir_stack.tasks.networking.link_order import heir, is_outside
+from nornir_stack.tasks.networking.observe import LinkState, NetworkState
+from nornir_stack.tasks.networking.settings import AnyAddress, NetworkSettings
 from nornir_stack.tasks.networking.validation import is_gateway_reachable
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
-
-    from nornir_stack import Node
-    from nornir_stack.tasks.networking.observe import LinkState, NetworkState
-    from nornir_stack.tasks.networking.settings import AnyAddress, NetworkSettings
 
 MAIN_FILE = "/etc/network/interfaces"
 OUR_FILE = "/etc/network/interfaces.d/nornir-stack"

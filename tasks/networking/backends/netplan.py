@@ -10,25 +10,20 @@ lists are added up (netplan-generate(8), HANDLING MULTIPLE FILES).
 from __future__ import annotations
 
 import io
+from collections.abc import Collection, Iterator, Mapping
 from fnmatch import fnmatchcase
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
-from nornir_stack import RefusedError, command, read_script, sh
+from nornir_stack import Node, RefusedError, command, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING_TYPES, Backend, FileContent, Files, ForeignConfig
-from nornir_stack.tasks.networking.dns import NO_DNS
+from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
 from nornir_stack.tasks.networking.link_order import kernel_devices, needs_onlink, routes_of, rules_of
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
-    from nornir_stack import Node
-    from nornir_stack.tasks.networking.dns import DnsConfig
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
 _READ = read_script("netplan_read.sh")
 _FOLDER = "/etc/netplan/"

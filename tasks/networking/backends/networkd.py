@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import TYPE_CHECKING
 
-from nornir_stack import read_script, sh
+from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, format_ini
-from nornir_stack.tasks.networking.dns import NO_DNS
+from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
 from nornir_stack.tasks.networking.link_order import (
     bridge_of,
     is_ovs_port,
@@ -19,13 +19,7 @@ from nornir_stack.tasks.networking.link_order import (
     rules_of,
     vlans_on,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
-
-    from nornir_stack import Command
-    from nornir_stack.tasks.networking.dns import DnsConfig
-    from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
 _APPLY = read_script("networkd_apply.sh")
 # networkd uses the first file that matches a link. Installers and netplan write 10-..., so ours begin with 05.

@@ -7,13 +7,14 @@ A port of Open vSwitch needs three connections: the bridge, the port on the brid
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import TYPE_CHECKING
+from typing import TypeAlias
 from uuid import NAMESPACE_DNS, uuid5
 
-from nornir_stack import read_script, sh
+from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, format_ini
-from nornir_stack.tasks.networking.dns import NO_DNS
+from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
 from nornir_stack.tasks.networking.link_order import (
     bridge_of,
     has_other_default_route,
@@ -24,20 +25,12 @@ from nornir_stack.tasks.networking.link_order import (
     routes_of,
     rules_of,
 )
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 from nornir_stack.text import parse_pairs
 
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
-    from typing import TypeAlias
-
-    from nornir_stack import Command
-    from nornir_stack.tasks.networking.dns import DnsConfig
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import Link, NetworkSettings
-
-    Section: TypeAlias = tuple[str, Mapping[str, object]]
-    # The keys of [connection], and the other sections.
-    Connection: TypeAlias = tuple[dict[str, object], list[Section]]
+Section: TypeAlias = tuple[str, Mapping[str, object]]
+Connection: TypeAlias = tuple[dict[str, object], list[Section]]
 
 _FOLDER = "/etc/NetworkManager/system-connections"
 _TYPES = {"ethernet": "ethernet", "bridge": "bridge", "bond": "bond", "vlan": "vlan"}

@@ -10,16 +10,11 @@ became its ports.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import read_script, sh
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Command
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack import Command, read_script, sh
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import NetworkSettings
 
 _MIIMON = 100  # milliseconds
 _SET_MODE = read_script("set_bond_mode.sh")

@@ -2,14 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import sh
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Command
+from nornir_stack import Command, sh
 
 UNIT = "nornir-stack-offload.service"
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"

@@ -3,23 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, UsageError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
 from nornir_stack.tasks.networking.devices.interface_names import name_file
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.services import UnitState, service
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.system.services import UnitState
 
 _UNITS = "/etc/systemd/system"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,14}")  # the kernel's IFNAMSIZ without the final NUL

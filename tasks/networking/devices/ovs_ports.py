@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from types import MappingProxyType
-from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError, command
+from nornir_stack import Command, RefusedError, command
 from nornir_stack.tasks.networking.devices.ovs_database import PortState
 from nornir_stack.tasks.networking.link_order import master_of
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack import Command
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import Link, NetworkSettings
-
-    Operations = list[list[str]]  # commands of ovs-vsctl, which `--` joins to a transaction
+Operations = list[list[str]]  # commands of ovs-vsctl, which `--` joins to a transaction
 
 
 def apply_commands(settings: NetworkSettings, now: NetworkState) -> list[Command]:

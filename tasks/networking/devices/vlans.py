@@ -6,15 +6,10 @@ VLAN until it configures the parent again.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from nornir_stack import read_script, sh
+from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.networking.link_order import kernel_devices
-
-if TYPE_CHECKING:
-    from nornir_stack import Command
-    from nornir_stack.tasks.networking.observe import NetworkState
-    from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.settings import NetworkSettings
 
 _RECREATE = read_script("recreate_vlan.sh")
 

@@ -8,7 +8,7 @@ interruption, the next run continues from the state that it finds.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping  # noqa: TC003  read at run time, with the dataclass
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Literal, TypeAlias
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, Node, RefusedError, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import CommandError, Node, RefusedError, Result, Secret, read_script, sh
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import (
     RECORD_FILE,
     STEPS,
@@ -26,19 +28,12 @@ from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import (
     mongodb_settings,
     read_unused_share,
 )
+from nornir_stack.tasks.openstack.ceilometer.settings import MongoSettings
 from nornir_stack.tasks.openstack.services.ceilometer import CEILOMETER_CONF
 from nornir_stack.tasks.openstack.services.registry import units_reading
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret
-    from nornir_stack.tasks.openstack.ceilometer.settings import MongoSettings
 
 _TIMEOUT = 12 * 3600.0
 _MAX_STEPS = 20  # A run with more steps repeats itself.

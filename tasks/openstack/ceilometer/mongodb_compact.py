@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import Chain, Check, Node, Run, Stage, bind, chain, hosts, role
+from nornir_stack import Chain, Check, Node, Result, Run, Stage, Survey, bind, chain, hosts, role
+from nornir_stack.tasks.openstack.ceilometer.compact_plan import Phase
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact, compact_phase, invalidate_dump
 from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import mongodb_size
 from nornir_stack.tasks.openstack.services.ceilometer import CEILOMETER_CONF
 from nornir_stack.tasks.openstack.services.registry import units_reading
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import list_running
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.ceilometer.compact_plan import Phase
 
 CONTROLLER = role("controller")
 # Stopped units, one in each line. A reboot removes the file, and systemd then starts the units by itself.

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import DatabaseError, MongoClient, Node, RefusedError, settings_of
-from nornir_stack.tasks.openstack.ceilometer.settings import CeilometerSettings
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import DatabaseError, MongoClient, Node, RefusedError, Result, settings_of
+from nornir_stack.tasks.openstack.ceilometer.settings import CeilometerSettings, MongoSettings
 from nornir_stack.text import format_diff, parse_cutoff
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.ceilometer.settings import MongoSettings
 
 # Ceilometer's collections whose documents have a timestamp.
 DATED = ("meter", "event", "alarm_history")

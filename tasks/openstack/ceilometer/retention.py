@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, UsageError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, settings_of
 from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks.openstack.ceilometer.settings import CeilometerSettings
-from nornir_stack.tasks.openstack.config.apply import apply_files
+from nornir_stack.tasks.openstack.config.apply import AppliedConfig, apply_files
+from nornir_stack.tasks.openstack.config.settings import Value
 from nornir_stack.tasks.openstack.services.old_releases import OTHER_TTL_OPTIONS, SAMPLE_TTL_OPTIONS
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.config.apply import AppliedConfig
-    from nornir_stack.tasks.openstack.config.settings import Value
 
 _DAY = 86400
 

@@ -3,23 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, Run, chain, read_script, settings_of, sh
-from nornir_stack.tasks.openstack.cinder.volume_node import service_status, volume_service_problems
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, Result, Run, Survey, chain, read_script, settings_of, sh
+from nornir_stack.tasks.openstack.cinder.volume_node import CinderServices, service_status, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.cinder.volume_node import CinderServices
 
 CONF = "/etc/cinder/cinder.conf"
 _PROBE = read_script("diagnose.sh")

@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import Node, read_script, sh
+from nornir_stack import Node, Result, Survey, read_script, sh
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import join_words, parse_pairs
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 NAME_FILE = "/etc/iscsi/initiatorname.iscsi"
 DAEMON, SOCKET = "iscsid.service", "iscsid.socket"

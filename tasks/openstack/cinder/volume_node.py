@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal
+from collections.abc import Collection, Sequence
+from typing import Any, Literal
 
-from nornir_stack import Node, RefusedError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Survey, settings_of
 from nornir_stack.tasks.openstack.cloud import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
@@ -14,13 +17,6 @@ from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 ServiceState = Literal["up", "down", "starting"]
 CinderServices = tuple[tuple[str, str, ServiceState], ...]  # host, program and state

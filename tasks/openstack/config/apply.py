@@ -2,27 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Chain, Node, RefusedError, Selector, Stage, bind, read_script, refuse, settings_of, sh
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Node, RefusedError, Result, Selector, Stage, bind, read_script, refuse, settings_of, sh
 from nornir_stack.remote_files.ini import edit_ini, get_values, syntax_problems
 from nornir_stack.settings import raw_settings
-from nornir_stack.tasks.openstack.config.settings import ConfigSettings
+from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Plain, Sections
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.registry import RunningUnit, all_units, dialect_of, units_reading, units_to_restart
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import restart_unit
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.config.settings import Plain, Sections
 
 READ_TIMES = read_script("read_file_and_unit_times.sh")
 

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from nornir_stack import Node
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.cinder import CINDER_CONF
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.neutron import NEUTRON_CONF
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
-
-if TYPE_CHECKING:
-    from nornir_stack import Node
-    from nornir_stack.tasks.openstack.services.service import Files
+from nornir_stack.tasks.openstack.services.service import Files
 
 
 def with_host_name(node: Node, configuration: Files) -> Files:

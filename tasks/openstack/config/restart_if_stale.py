@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, read_script, sh
-from nornir_stack.tasks.system.services import restart_unit, service
+from nornir.core.task import Task
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.system.services import UnitState
+from nornir_stack import Node, Result, read_script, sh
+from nornir_stack.tasks.system.services import UnitState, restart_unit, service
 
 _TIMES = read_script("unit_and_file_times.sh")
 

@@ -3,16 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from nornir_stack import Secret, UsageError
-from nornir_stack.remote_files.ini import get_values, parse_ini
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir_stack.remote_files.ini import Dialect
-    from nornir_stack.tasks.openstack.config.settings import Sections, Value
+from nornir_stack.remote_files.ini import Dialect, get_values, parse_ini
+from nornir_stack.tasks.openstack.config.settings import Sections, Value
 
 # oslo_config.types.Boolean
 _TRUE = frozenset({"true", "1", "on", "yes"})

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any
 
-from nornir_stack import Secret, command, read_script, sh
+from nornir_stack import Node, Secret, command, read_script, sh
 from nornir_stack.tasks.openstack.databases import query_as_service
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
+from nornir_stack.tasks.openstack.topology import Topology
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from nornir_stack import Node
-    from nornir_stack.tasks.openstack.topology import Topology
 
 _KEY_FOLDERS = {"fernet": "fernet-keys", "credential": "credential-keys"}
 _BOOTSTRAP = read_script("bootstrap_keystone.sh")

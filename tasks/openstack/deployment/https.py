@@ -2,41 +2,34 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
 
-from nornir_stack import BoundTask, Node, RefusedError, Run, bind, chain, hosts
+from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Secret, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD, read_cloud
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.horizon.deploy import remove_default_site
-from nornir_stack.tasks.openstack.keystone.catalog import catalog, endpoint
+from nornir_stack.tasks.openstack.keystone.catalog import Catalog, catalog, endpoint
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.services.nova import CONSOLE_PATH, CONSOLE_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.swift.rings import get_layout
-from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.authority import certificate_names, derive_authority, read_secret_file, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import restart_unit
 from nornir_stack.tasks.system.templates import render
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret
-    from nornir_stack.tasks.openstack.keystone.catalog import Catalog
-    from nornir_stack.tasks.openstack.topology import Topology
 
 _LIBRARY_CERTIFICATE = "/etc/nornir-stack/https/server.pem"  # with its key
 # The first site in the order of Apache answers for all names that no other site has.

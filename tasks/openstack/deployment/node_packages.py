@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, Node, RefusedError
+from nornir.core.task import Task
+
+from nornir_stack import CommandError, Node, RefusedError, Result
 from nornir_stack.tasks.openstack.neutron.agents import require_own_switch
 from nornir_stack.tasks.openstack.services import cinder, neutron, nova
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, get_topology
 from nornir_stack.tasks.system.packages import download_packages, packages
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 
 def node_packages(task: Task) -> Result[None]:

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import Node, Secret, read_script, sh
+from nornir_stack import Node, Result, Secret, read_script, sh
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _CHECK_USER = read_script("check_rabbitmq_user.sh")
 _SET_USER = read_script("set_rabbitmq_user.sh")

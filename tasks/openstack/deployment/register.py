@@ -4,22 +4,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, Result
 from nornir_stack.tasks.openstack.cloud import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.endpoint_check import INTERFACES
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
-from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.topology import Topology
 
 PROJECT = "service"
 # Neutron lets only the role `service` bind ports for Nova since its release 2023.2. Older releases of Keystone do not have that role.

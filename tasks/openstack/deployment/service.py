@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import Node, UsageError
+from nornir_stack import Node, Result, UsageError
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
@@ -17,11 +17,6 @@ from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 
 def deploy_service(task: Task, *, service: str) -> Result[None]:

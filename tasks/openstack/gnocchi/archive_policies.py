@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, UsageError
+from nornir.core.task import Task
+
+from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result, UsageError
 from nornir_stack.text import format_days, format_diff
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _URL = "/v1/archive_policy"
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}

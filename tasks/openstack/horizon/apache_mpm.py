@@ -8,12 +8,10 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import Literal, TypeAlias
 
 from nornir_stack import RefusedError
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.system.distributions import Family
+from nornir_stack.tasks.system.distributions import Family
 
 Mpm: TypeAlias = Literal["event", "worker", "prefork"]
 MPMS: tuple[Mpm, ...] = ("event", "worker", "prefork")

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
 from nornir_stack.tasks.openstack.systems import require_debian_13
-from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.packages import packages
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.topology import Topology
 
 _APACHE = "/etc/apache2"
 # python3-cryptography works only in the first interpreter of a process (PyO3). Otherwise Horizon answers HTTP 500.

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from nornir_stack import Node
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from nornir_stack import Node
 
 _FOLDER = "/etc/openstack-dashboard/local_settings.d"
 SESSIONS = f"{_FOLDER}/_0101_nornir_stack_sessions.py"

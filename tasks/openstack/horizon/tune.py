@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from statistics import median
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
-from nornir_stack import Chain, Node, RefusedError, Stage, bind, read_script, role, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Chain, Node, RefusedError, Result, Stage, bind, read_script, role, settings_of, sh
 from nornir_stack.tasks.openstack.horizon.apache_mpm import (
     ApacheState,
     Mpm,
@@ -22,16 +24,11 @@ from nornir_stack.tasks.openstack.horizon.apache_mpm import (
 from nornir_stack.tasks.openstack.horizon.sessions import share_sessions
 from nornir_stack.tasks.openstack.horizon.settings import HorizonSettings
 from nornir_stack.tasks.openstack.horizon.worker_sizes import WorkerSizes, compute_sizes, event_config, with_sizes
+from nornir_stack.tasks.system.distributions import Family
 from nornir_stack.tasks.system.facts import facts, get_family
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import restart_unit, service
 from nornir_stack.text import format_diff
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.system.distributions import Family
 
 CONTROLLERS = role("controller")
 _MPM_CONF = "nornir-stack-mpm.conf"

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
-from nornir_stack import Node, OpenStackClient, RefusedError, UsageError
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError
 from nornir_stack.text import did_you_mean, format_diff
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _URL = re.compile(r"https?://[A-Za-z0-9.\[\]:-]+(/[^\s]*)?")
 

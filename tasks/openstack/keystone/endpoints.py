@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError, Run, UsageError, bind, chain, hosts
+from nornir_stack import RefusedError, Run, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.http_probe import parse_base_url
+from nornir_stack.tasks.openstack.keystone.catalog import Catalog, endpoint
 from nornir_stack.tasks.openstack.keystone.catalog import catalog as read_catalog
-from nornir_stack.tasks.openstack.keystone.catalog import endpoint
 from nornir_stack.tasks.openstack.keystone.endpoint_check import (
     INTERFACES,
+    WrongEndpoint,
     endpoint_urls,
     find_public_url,
     find_service_url,
@@ -20,15 +21,7 @@ from nornir_stack.tasks.openstack.keystone.endpoint_check import (
     verify_corrections,
 )
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import probe_url
-from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS, service_status
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.openstack.keystone.catalog import Catalog
-    from nornir_stack.tasks.openstack.keystone.endpoint_check import WrongEndpoint
-    from nornir_stack.tasks.openstack.service_probe import HostServices
+from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS, HostServices, service_status
 
 
 @dataclass(frozen=True)

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, RefusedError, Run, Secret, UsageError, bind, chain, hosts, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, UsageError, bind, chain, hosts, read_script, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.topology import CONTROLLER
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 KEYSTONE_CONF = "/etc/keystone/keystone.conf"
 FOLDER = "/etc/keystone/fernet-keys"

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from ipaddress import ip_address, ip_interface
-from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError, UsageError
+from nornir_stack import RefusedError, Survey, UsageError
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, parse_base_url
-from nornir_stack.tasks.openstack.service_probe import reachable_addresses
+from nornir_stack.tasks.openstack.service_probe import HostServices, ListeningService, reachable_addresses
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.openstack.service_probe import HostServices, ListeningService
 
 
 def find_base_url(kind: str, old: str, hosts: Survey[HostServices], address: str) -> BaseUrl:

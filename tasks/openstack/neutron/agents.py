@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, settings_of, sh
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Survey, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
 from nornir_stack.tasks.openstack.cloud import read_cloud
@@ -19,17 +23,16 @@ from nornir_stack.tasks.openstack.services import neutron
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.systems import require_debian_13
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, address_of, controller_settings, get_topology
+from nornir_stack.tasks.openstack.topology import (
+    COMPUTE,
+    CONTROLLER,
+    NETWORK,
+    Topology,
+    address_of,
+    controller_settings,
+    get_topology,
+)
 from nornir_stack.tasks.system.packages import packages
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.topology import Topology
 
 # The module may be loaded, built into the kernel, or loadable.
 _HAS_KERNEL_MODULE = "[ -d /sys/module/openvswitch ] || modprobe --quiet --dry-run openvswitch 2>/dev/null"

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
-from nornir_stack import Node, RefusedError, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, settings_of
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
@@ -14,13 +16,6 @@ from nornir_stack.tasks.openstack.services.old_releases import OVS_PLUGIN_INI
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.system.services import restart_unit
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 AGENT_UNIT = "neutron-openvswitch-agent.service"
 AGENT_INI = AGENT_FILES[OVS_AGENT]

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, OpenStackClient, RefusedError
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result
 from nornir_stack.text import require_confirmation
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _ROUTER_INTERFACES = frozenset({"network:router_interface", "network:ha_router_replicated_interface"})
 # Neutron creates and deletes these ports itself.

@@ -2,14 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from nornir_stack import RefusedError
+from nornir_stack import Node, RefusedError
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT
-
-if TYPE_CHECKING:
-    from nornir_stack import Node
 
 
 def require_server_driver(node: Node, declared: str) -> None:

@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
 
-from nornir_stack import Node, RefusedError
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_WORKER
 from nornir_stack.tasks.system.services import service_status
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.neutron.settings import ProviderNetwork
 
 # Other distributions than Debian have the last one.
 _SERVER_UNITS = (

@@ -6,23 +6,17 @@ The databases do not have passwords. So only the controller itself connects with
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
-from nornir_stack import Node, RefusedError, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.openstack.services.neutron import NORTHBOUND_PORT, OVN_HOST, SOUTHBOUND_PORT
-from nornir_stack.tasks.openstack.topology import address_of, get_topology
+from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_diff, parse_pairs, url_host
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.topology import Topology
 
 _AUTHORITY = "/etc/nornir-stack/ovn/ca.pem"
 _CERTIFICATE = "/etc/nornir-stack/ovn/host.pem"  # with its key

@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, OpenStackClient, RefusedError, UsageError
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, Secret, UsageError
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_project, find_provider_network, only_one
-from nornir_stack.tasks.openstack.neutron.security_rules import missing_rules, parse_ingress_rules
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.neutron.security_rules import IngressRule, missing_rules, parse_ingress_rules
+from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, Project
 from nornir_stack.tasks.openstack.services.old_releases import MEMBER_ROLE
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Secret
-    from nornir_stack.tasks.openstack.neutron.security_rules import IngressRule
-    from nornir_stack.tasks.openstack.neutron.settings import Project
 
 MEMBER_ROLES = ("member", MEMBER_ROLE)
 # The other quotas are Neutron's.

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, OpenStackClient, RefusedError, UsageError
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_provider_network
@@ -14,20 +17,12 @@ from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.neutron.agents import list_physical_networks
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, plan_bridge_mappings, plan_ovn_mappings
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
 from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.neutron.settings import ProviderNetwork
 
 L3_INI = AGENT_FILES[L3_AGENT]
 L3_UNIT = f"{L3_AGENT}.service"

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from nornir_stack.tasks.openstack.neutron.settings import Project
+from nornir_stack.tasks.openstack.neutron.settings import Project
 
 _SSH_AND_ICMP: tuple[tuple[str, int | None], ...] = (("icmp", None), ("tcp", 22))  # protocol and port
 _ALL_ADDRESSES = "0.0.0.0/0"

@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, Node, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, Result, Survey, read_script, sh
 from nornir_stack.tasks.openstack.nova.deregister import COMPUTE_UNITS
 from nornir_stack.tasks.openstack.topology import COMPUTE
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 _RETURN_SECONDS = 60.0  # until nova-compute runs again after a restart
 _STATE = read_script("read_compute_state.sh")

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import CommandError, Node, RefusedError, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import CommandError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
@@ -13,20 +15,13 @@ from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.databases import query_as_service
 from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
+from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import reserved_memory
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.services.service import Files
 
 # Nova counts a service as up for one minute after its last report (service_down_time).
 _SERVICES = """SELECT host, COALESCE(last_seen_up, created_at) > UTC_TIMESTAMP() - INTERVAL 60 SECOND FROM services

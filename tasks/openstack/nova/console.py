@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Check, Node, OpenStackClient, RefusedError, Run, chain, settings_of
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, chain, settings_of
 from nornir_stack.tasks.openstack.config.apply import apply_files
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.nova.console_check import (
@@ -25,11 +27,6 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 _OK = 200
 _PROXY_TYPE_FILE = "/etc/default/nova-consoleproxy"

@@ -5,24 +5,19 @@ from __future__ import annotations
 import re
 import struct
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 from urllib.parse import parse_qs, urlsplit
 from xml.sax.saxutils import unescape
 
-from nornir_stack import Node, RefusedError, UsageError, read_script, settings_of, sh
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Survey, UsageError, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.values import interpolate
 from nornir_stack.tasks.openstack.nova.websocket import FirstReply, probe_websocket
-from nornir_stack.tasks.openstack.services.nova import CONSOLE_PORT
+from nornir_stack.tasks.openstack.services.nova import CONSOLE_PORT, ConsoleProxy
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, console_proxy
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.services.nova import ConsoleProxy
 
 NOVA_CONF = "/etc/nova/nova.conf"
 _STATUS = read_script("console_status.sh")

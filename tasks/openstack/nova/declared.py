@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Inventory
 
 from nornir_stack import UsageError, settings_of
 from nornir_stack.tasks.loadbalancer.settings import load_balancers
 from nornir_stack.tasks.openstack.cloud import INSTANCES, cloud_settings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
-from nornir_stack.tasks.openstack.nova.settings import InstanceSettings, NovaSettings
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.tasks.openstack.nova.settings import Instance
+from nornir_stack.tasks.openstack.nova.settings import Instance, InstanceSettings, NovaSettings
 
 
 def declared_instances(inventory: Inventory) -> dict[str, Instance]:

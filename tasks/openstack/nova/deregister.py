@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, OpenStackClient, RefusedError, refuse
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, refuse
 from nornir_stack.tasks.openstack.nova.node_rules import orphan_allocations_blocker, removal_blockers
 from nornir_stack.tasks.openstack.nova.node_status import get_json, raise_for_status, read_compute_nodes
 from nornir_stack.tasks.openstack.services.neutron import OVN_HOST, OVS_AGENT
 from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 COMPUTE_UNITS = ("nova-compute.service", "openstack-nova-compute.service")  # Debian, Red Hat
 _TELEMETRY_UNITS = ("ceilometer-agent-compute.service", "openstack-ceilometer-compute.service")

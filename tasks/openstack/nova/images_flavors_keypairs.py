@@ -4,24 +4,20 @@ from __future__ import annotations
 
 import hashlib
 import urllib.request
+from collections.abc import Mapping
 from functools import partial
 from http.client import HTTPException
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.error import HTTPError
 
-from nornir_stack import DryRunUnknownError, Node, NornirStackError, OpenStackClient, RefusedError, UsageError
+from nornir.core.task import Task
+
+from nornir_stack import DryRunUnknownError, Node, NornirStackError, OpenStackClient, RefusedError, Result, UsageError
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_image
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _CHUNK = 1 << 20
 _SILENT_SECONDS = 30.0

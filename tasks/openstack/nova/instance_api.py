@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import Any
 
 from nornir_stack import RefusedError
+from nornir_stack.settings import Address
 from nornir_stack.tasks.openstack.cloud import find_image, find_provider_network, only_one, project_id
 from nornir_stack.tasks.openstack.neutron.projects import MEMBER_ROLES
 from nornir_stack.tasks.openstack.nova.instance_plan import (
@@ -15,13 +17,7 @@ from nornir_stack.tasks.openstack.nova.instance_plan import (
     choose_host_key,
     parse_host_keys,
 )
-from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.settings import Address
-    from nornir_stack.tasks.openstack.nova.settings import Instance
+from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME, Instance
 
 # Nova's metadata of the instances that this library created. It deletes no others.
 CREATED_BY = {"created_by": "nornir-stack"}

@@ -3,16 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from nornir_stack.tasks.openstack.nova.settings import Instance
+from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME, Instance
 
 _BEGIN, _END = "-----BEGIN SSH HOST KEY KEYS-----", "-----END SSH HOST KEY KEYS-----"
 _HOST_KEY = re.compile(r"(?:ssh|ecdsa)-\S+ [A-Za-z0-9+/=]+")

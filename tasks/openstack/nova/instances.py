@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
 
 from nornir_stack import (
     BoundTask,
@@ -12,7 +15,9 @@ from nornir_stack import (
     Node,
     OpenStackClient,
     RefusedError,
+    Result,
     Run,
+    Survey,
     TimedOutError,
     UsageError,
     bind,
@@ -25,22 +30,20 @@ from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cl
 from nornir_stack.tasks.openstack.nova import instance_api as api
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import declared_item, flavor, image, keypair
-from nornir_stack.tasks.openstack.nova.instance_plan import host_key_mismatch, instance_blocker, parse_host_keys, plan_steps
-from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME, InstanceSettings, NovaSettings
+from nornir_stack.tasks.openstack.nova.instance_plan import (
+    HostKey,
+    InstanceState,
+    Step,
+    host_key_mismatch,
+    instance_blocker,
+    parse_host_keys,
+    plan_steps,
+)
+from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME, Instance, InstanceSettings, NovaSettings
 from nornir_stack.tasks.openstack.nova.virtual_ip import allow_virtual_ip
 from nornir_stack.tasks.system.known_hosts import add_known_host
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.openstack.nova.instance_plan import InstanceState, Step
-    from nornir_stack.tasks.openstack.nova.settings import Instance
 
 _BOOT_SECONDS = 900.0
 _SSH_SECONDS = 1200.0  # an emulated instance needs minutes until its sshd runs
@@ -182,7 +185,7 @@ def trust_host_keys(task: Task, *, instances: tuple[str, ...]) -> Result[None]:
     return node.result()
 
 
-def _wait_for_host_key(node: Node, cloud: OpenStackClient, name: str, desired: Instance) -> api.HostKey:
+def _wait_for_host_key(node: Node, cloud: OpenStackClient, name: str, desired: Instance) -> HostKey:
     found = node.wait_until(
         f"the console of {name} shows its host keys",
         lambda: cloud.read(f"host key of {name}", lambda c: api.read_host_key(c, name=name, desired=desired)),

@@ -2,29 +2,32 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, TimedOutError, refuse
+from nornir.core.task import Task
+
+from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, Result, TimedOutError, refuse
 from nornir_stack.tasks.openstack.nova.node_rules import (
     DISABLED_REASON_PREFIX,
     MIGRATING,
+    EvacuationApproval,
     drain_blockers,
     enable_blockers,
     is_rebuilding,
     unknown_node_blockers,
 )
-from nornir_stack.tasks.openstack.nova.node_status import NOT_FOUND, get_json, raise_for_status, read_compute_nodes
+from nornir_stack.tasks.openstack.nova.node_status import (
+    NOT_FOUND,
+    ComputeNode,
+    ComputeNodes,
+    NodeInstance,
+    get_json,
+    raise_for_status,
+    read_compute_nodes,
+)
 from nornir_stack.tasks.openstack.topology import address_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.nova.node_rules import EvacuationApproval
-    from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance
 
 _MIGRATION_SECONDS = 3600.0
 _CLEANUP_SECONDS = 120.0

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import RefusedError
-from nornir_stack.tasks.openstack.nova.node_status import join_names
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from nornir_stack import Survey
-    from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance
+from nornir_stack import RefusedError, Survey
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, join_names
 
 # Nova can migrate instances with these statuses (Nova's API guide, "Server concepts").
 MIGRATION_METHODS = {"ACTIVE": "live", "PAUSED": "live, while it is paused", "SHUTOFF": "cold"}

@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, OpenStackClient
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, Result
 from nornir_stack.tasks.openstack.neutron.agents import switch_agent
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.topology import COMPUTE
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 NOT_FOUND = 404
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from nornir_stack import Check, Run, UsageError, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
@@ -34,15 +34,10 @@ from nornir_stack.tasks.openstack.nova.node_rules import (
     select_instances,
     unknown_node_blockers,
 )
-from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.systems import SYSTEM, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.tasks.system.services import restart_service, service_status
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes
 
 _AGENT_SECONDS = 180.0
 

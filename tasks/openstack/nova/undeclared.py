@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Run, TimedOutError, bind, chain
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, Run, TimedOutError, bind, chain
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.instance_api import CREATED_BY
 from nornir_stack.text import require_confirmation
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 _DELETE_SECONDS = 300.0
 

@@ -9,17 +9,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_network
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Node, OpenStackClient, RefusedError
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result
 from nornir_stack.tasks.openstack.nova import instance_api as api
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import declared_item
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.nova.settings import Instance
+from nornir_stack.tasks.openstack.nova.settings import Instance
 
 
 @dataclass(frozen=True)

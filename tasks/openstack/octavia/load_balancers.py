@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import Any
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Run, TimedOutError, UsageError, bind, chain
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, Run, TimedOutError, UsageError, bind, chain
 from nornir_stack.tasks.openstack.cloud import (
     CLOUD,
     cloud_settings,
@@ -13,19 +16,10 @@ from nornir_stack.tasks.openstack.cloud import (
     project_id,
     skipped_cloud_blockers,
 )
-from nornir_stack.tasks.openstack.octavia.plan import LoadBalancerState, ovn_blocker, plan_calls, status_blocker
-from nornir_stack.tasks.openstack.octavia.settings import OctaviaSettings
+from nornir_stack.tasks.openstack.octavia.plan import ApiCall, LoadBalancerState, ovn_blocker, plan_calls, status_blocker
+from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer, OctaviaSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.octavia.plan import ApiCall
-    from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer
 
 _SETTLE_SECONDS = 600.0
 _PAUSE = 0.5

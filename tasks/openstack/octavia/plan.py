@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack import RefusedError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer
+from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer
 
 
 @dataclass(frozen=True)

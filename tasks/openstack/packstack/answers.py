@@ -3,26 +3,20 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping
+
+from nornir.core.inventory import Inventory
 
 from nornir_stack import Secret, UsageError, settings_of
 from nornir_stack.settings import raw_settings
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
-from nornir_stack.tasks.openstack.packstack.parameters import answer_problem, format_value, parameters
-from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
+from nornir_stack.tasks.openstack.packstack.parameters import Parameter, answer_problem, format_value, parameters
+from nornir_stack.tasks.openstack.packstack.settings import Answer, PackstackSettings
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, STORAGE, Topology, address_of, get_topology
 from nornir_stack.tasks.storage.settings import Storage
 from nornir_stack.tasks.system.settings import System
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.tasks.openstack.packstack.parameters import Parameter
-    from nornir_stack.tasks.openstack.packstack.settings import Answer
 
 VOLUME_GROUP = "cinder-volumes"
 _INSTALL = re.compile(r"CONFIG_([A-Z]+)_INSTALL")

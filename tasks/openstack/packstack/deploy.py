@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Run, UsageError, chain, hosts
+from nornir_stack import Check, Node, Result, Run, Survey, UsageError, chain, hosts
 from nornir_stack.tasks.openstack.packstack.answers import format_redacted, get_answers
 from nornir_stack.tasks.openstack.packstack.preflight import (
     HostFacts,
@@ -15,11 +15,6 @@ from nornir_stack.tasks.openstack.packstack.preflight import (
 )
 from nornir_stack.tasks.openstack.packstack.run import check_end, running_messages, start, status, write_answers
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 PACKSTACK_HOSTS = CONTROLLER | NETWORK | COMPUTE | STORAGE
 

@@ -6,6 +6,7 @@ The files `lists/VERSION.tsv` have the data. The first lines of each file name i
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -15,8 +16,6 @@ from nornir_stack import Secret, UsageError
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from nornir_stack.tasks.openstack.packstack.settings import Answer
 
 LISTS = Path(__file__).parent / "lists"

@@ -2,24 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, read_script, settings_of, sh
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Survey, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.packstack.answers import VOLUME_GROUP
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
 from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, STORAGE, address_of, get_topology
 from nornir_stack.tasks.storage.settings import Storage
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 _READ_FACTS = read_script("read_host_facts.sh")
 _TIMEOUT = 300.0

@@ -5,17 +5,13 @@ from __future__ import annotations
 import hashlib
 import re
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import Node, RefusedError, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Survey, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.packstack.answers import format_answer_file, get_answers
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
 from nornir_stack.text import shorten_list
-
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 UNIT = "nornir-stack-packstack"
 FOLDER = "/etc/nornir-stack/packstack"

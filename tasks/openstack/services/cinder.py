@@ -8,16 +8,17 @@ from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, O
 from nornir_stack.tasks.openstack.services.service import (
     CatalogEntry,
     Database,
+    Files,
     MigrationCommand,
     Purge,
     PurgeCommand,
     RestartRule,
+    Section,
     Service,
 )
+from nornir_stack.tasks.openstack.settings import CinderSettings
 
 if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.services.service import Files, Section
-    from nornir_stack.tasks.openstack.settings import CinderSettings
     from nornir_stack.tasks.openstack.topology import Topology
 
 CINDER_CONF = "/etc/cinder/cinder.conf"

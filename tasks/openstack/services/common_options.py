@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from nornir_stack.tasks.openstack.services.service import Section
 
+if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.config.settings import Value
-    from nornir_stack.tasks.openstack.services.service import Section
     from nornir_stack.tasks.openstack.topology import Topology
 
 MEMCACHED = "127.0.0.1:11211"

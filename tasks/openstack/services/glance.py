@@ -8,6 +8,7 @@ from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, a
 from nornir_stack.tasks.openstack.services.service import (
     CatalogEntry,
     Database,
+    Files,
     MigrationCommand,
     Purge,
     PurgeCommand,
@@ -16,7 +17,6 @@ from nornir_stack.tasks.openstack.services.service import (
 )
 
 if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.services.service import Files
     from nornir_stack.tasks.openstack.topology import Topology
 
 

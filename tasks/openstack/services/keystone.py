@@ -9,10 +9,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, MEMCACHED
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, MigrationCommand, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
 
 if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.services.service import Files
     from nornir_stack.tasks.openstack.topology import Topology
 
 

@@ -15,10 +15,17 @@ from nornir_stack.tasks.openstack.services.common_options import (
     notifications,
     workers,
 )
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, MigrationCommand, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service import (
+    CatalogEntry,
+    Database,
+    Files,
+    MigrationCommand,
+    RestartRule,
+    Section,
+    Service,
+)
 
 if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.services.service import Files, Section
     from nornir_stack.tasks.openstack.topology import Topology
 
 NEUTRON_CONF, ML2_CONF = "/etc/neutron/neutron.conf", "/etc/neutron/plugins/ml2/ml2_conf.ini"

@@ -17,16 +17,17 @@ from nornir_stack.tasks.openstack.services.common_options import (
 from nornir_stack.tasks.openstack.services.service import (
     CatalogEntry,
     Database,
+    Files,
     MigrationCommand,
     Purge,
     PurgeCommand,
     RestartRule,
+    Section,
     Service,
 )
 
 if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.config.settings import Value
-    from nornir_stack.tasks.openstack.services.service import Files, Section
     from nornir_stack.tasks.openstack.topology import Topology
 
 NOVA_CONF = "/etc/nova/nova.conf"

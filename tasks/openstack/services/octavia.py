@@ -10,10 +10,17 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, authtoken, keystone_login, workers
 from nornir_stack.tasks.openstack.services.neutron import OVN_CONNECTIONS
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, MigrationCommand, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service import (
+    CatalogEntry,
+    Database,
+    Files,
+    MigrationCommand,
+    RestartRule,
+    Section,
+    Service,
+)
 
 if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.services.service import Files, Section
     from nornir_stack.tasks.openstack.topology import Topology
 
 CERTIFICATES = "/etc/octavia/certs"

@@ -6,10 +6,12 @@ To add a service, write a module next to this one and add its `Service` to SERVI
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import Literal, TypeAlias
 
+from nornir_stack.remote_files.ini import Dialect
 from nornir_stack.tasks.openstack.services import old_releases
 from nornir_stack.tasks.openstack.services.aodh import AODH
 from nornir_stack.tasks.openstack.services.ceilometer import CEILOMETER
@@ -22,13 +24,8 @@ from nornir_stack.tasks.openstack.services.neutron import NEUTRON
 from nornir_stack.tasks.openstack.services.nova import NOVA
 from nornir_stack.tasks.openstack.services.octavia import OCTAVIA
 from nornir_stack.tasks.openstack.services.placement import PLACEMENT
+from nornir_stack.tasks.openstack.services.service import RestartRule
 from nornir_stack.tasks.openstack.services.swift import SWIFT
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
-    from nornir_stack.remote_files.ini import Dialect
-    from nornir_stack.tasks.openstack.services.service import RestartRule
 
 Family: TypeAlias = Literal["debian", "redhat"]
 # Services are installed, started and restarted in this order.

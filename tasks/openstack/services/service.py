@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from nornir_stack.tasks.openstack.config.settings import Value
     from nornir_stack.tasks.openstack.topology import Topology
 
-    Section = Mapping[str, Value]
-    Files = dict[str, dict[str, Section]]  # path to section to option
+
+Section = Mapping[str, "Value"]
+Files = dict[str, dict[str, Section]]  # path to section to option
 
 
 @dataclass(frozen=True)

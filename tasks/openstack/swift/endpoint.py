@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
-from nornir_stack import Check, RefusedError, Run, bind, chain, hosts
+from nornir_stack import BoundTask, Check, RefusedError, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.keystone.catalog import Catalog
 from nornir_stack.tasks.openstack.keystone.catalog import catalog as read_catalog
 from nornir_stack.tasks.openstack.keystone.endpoint_check import endpoint_urls
 from nornir_stack.tasks.openstack.keystone.endpoints import EndpointSelection, find_keystone_urls, probe_endpoints, single_cloud
-from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS, service_status
+from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS, HostServices, service_status
 from nornir_stack.tasks.openstack.swift.proxy import proxy_keystone, proxy_status
 from nornir_stack.tasks.openstack.swift.stat import account_problems, account_status
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack import BoundTask, Survey
-    from nornir_stack.tasks.openstack.keystone.catalog import Catalog
-    from nornir_stack.tasks.openstack.service_probe import HostServices
 
 _TYPES = ("object-store", "s3")
 _TIMEOUT = 90.0

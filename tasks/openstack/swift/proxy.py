@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
-from nornir_stack import Node, RefusedError, Secret, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Secret, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import syntax_problems
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.http_probe import probe_service
@@ -13,13 +16,6 @@ from nornir_stack.tasks.openstack.keystone.endpoint_paths import probe_url
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
 from nornir_stack.tasks.system.selinux import file_context
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 PROXY_CONF = "/etc/swift/proxy-server.conf"
 UNITS = ("swift-proxy.service", "openstack-swift-proxy.service")  # Debian, RDO

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError
 from nornir_stack.remote_files import ini
@@ -13,9 +13,6 @@ from nornir_stack.tasks.openstack.services.old_releases import (
     REMOVED_AUTHTOKEN_OPTIONS,
     RENAMED_AUTHTOKEN_OPTIONS,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 PIPELINE = "pipeline:main"
 # Swift's manual, "Middleware": these filters come last, in this order, after those for authentication.

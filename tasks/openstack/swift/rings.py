@@ -9,21 +9,31 @@ from __future__ import annotations
 import base64
 import json
 import struct
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Check, Node, RefusedError, Run, UsageError, bind, chain, hosts, read_script, settings_of, sh
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import (
+    Check,
+    Node,
+    RefusedError,
+    Result,
+    Run,
+    Survey,
+    UsageError,
+    bind,
+    chain,
+    hosts,
+    read_script,
+    settings_of,
+    sh,
+)
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.topology import STORAGE, address_of
 from nornir_stack.text import url_host
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.inventory import Inventory
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 SERVERS = {"account": 6202, "container": 6201, "object": 6200}
 _POWER = "10"  # 1024 partitions, enough for some ten disks

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import Check, Node, OpenStackClient, RefusedError, Run, Secret, bind, chain, hosts
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Secret, Survey, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.http_probe import parse_base_url
 from nornir_stack.tasks.openstack.keystone.catalog import catalog
@@ -15,13 +18,6 @@ from nornir_stack.tasks.openstack.keystone.endpoints import single_cloud
 from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies, probe_keystone
 from nornir_stack.tasks.openstack.swift.proxy import proxy_s3
 from nornir_stack.tasks.openstack.swift.s3_signature import sign_v4
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
 
 DEFAULT_REGION = "us-east-1"  # s3api's default location
 _REGION = re.compile(r"<Region>([\w-]+)</Region>")

@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-from typing import TYPE_CHECKING
+from datetime import datetime
 from urllib.parse import quote, urlsplit
-
-if TYPE_CHECKING:
-    from datetime import datetime
 
 _EMPTY_BODY = hashlib.sha256(b"").hexdigest()
 

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack import ApiError, AuthenticationError, ConnectError, Node, OpenStackClient
+from nornir.core.task import Task
 
-if TYPE_CHECKING:
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
+from nornir_stack import ApiError, AuthenticationError, ConnectError, Node, OpenStackClient, Result, Survey
 
 
 @dataclass(frozen=True)

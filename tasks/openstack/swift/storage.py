@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
-from nornir_stack import Node, RefusedError, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.openstack.config.settings import Value
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
@@ -16,14 +19,6 @@ from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.openstack.config.settings import Value
 
 _MOUNTED_DEVICES = read_script("list_devices.sh")
 UPDATERS = ("container-updater", "object-updater")

@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from nornir_stack import RefusedError
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system.disks import fstab
-from nornir_stack.tasks.system.disks.state import Partition, partition_path
+from nornir_stack.tasks.system.disks.state import Disk, MountState, Partition, partition_path
 from nornir_stack.text import require_confirmation
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.tasks.system.disks.state import Disk, MountState
 
 Filesystem = Literal["ext4", "xfs"]
 # xfsprogs 5.19 and later refuse less than 300 MB. Both sizes include the partition table.

@@ -3,16 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import read_script, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir_stack import Node
 
 _PROBE = read_script("probe.sh")
 

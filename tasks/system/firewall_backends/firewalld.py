@@ -7,22 +7,18 @@ priority comes before the rules of the zones, whatever the zone of an interface 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from ipaddress import ip_network
-from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.system.firewall_backends.rules import (
     ALL_PORTS,
     PORTLESS_PROTOCOLS,
     AcceptRule,
+    RuleSet,
     address_ranges,
     format_network,
     format_ports,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.tasks.system.firewall_backends.rules import RuleSet
 
 FILE = "/etc/firewalld/policies/{}.xml"
 _HEAD = """<?xml version="1.0" encoding="utf-8"?>

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from ipaddress import IPv4Address, IPv6Address, ip_network
-from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.system.firewall_backends.rules import (
     ADDRESS_BITS,
@@ -17,6 +17,8 @@ from nornir_stack.tasks.system.firewall_backends.rules import (
     AcceptRule,
     ChainRule,
     InputChain,
+    Ranges,
+    RuleSet,
     address_ranges,
     all_addresses,
     format_ports,
@@ -24,11 +26,6 @@ from nornir_stack.tasks.system.firewall_backends.rules import (
     merge_ranges,
     overlaps,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping, Sequence
-
-    from nornir_stack.tasks.system.firewall_backends.rules import Ranges, RuleSet
 
 PROGRAMS = {IPV4: "iptables", IPV6: "ip6tables"}
 _REJECTING = {"DROP", "REJECT", "RETURN", "QUEUE", "NFQUEUE", "TARPIT"}

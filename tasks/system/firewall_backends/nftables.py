@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack.tasks.system.firewall_backends.rules import (
     ALL_PORTS,
@@ -21,6 +22,8 @@ from nornir_stack.tasks.system.firewall_backends.rules import (
     AcceptRule,
     ChainRule,
     InputChain,
+    Ranges,
+    RuleSet,
     address_ranges,
     all_addresses,
     format_ports,
@@ -28,11 +31,6 @@ from nornir_stack.tasks.system.firewall_backends.rules import (
     merge_ranges,
     overlaps,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping, Sequence
-
-    from nornir_stack.tasks.system.firewall_backends.rules import Ranges, RuleSet
 
 # No include of others reads this folder. Their wildcards would load our file before the chains that it needs.
 DROP_IN = "/etc/nornir-stack/nftables/{}.nft"

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network
-from typing import TYPE_CHECKING
 
 from nornir_stack import UsageError
 from nornir_stack.settings import without_zone
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
 
 Network = IPv4Network | IPv6Network
 Ranges = tuple[tuple[int, int], ...]  # sorted, with both ends included, without overlaps

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from nornir_stack import read_script, sh
+from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.system.firewall_backends import iptables, nftables, ufw
-from nornir_stack.tasks.system.firewall_backends.rules import IPV4, IPV6, list_openings
+from nornir_stack.tasks.system.firewall_backends.rules import IPV4, IPV6, InputChain, RuleSet, list_openings
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir_stack import Node
-    from nornir_stack.tasks.system.firewall_backends.rules import InputChain, RuleSet
 
 _PROBE = sh(read_script("probe.sh"), label="read the firewall")
 _POLICY = 'firewall-cmd --policy="nornir-$1" --list-rich-rules 2>/dev/null || echo absent'

@@ -6,16 +6,18 @@ ufw prints its rules as the words that add them. It compares rules without their
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.system.firewall_backends import iptables
-from nornir_stack.tasks.system.firewall_backends.rules import PORTLESS_PROTOCOLS, format_network, format_ports
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
-    from nornir_stack.tasks.system.firewall_backends.rules import AcceptRule, InputChain, RuleSet
+from nornir_stack.tasks.system.firewall_backends.rules import (
+    PORTLESS_PROTOCOLS,
+    AcceptRule,
+    InputChain,
+    RuleSet,
+    format_network,
+    format_ports,
+)
 
 _CHAINS = {4: "ufw-user-input", 6: "ufw6-user-input"}
 _RULE = re.compile(r"ufw (.+?)(?: comment '(.*)')?")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.system.package_managers.transaction import (
@@ -13,9 +13,6 @@ from nornir_stack.tasks.system.package_managers.transaction import (
     PackageTransaction,
     Simulation,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 _APT = read_script("common.sh", "apt.sh")
 _SIMULATE = read_script("apt_simulate.sh")

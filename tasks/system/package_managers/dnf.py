@@ -7,7 +7,7 @@ The name of a package can include a version (`haproxy-2.4.22`, `haproxy-2.4.22-3
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.system.package_managers.transaction import (
@@ -17,9 +17,6 @@ from nornir_stack.tasks.system.package_managers.transaction import (
     PackageTransaction,
     Simulation,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 _DNF = read_script("common.sh", "dnf.sh")
 _SIMULATE = read_script("dnf_simulate.sh")

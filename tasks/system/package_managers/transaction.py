@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir_stack import RefusedError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 MAX_LIST_AGE = 86400  # seconds. Older lists of packages are fetched again.
 

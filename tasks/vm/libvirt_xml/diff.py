@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from ipaddress import ip_address, ip_network
-from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 # The attribute that identifies one of several elements: its own, or that of a child.
 _IDENTITY: Mapping[str, tuple[str, ...]] = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
 from typing import TYPE_CHECKING
@@ -10,17 +11,12 @@ from xml.etree import ElementTree as ET
 from jinja2 import Environment, StrictUndefined
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.vm.capacity import Reservation
+from nornir_stack.tasks.vm.capacity import Reservation, Sizes
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.naming import is_nova_name, mac_of
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from libvirt import virConnect, virDomain
-
-    from nornir_stack.tasks.vm.capacity import Sizes
-    from nornir_stack.tasks.vm.images import ImageFiles
 
 # The metadata of every VM that this library creates. It stays the same, or existing VMs are no longer recognized.
 NAMESPACE = "https://nornir-stack.example/machine"
@@ -55,6 +51,16 @@ class Backing:
     path: str
     format: str
     backing_format: str
+
+
+@dataclass(frozen=True)
+class ImageFiles:
+    """The files of an image in its pool. `kernel` and `initrd` are '' if the disk has a boot loader."""
+
+    disk: str
+    kernel: str = ""
+    initrd: str = ""
+    kernel_cmdline: str = ""
 
 
 @dataclass(frozen=True)

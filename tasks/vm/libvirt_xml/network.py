@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
 from nornir_stack import RefusedError
+from nornir_stack.inventory import Network
 from nornir_stack.tasks.vm.libvirt_xml.diff import NETWORK_ADDED, differences, flatten, parse_xml
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack.inventory import Network
-    from nornir_stack.tasks.vm.settings import VirtualNetwork
+from nornir_stack.tasks.vm.settings import VirtualNetwork
 
 # In these forward modes libvirt creates the bridge.
 _OWN_BRIDGE = frozenset({"", "nat", "route", "open"})

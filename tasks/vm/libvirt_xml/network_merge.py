@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Collection
 from xml.etree import ElementTree as ET
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.network import has_own_bridge
 from nornir_stack.tasks.vm.naming import mac_of
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
 
 # These elements of `network` come from the inventory. Their other attributes and elements stay.
 _DECLARED = frozenset({"name", "forward", "bridge", "ip"})

@@ -3,27 +3,24 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, Node, RefusedError, command, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, command, read_script, settings_of, sh
 from nornir_stack.tasks.system import known_hosts as hostkeys
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of, migration_id_of, read_domain_xml, relocated_xml
 from nornir_stack.tasks.vm.lifecycle import read_domains, set_autostart, with_domain
-from nornir_stack.tasks.vm.migration.manifest import CHECKSUM_SECONDS, CHECKSUMS, STAMP_FORMAT
+from nornir_stack.tasks.vm.migration.manifest import CHECKSUM_SECONDS, CHECKSUMS, STAMP_FORMAT, Manifest
 from nornir_stack.tasks.vm.migration.preflight import PARTIAL_SUFFIX, check_resources, target_path, target_pool
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.volumes import refresh_pools, stream_copy
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from libvirt import virConnect
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.vm.migration.manifest import Manifest
 
 _UNCOMMITTED = 'suffix=$1; shift; for path; do [ -e "$path" ] && [ ! -e "$path$suffix" ] || echo "$path"; done'
 _COMMIT = read_script("commit_copies.sh")

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, Node, RefusedError, bind, hosts, sh
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, Survey, bind, hosts, sh
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import backing_chain, boot_files, disk_paths, host_key_of
 from nornir_stack.tasks.vm.lifecycle import DISK_LOCKS, check_not_paused, get_domain, read_domains
 from nornir_stack.tasks.vm.migration.copy import finish_import
-from nornir_stack.tasks.vm.migration.location import locate
+from nornir_stack.tasks.vm.migration.location import HostDomains, locate
 from nornir_stack.tasks.vm.migration.manifest import STAMP_FORMAT
 from nornir_stack.tasks.vm.migration.preflight import check_resources
 from nornir_stack.tasks.vm.networks import vms_of
@@ -18,14 +22,7 @@ from nornir_stack.tasks.vm.volumes import refresh_pools
 from nornir_stack.text import url_host
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from libvirt import virConnect
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Run, Survey
-    from nornir_stack.tasks.vm.migration.location import HostDomains
 
 
 @dataclass(frozen=True)

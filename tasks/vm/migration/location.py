@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, Node, RefusedError
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, Survey
+from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.lifecycle import read_domains
 from nornir_stack.tasks.vm.networks import vms_of
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result, Survey
-    from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 
 
 @dataclass(frozen=True)

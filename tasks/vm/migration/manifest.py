@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import LibvirtClient, Node, read_script, sh
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, Result, read_script, sh
 from nornir_stack.tasks.vm.libvirt_xml.domain import Backing, backing_chain, boot_files, disk_paths
 from nornir_stack.tasks.vm.lifecycle import read_domains
 from nornir_stack.tasks.vm.networks import vms_of
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
 
 # For stat(1): the inode and the mtime in nanoseconds. They distinguish a file from its copy.
 STAMP_FORMAT = "%i %.9Y"

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
-from nornir_stack import LibvirtClient, Node, RefusedError, read_script, settings_of, sh
+from nornir.core.task import Task
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.vm import capacity
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
@@ -21,19 +24,13 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
 from nornir_stack.tasks.vm.lifecycle import extra_state, get_domain, read_domains
 from nornir_stack.tasks.vm.naming import volume_of
 from nornir_stack.tasks.vm.networks import vms_of
-from nornir_stack.tasks.vm.settings import HypervisorSettings
+from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.tasks.vm.specs import seed_pool, sizes_of
 from nornir_stack.tasks.vm.volumes import map_volumes
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from libvirt import virConnect
-    from nornir.core.task import Task
-
-    from nornir_stack import Result
-    from nornir_stack.tasks.vm.settings import VmSettings
 
 # The end of a copy's name until its checksum is correct.
 PARTIAL_SUFFIX = ".nornir-stack-moving"

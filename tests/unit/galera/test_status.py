@@ -22,7 +22,6 @@ from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member import observe
-from nornir_stack.tasks.galera.member.ist_window import parse_gcache_size
 from nornir_stack.tasks.galera.member.metrics import (
     _SCRIPT,
     Counters,
@@ -31,6 +30,7 @@ from nornir_stack.tasks.galera.member.metrics import (
     count_between,
     format_metrics,
     metric_problems,
+    parse_gcache_size,
     seconds_in_transition,
 )
 from nornir_stack.tasks.galera.member.vendors import DB

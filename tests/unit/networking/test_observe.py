@@ -14,10 +14,10 @@ from nornir_stack.tasks.networking.applied_state import (
     parse_applied_state,
 )
 from nornir_stack.tasks.networking.backends.registry import BACKENDS, active_backends, choose_backend
-from nornir_stack.tasks.networking.dns import DnsConfig, dns_of_links
+from nornir_stack.tasks.networking.dns import DnsConfig
 from nornir_stack.tasks.networking.link_order import with_implicit_links
 from nornir_stack.tasks.networking.links import render_files
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState, parse_network
+from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState, dns_of_links, parse_network
 from tests.unit.networking.declared import links
 
 

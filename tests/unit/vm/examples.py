@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from nornir_stack.settings import Size
 from nornir_stack.tasks.vm.capacity import Sizes
-from nornir_stack.tasks.vm.images import ImageFiles
-from nornir_stack.tasks.vm.libvirt_xml.domain import DiskAttachment, DomainSpec, DomainState
+from nornir_stack.tasks.vm.libvirt_xml.domain import DiskAttachment, DomainSpec, DomainState, ImageFiles
 
 SIZES = Sizes(1, Size.parse("512M"), Size.parse("2G"))
 SPEC = DomainSpec(

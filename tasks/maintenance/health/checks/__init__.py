@@ -5,8 +5,9 @@ To add a check, write a module with its script, parser, rule and gauges, and add
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from nornir_stack.tasks.maintenance.health.check import HealthCheck
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK
@@ -23,9 +24,6 @@ from nornir_stack.tasks.maintenance.health.checks.raid import RAID
 from nornir_stack.tasks.maintenance.health.checks.smart import SMART
 from nornir_stack.tasks.maintenance.health.checks.stale_services import STALE_SERVICES
 from nornir_stack.tasks.maintenance.health.checks.units import UNITS
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.maintenance.health.check import HealthCheck
 
 CHECKS: tuple[HealthCheck[Any], ...] = (
     *(DISKS, RAID, SMART, MEMORY, UNITS, RABBITMQ, CERTIFICATES, KEYSTONE_KEYS, BACKUPS),

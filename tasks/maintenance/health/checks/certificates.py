@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem, severity_below
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem, severity_below
 from nornir_stack.tasks.maintenance.health.trends import DAY, format_time
 from nornir_stack.text import format_days
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 
 @dataclass(frozen=True)

@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem, severity_above
+from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem, Sections, severity_above
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context, Sections
 
 
 @dataclass(frozen=True)

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem, severity_above, severity_below
+from nornir_stack.tasks.maintenance.health.check import (
+    Context,
+    Gauge,
+    HealthCheck,
+    HealthProblem,
+    severity_above,
+    severity_below,
+)
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS
-from nornir_stack.tasks.maintenance.health.trends import describe_growth, disk_points, estimate_growth
+from nornir_stack.tasks.maintenance.health.trends import Growth, describe_growth, disk_points, estimate_growth
 from nornir_stack.text import format_days, format_size, shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
-    from nornir_stack.tasks.maintenance.health.trends import Growth
 
 # File systems in memory, read-only images, and second views of other file systems.
 _IGNORED_TYPES = frozenset({"tmpfs", "devtmpfs", "squashfs", "iso9660", "udf", "efivarfs", "ramfs", "nsfs", "autofs"})

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir_stack import read_script
-from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 
 @dataclass(frozen=True)

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem, severity_above
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem, severity_above
 from nornir_stack.tasks.maintenance.health.trends import describe_growth, estimate_growth, log_points
 from nornir_stack.text import format_size
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 
 @dataclass(frozen=True)

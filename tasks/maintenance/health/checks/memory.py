@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem, severity_above, severity_below
+from nornir_stack.tasks.maintenance.health.check import (
+    Context,
+    Gauge,
+    HealthCheck,
+    HealthProblem,
+    severity_above,
+    severity_below,
+)
 from nornir_stack.tasks.maintenance.health.trends import new_oom_kills
 from nornir_stack.text import format_size, parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 _KIB = 1024
 

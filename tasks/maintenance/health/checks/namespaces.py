@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 
 @dataclass(frozen=True)

@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
-from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 
 def parse_broken_ports(text: str) -> tuple[str, ...]:

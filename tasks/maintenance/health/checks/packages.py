@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from nornir_stack import read_script
-from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem, severity_above
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem, severity_above
 from nornir_stack.tasks.maintenance.health.trends import DAY
 from nornir_stack.text import format_days, shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 
 @dataclass(frozen=True)

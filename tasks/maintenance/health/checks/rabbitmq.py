@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem, severity_above
+from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem, severity_above
 from nornir_stack.text import shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 _MAX_QUEUES = 5
 

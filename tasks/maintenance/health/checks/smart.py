@@ -3,15 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.maintenance.health.check import Context
+from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
 
 # Attributes of ATA disks whose raw value should be 0, smartctl(8).
 _SECTORS = {"5": "reallocated sectors", "197": "sectors that wait for reallocation", "198": "unreadable sectors"}

@@ -5,17 +5,12 @@ Each role enables its services. So the host knows which services the inventory d
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.maintenance.health.check import Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.tasks.maintenance.health.trends import format_time
 from nornir_stack.text import parse_pairs
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from nornir_stack.tasks.maintenance.health.check import Context
 
 _SHORT_RUN = 60_000_000  # microseconds. Some programs, such as irqbalance, end immediately where they are not useful
 _MONOTONIC = "TimestampMonotonic"
