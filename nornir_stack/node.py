@@ -30,7 +30,6 @@ T = TypeVar("T")
 READ_SECONDS = 60.0
 CHANGE_SECONDS = 900.0
 _SHOWN_LINES = 10  # in an error
-_RECENT_SECONDS = 1.0  # so long, `write_file` trusts a read that found the desired content
 _UPTIME_PRECISION = 0.02  # seconds: /proc/uptime has hundredths, and two of them are compared
 
 
@@ -96,7 +95,6 @@ class Node:
         self.task = task
         self.host = task.host
         self.gate = ChangeGate(task)
-        self._recent: dict[str, tuple[files.FileState, tuple[int, int], float]] = {}
 
     @property
     def name(self) -> str:
@@ -328,28 +326,8 @@ class Node:
 
     def read_file(self, path: str, *, ignore_pending: bool = False) -> str | None:
         """Read a text file as UTF-8. Other bytes survive as surrogates. The result is None if the file does not exist."""
-        now = self._whole_file(path, ignore_pending=ignore_pending)
+        now = self._regular_file(path, ignore_pending=ignore_pending, limit=None)
         return None if now is None else (now.content or b"").decode("utf-8", "surrogateescape")
-
-    def _whole_file(self, path: str, *, ignore_pending: bool) -> files.FileState | None:
-        """Read a file. Tasks often write the same content next, which then needs no second read."""
-        self._recent.pop(path, None)
-        if now := self._regular_file(path, ignore_pending=ignore_pending, limit=None):
-            self._recent[path] = now, self._progress, time.monotonic() + _RECENT_SECONDS
-        return now
-
-    @property
-    def _progress(self) -> tuple[int, int]:
-        """Differs after each change of this task, and after each subtask."""
-        return len(self.gate.changes), len(self.task.results)
-
-    def _just_had(self, path: str, content: bytes, *, mode: str, owner: str) -> bool:
-        """Return whether a read found this state a moment ago, and the task has changed nothing since then."""
-        if path not in self._recent or self.gate.pending:
-            return False
-        now, progress, end = self._recent.pop(path)
-        is_equal = now.content == content and not files.has_other_attributes(now, mode=mode, owner=owner)
-        return is_equal and progress == self._progress and time.monotonic() < end
 
     def _regular_file(self, path: str, *, ignore_pending: bool, limit: int | None) -> files.FileState | None:
         now = self._file_or_link(path, ignore_pending=ignore_pending, limit=limit, checksum=True)
@@ -383,8 +361,6 @@ class Node:
             ignore_pending: See the class.
         """
         wanted = reveal(content)
-        if self._just_had(path, wanted, mode=mode, owner=owner):
-            return False
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(len(wanted), files.DIFF_BYTES))
         return self._write(path, now, wanted, mode=mode, owner=owner, backup=backup)
 
@@ -413,7 +389,7 @@ class Node:
         Raises:
             RefusedError: The error lists the lines.
         """
-        now = self._whole_file(path, ignore_pending=True)
+        now = self._regular_file(path, ignore_pending=True, limit=None)
         is_foreign = now is not None and now.is_foreign and header.encode() not in (now.content or b"")
         lost = files.lost_lines(now, reveal(content)) if now and is_foreign else []
         if lost:

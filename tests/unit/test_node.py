@@ -450,22 +450,18 @@ def test_no_step_is_given_no_time_at_all(wanted: float | None, deadline: float |
     [
         (lambda node, path: node.edit_lines(path, lambda lines: lines), 1),
         (lambda node, path: node.edit_ini(path, "a", {"b": "d"}), 1),
-        (lambda node, path: node.write_file(path, node.read_file(path)), 1),
-        (lambda node, path: node.write_file(path, node.read_file(path) + "# new\n"), 2),
     ],
-    ids=["edit_lines", "edit_ini", "the same content", "another content"],
+    ids=["edit_lines", "edit_ini"],
 )
 def test_a_file_is_not_read_twice(
     run: Run,
     tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
     *,
     work: Callable[[Node, str], object],
     reads: int,
 ) -> None:
-    """An edit reads once. `write_file` reads again after `read_file` only if it has something to change."""
-    monkeypatch.setattr("nornir_stack.node._RECENT_SECONDS", 600.0)
+    """An edit reads once."""
     caplog.set_level("DEBUG", "nornir_stack.commands")
     (path := tmp_path / "file").write_text("[a]\nb = c\n")
 
