@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
     from nornir.core.task import Task
 
+    from nornir_stack.connections.client import Client
     from nornir_stack.execution.events import Listener
     from nornir_stack.execution.run import Run
     from nornir_stack.results import Report, Result, Survey
@@ -202,7 +203,7 @@ class Stage:
 
 @dataclass(frozen=True)
 class Plan(Generic[T]):
-    """A decision at run time: read the hosts, then choose the next parts.
+    """A decision at run time: read the hosts, then choose the next parts. Only the rounds in which Galera starts members use it.
 
     Attributes:
         observe: A task that reads the state of a host.
@@ -223,16 +224,18 @@ class Plan(Generic[T]):
 
 
 class Chain:
-    """Named parts in order: stages, plans and chains.
+    """Named parts in order: stages and chains.
 
     Args:
         name: For reports.
         parts: Their names must differ.
         uninterruptible: The first Ctrl-C does not stop the chain between its parts.
-        reasons: Sentences that explain why a plan chose these parts.
+        reasons: Sentences that explain why these parts were chosen.
         unfinished: What remains to be done if the chain fails or is aborted, such as "db1 is still drained". The report has it
             unless the `always` stages of the chain succeeded.
-        warnings: What a plan found that an operator should fix. The run then has exit code 3 if nothing failed.
+        warnings: What an operator should fix. The run then has exit code 3 if nothing failed.
+        needs: The clients that its tasks use and that need an extra of this package, such as `OpenStackClient`. If a package is
+            missing, the chain does not begin. The chains among its parts add theirs.
     """
 
     def __init__(
@@ -243,6 +246,7 @@ class Chain:
         reasons: Sequence[str] = (),
         unfinished: str = "",
         warnings: Sequence[str] = (),
+        needs: Sequence[type[Client[Any]]] = (),
     ) -> None:
         self.name = name
         self.parts = parts
@@ -250,6 +254,10 @@ class Chain:
         self.reasons = tuple(reasons)
         self.unfinished = unfinished
         self.warnings = tuple(warnings)
+        self.needs: set[type[Client[Any]]] = set(needs)
+        for part in parts:
+            if isinstance(part, Chain):
+                self.needs |= part.needs
         names = [part.name for part in parts]
         if twice := [name_ for name_ in names if names.count(name_) > 1]:
             raise UsageError(f"Chain '{name}' has two parts with the name '{twice[0]}'. Reports need different names.")
@@ -313,8 +321,8 @@ class Chain:
 class FunctionChain(Chain):
     """A chain whose steps a function chooses while it runs. `chain` creates it."""
 
-    def __init__(self, name: str, function: Callable[[Run], None], hosts: Selector) -> None:
-        super().__init__(name)
+    def __init__(self, name: str, function: Callable[[Run], None], hosts: Selector, needs: Sequence[type[Client[Any]]]) -> None:
+        super().__init__(name, needs=needs)
         self.function = function
         self.hosts = hosts
 
@@ -326,7 +334,9 @@ class FunctionChain(Chain):
         return f"Chain({self.name!r})"
 
 
-def chain(name: str = "", *, hosts: Selector) -> Callable[[Callable[Concatenate[Run, P], None]], Callable[P, Chain]]:
+def chain(
+    name: str = "", *, hosts: Selector, needs: Sequence[type[Client[Any]]] = ()
+) -> Callable[[Callable[Concatenate[Run, P], None]], Callable[P, Chain]]:
     """Make a chain of a function that reads hosts, refuses and runs stages. Its first parameter is a `Run`.
 
     Calling the decorated function with the other arguments does nothing yet. It returns a `Chain`.
@@ -335,6 +345,7 @@ def chain(name: str = "", *, hosts: Selector) -> Callable[[Callable[Concatenate[
         name: For reports. By default, the name of the function.
         hosts: The hosts that the run locks before the function begins, so that no other run changes what it reads. Stages lock
             further hosts when they begin.
+        needs: As for `Chain`. A chain that the function includes is only checked when it begins, unless its clients are here too.
 
     Raises:
         UsageError: The arguments of a call do not fit the function.
@@ -358,7 +369,7 @@ def chain(name: str = "", *, hosts: Selector) -> Callable[[Callable[Concatenate[
             except TypeError as error:
                 raise UsageError(f"{name or function.__name__}: {error}") from None
             _check_texts(function, given.arguments)
-            return FunctionChain(name or function.__name__, partial(function, **given.arguments), hosts)
+            return FunctionChain(name or function.__name__, partial(function, **given.arguments), hosts, needs)
 
         # help() and the command line show these.
         create.__dict__["__signature__"] = signature

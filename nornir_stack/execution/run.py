@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from nornir_stack.chain import Stage, to_bound_task
+from nornir_stack.chain import Chain, Stage, to_bound_task
 from nornir_stack.errors import StoppedError, UsageError, refuse
+from nornir_stack.execution.requirements import require_installed
 from nornir_stack.selection import require_selector
 
 if TYPE_CHECKING:
@@ -13,7 +14,7 @@ if TYPE_CHECKING:
 
     from nornir.core.inventory import Inventory
 
-    from nornir_stack.chain import BoundTask, Chain, Check, Serial
+    from nornir_stack.chain import BoundTask, Check, Serial
     from nornir_stack.execution.chain_run import ChainRun, Decision, Steps
     from nornir_stack.results import Result, Survey
     from nornir_stack.selection import Selector
@@ -118,6 +119,8 @@ class Run:
 
     def include(self, part: Chain | Stage) -> None:
         """Run another chain as a step of this one, or a stage that exists as a value."""
+        if isinstance(part, Chain):
+            require_installed(part, self.inventory)
         self._end_decision()
         if not self._engine.run_step(self._steps, part):
             raise StoppedError(self._steps.stopped)

@@ -7,7 +7,21 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from nornir_stack import Chain, Check, Cluster, RefusedError, Run, Stage, Survey, bind, chain, hosts, role, shell_hosts
+from nornir_stack import (
+    Chain,
+    Check,
+    Cluster,
+    OpenStackClient,
+    RefusedError,
+    Run,
+    Stage,
+    Survey,
+    bind,
+    chain,
+    hosts,
+    role,
+    shell_hosts,
+)
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB
@@ -41,7 +55,7 @@ _SETTLE_SECONDS = 120.0
 _REFRESH_LISTS = Stage("package lists", [refresh_package_lists], shell_hosts)
 
 
-@chain("maintenance.patch", hosts=shell_hosts)
+@chain("maintenance.patch", hosts=shell_hosts, needs=[OpenStackClient])
 def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True, clusters: Sequence[Cluster] = ()) -> None:
     """Install updates on all hosts, one host after the other, and reboot where it is required.
 

@@ -7,7 +7,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, initiator_name
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
@@ -58,7 +58,7 @@ class AccessInfo:
     authority: str = "none"
 
 
-@chain("openstack.deploy", hosts=OPENSTACK_HOSTS)
+@chain("openstack.deploy", hosts=OPENSTACK_HOSTS, needs=[OpenStackClient])
 def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     """Install OpenStack on the hosts of the inventory, or complete it.
 

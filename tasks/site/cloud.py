@@ -11,7 +11,7 @@ from typing import Any
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run, Survey, bind, chain, settings_of
+from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, Survey, bind, chain, settings_of
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
@@ -47,7 +47,11 @@ class CloudAccess(AccessInfo):
     next: str = "add hosts with the role instance to hosts.yaml, and run nova.deploy_instances"
 
 
-@chain("site.deploy_cloud", hosts=((HYPERVISORS | OPENSTACK_HOSTS) - VMS) | CLOUD)
+@chain(
+    "site.deploy_cloud",
+    hosts=((HYPERVISORS | OPENSTACK_HOSTS) - VMS) | CLOUD,
+    needs=[DeviceClient, LibvirtClient, OpenStackClient],
+)
 def deploy_cloud(run: Run) -> None:
     """Deploy a cloud, from the hypervisors to an instance with a floating IP.
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run, Selector, Survey, bind, chain, role, settings_of
+from nornir_stack import LibvirtClient, Node, Result, Run, Selector, Survey, bind, chain, role, settings_of
 from nornir_stack.tasks.storage.lvm import volume_groups
 from nornir_stack.tasks.storage.nfs import nfs_exports
 from nornir_stack.tasks.system.ssh_check import ssh_check
@@ -25,7 +25,7 @@ from nornir_stack.tasks.vm.settings import HypervisorSettings
 HYPERVISORS, VMS = role("hypervisor"), role("vm")
 
 
-@chain("vm.deploy", hosts=HYPERVISORS)
+@chain("vm.deploy", hosts=HYPERVISORS, needs=[LibvirtClient])
 def deploy(run: Run, *, restart: Sequence[str] = (), timeout: float = 600.0) -> None:
     """Create the declared networks, pools, images and VMs, and what belongs inside the VMs.
 

@@ -28,7 +28,7 @@ from nornir_stack.text import confirmation_token, require_confirmation
 HYPERVISORS = role("hypervisor")
 
 
-@chain("vm.migrate", hosts=HYPERVISORS)
+@chain("vm.migrate", hosts=HYPERVISORS, needs=[LibvirtClient])
 def migrate(run: Run, *, vm: str, live: bool = False, timeout: float = 600.0, confirm: str = "") -> None:
     """Migrate a VM with its disks to the hypervisor that the inventory declares now. Its addresses stay.
 

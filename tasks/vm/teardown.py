@@ -46,7 +46,7 @@ class ManagedResources:
         return lines + [f"{host}: pool {name} (other files, and logical volumes, stay)" for name in self.pools]
 
 
-@chain("vm.teardown", hosts=HYPERVISORS)
+@chain("vm.teardown", hosts=HYPERVISORS, needs=[LibvirtClient])
 def teardown(run: Run, *, confirm: str = "") -> None:
     """Delete the declared VMs with their disks, then the declared networks and pools.
 

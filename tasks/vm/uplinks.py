@@ -13,6 +13,7 @@ from nornir.core.task import Task
 from nornir_stack import (
     Chain,
     Command,
+    DeviceClient,
     Node,
     RefusedError,
     Result,
@@ -75,6 +76,7 @@ def deploy_uplinks() -> Chain:
         Stage("network nodes", [links], role("network"), serial=1),
         Stage("hypervisors", [links, uplink_rules], role("hypervisor"), serial=1),
         Stage("upstream routers", [static_routes], role("router"), serial=1),
+        needs=[DeviceClient],
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import itertools
 import os
 import signal
@@ -13,15 +14,16 @@ import pytest
 from nornir.core.plugins.connections import ConnectionPluginRegister
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
-from nornir_stack.chain import Chain, Plan, Stage, bind
+import nornir_stack
+from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.changes import SignalEvent
-from nornir_stack.cli.registry import find
+from nornir_stack.cli.registry import entries
 from nornir_stack.connections import get_connection
 from nornir_stack.connections.openstack import OpenStackClient
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import Interrupted, NornirStackError, UsageError
 from nornir_stack.execution.history import read_events
-from nornir_stack.execution.requirements import require_installed, used_clients
+from nornir_stack.execution.requirements import require_installed
 from nornir_stack.execution.threads import survey
 from nornir_stack.node import Node
 from nornir_stack.remote_files.files import DIFF_BYTES, edit_lines
@@ -29,6 +31,7 @@ from nornir_stack.results import Report, Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import Selector, all_hosts, role
 from tests.unit.fleets import fleet
+from tests.unit.used_clients import used_clients
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -38,7 +41,6 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host
 
     from nornir_stack.execution.events import Event
-    from nornir_stack.results import Survey
 
 
 @pytest.fixture
@@ -253,21 +255,17 @@ def test_control_characters_of_a_host_do_not_reach_the_terminal(nr: Nornir) -> N
     assert str(NornirStackError("a\tb\r\nc")) == "a\tb\r\nc"
 
 
-@pytest.mark.parametrize(
-    ("name", "clients"),
-    [
-        ("openstack.deploy", {"OpenStackClient"}),
-        ("vm.deploy", {"LibvirtClient"}),
-        ("ceilometer.compact_mongodb", {"MongoClient"}),
-        ("networking.static_routes", {"DeviceClient"}),
-        ("galera.deploy", set()),
-        ("site.deploy_database", set()),
-        ("networking.deploy", set()),
-    ],
-)
-def test_the_needs_of_a_chain_are_known_before_it_runs(name: str, clients: set[str]) -> None:
-    """The packages are found in the code of the chain's functions, also of those that a plan adds later."""
-    assert {client.__name__ for client in used_clients(find(name).load()) if client.modules} == clients
+def test_each_chain_declares_the_clients_that_its_code_creates() -> None:
+    """Placeholders serve as arguments: a chain function does nothing when it is called."""
+    checked = set()
+    for entry in entries():
+        create = entry.load()
+        used = {client for client in used_clients(inspect.unwrap(create)) if client.modules}
+        if used and entry.kind == "chain":
+            required = [one.name for one in inspect.signature(create).parameters.values() if one.default is one.empty]
+            assert used <= create(**dict.fromkeys(required)).needs, entry.name
+            checked.add(entry.name)
+    assert checked >= {"openstack.deploy", "vm.deploy", "ceilometer.compact_mongodb", "site.deploy_cloud"}
 
 
 @pytest.mark.parametrize("missing", ["module", "program"])
@@ -284,13 +282,19 @@ def test_a_missing_package_ends_a_run_before_the_first_change(
     def register(task: Task) -> Result[Any]:
         return Result(task.host, OpenStackClient(Node(task)).read("x", lambda _: None))
 
-    def decide(_: Survey[str]) -> Chain:
-        return Chain("later", Stage("register", [register], role("db")))
-
     monkeypatch.setattr(OpenStackClient, f"{missing}s", ("no_such_thing",))
-    chain = Chain("c", Stage("change", [change], role("db")), Plan("plan", look, decide, role("db")))
+    later = Chain("later", Stage("register", [register], role("db")), needs=[OpenStackClient])
+    chain = Chain("c", Stage("change", [change], role("db")), later)
     require_installed(chain, nr.inventory)
     nr.inventory.hosts["db2"].data["connection"] = "openstack"
     with pytest.raises(UsageError, match=r"nornir-stack\[openstack\]" if missing == "module" else "program 'no_such_thing'"):
         chain.run(nr)
+    assert ran == []
+
+    @nornir_stack.chain(hosts=role("db"))
+    def includes(run: nornir_stack.Run) -> None:
+        run.include(chain)
+
+    with pytest.raises(UsageError, match="c cannot run on this machine"):
+        includes().run(nr)
     assert ran == []

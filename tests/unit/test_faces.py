@@ -18,16 +18,13 @@ import pytest
 import nornir_stack
 from nornir_stack import tasks
 from nornir_stack.cli.registry import entries, find
-from nornir_stack.execution.requirements import used_clients
 from nornir_stack.inventory.roles import known_roles
-from nornir_stack.tasks import nova
 from tests import ROOT
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from nornir.core.task import Task
 
 DOMAINS = dir(tasks)
 EXAMPLES = [
@@ -129,16 +126,6 @@ def test_a_step_is_not_a_command(name: str) -> None:
     """Only its chain runs it."""
     with pytest.raises(nornir_stack.UsageError, match="Unknown chain or task"):
         find(name)
-
-
-def test_the_needs_of_a_command_are_found_through_its_face(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A user's task needs the packages of the commands that it calls, even if nothing has imported these yet."""
-
-    def read_nodes(task: Task) -> None:
-        nova.node_status(task)
-
-    monkeypatch.delitem(vars(nova), "node_status", raising=False)
-    assert nornir_stack.OpenStackClient in used_clients(read_nodes)
 
 
 TYPED_SCRIPT = """\

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Check, Node, Result, Run, Stage, Survey, bind, chain, hosts, role
+from nornir_stack import Chain, Check, MongoClient, Node, Result, Run, Stage, Survey, bind, chain, hosts, role
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import Phase
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact, compact_phase, invalidate_dump
 from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import mongodb_size
@@ -30,7 +30,7 @@ def compact_mongodb(*, node: str, drop: bool = False) -> Chain:
         drop: Drop and restore the database. Otherwise only make and verify the dump.
     """
     # Without a decorator, because the host to lock is an argument.
-    create = chain("ceilometer.compact_mongodb", hosts=hosts(node))(_compact_mongodb)
+    create = chain("ceilometer.compact_mongodb", hosts=hosts(node), needs=[MongoClient])(_compact_mongodb)
     return create(node=node, drop=drop)
 
 

@@ -9,7 +9,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Result, Run, Survey, chain, read_script, settings_of, sh
+from nornir_stack import Check, Node, OpenStackClient, Result, Run, Survey, chain, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.cinder.volume_node import CinderServices, service_status, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.settings import CinderSettings
@@ -122,7 +122,7 @@ class HostDiagnosis:
     causes: tuple[Cause, ...]
 
 
-@chain("cinder.diagnose", hosts=CLOUD)
+@chain("cinder.diagnose", hosts=CLOUD, needs=[OpenStackClient])
 def diagnose(run: Run) -> None:
     """Find out why Cinder cannot create volumes.
 

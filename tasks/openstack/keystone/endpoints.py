@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from nornir_stack import RefusedError, Run, Survey, UsageError, bind, chain, hosts
+from nornir_stack import OpenStackClient, RefusedError, Run, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.http_probe import parse_base_url
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, endpoint
@@ -38,7 +38,7 @@ class EndpointSelection:
     fix: bool = False
 
 
-@chain("keystone.check_endpoints", hosts=CLOUD)
+@chain("keystone.check_endpoints", hosts=CLOUD, needs=[OpenStackClient])
 def check_endpoints(
     run: Run, *, fix: bool = False, service: str = "", region: str = "", address: str = "", lost: Sequence[str] = ()
 ) -> None:

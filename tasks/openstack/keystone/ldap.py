@@ -46,7 +46,7 @@ class DomainCheck:
     why: str = ""
 
 
-@chain("keystone.deploy_ldap", hosts=CLOUD)
+@chain("keystone.deploy_ldap", hosts=CLOUD, needs=[OpenStackClient])
 def deploy_ldap(run: Run) -> None:
     """Connect Keystone to the declared LDAP directories.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from nornir_stack import Check, RefusedError, Run, bind, chain
+from nornir_stack import Check, OpenStackClient, RefusedError, Run, bind, chain
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.neutron.agents import agent_status, bridge_mapping_problems, switch_agent
 from nornir_stack.tasks.openstack.neutron.ml2_config import ml2_config
@@ -17,7 +17,7 @@ from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK
 _TIMEOUT = 120.0  # seconds until Neutron's server answers and its agents report, after a restart
 
 
-@chain("neutron.deploy_networks", hosts=CLOUD)
+@chain("neutron.deploy_networks", hosts=CLOUD, needs=[OpenStackClient])
 def deploy_networks(run: Run) -> None:
     """Create the declared provider networks, from the bridges of the network nodes to the subnets.
 
@@ -42,7 +42,7 @@ def deploy_networks(run: Run) -> None:
     run.stage("networks", [bind(provider_network, network=name) for name in networks], CLOUD)
 
 
-@chain("neutron.deploy_projects", hosts=CLOUD)
+@chain("neutron.deploy_projects", hosts=CLOUD, needs=[OpenStackClient])
 def deploy_projects(run: Run) -> None:
     """Create the declared projects, each with its network, router, quotas, users and security group."""
     projects = cloud_settings(run.inventory, NeutronSettings).projects

@@ -59,7 +59,7 @@ class ReachableInstance:
     host_keys: tuple[str, ...] = ()
 
 
-@chain("nova.deploy_instances", hosts=CLOUD)
+@chain("nova.deploy_instances", hosts=CLOUD, needs=[OpenStackClient])
 def deploy_instances(run: Run) -> None:
     """Create the declared instances, with their images, flavors and key pairs, and wait until they answer by SSH.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from nornir_stack import Check, Run, UsageError, bind, chain, hosts
+from nornir_stack import Check, OpenStackClient, Run, UsageError, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, network_node
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
@@ -42,7 +42,7 @@ from nornir_stack.tasks.system.services import restart_service, service_status
 _AGENT_SECONDS = 180.0
 
 
-@chain("nova.add_node", hosts=CLOUD)
+@chain("nova.add_node", hosts=CLOUD, needs=[OpenStackClient])
 def add_node(run: Run, *, node: str) -> None:
     """Install a compute node and enable it, or return a drained or evacuated one to service.
 
@@ -78,7 +78,7 @@ def add_node(run: Run, *, node: str) -> None:
     run.stage("enable", [bind(enable_node, node=node)], CLOUD)
 
 
-@chain("nova.drain_node", hosts=CLOUD)
+@chain("nova.drain_node", hosts=CLOUD, needs=[OpenStackClient])
 def drain_node(run: Run, *, node: str) -> None:
     """Disable a compute node, and migrate its instances to the others. A dry run lists them.
 
@@ -100,7 +100,7 @@ def drain_node(run: Run, *, node: str) -> None:
     run.stage("migrate", [bind(migrate_instances, node=node)], CLOUD, after=is_empty)
 
 
-@chain("nova.evacuate_node", hosts=CLOUD)
+@chain("nova.evacuate_node", hosts=CLOUD, needs=[OpenStackClient])
 def evacuate_node(run: Run, *, node: str, fenced: str = "", instances: Sequence[str] = ()) -> None:
     """Rebuild the instances of a dead compute node on others. A dry run lists them.
 
@@ -134,7 +134,7 @@ def evacuate_node(run: Run, *, node: str, fenced: str = "", instances: Sequence[
     run.stage("rebuild", [rebuild], CLOUD, after=have_moved if ids else None)
 
 
-@chain("nova.remove_node", hosts=CLOUD)
+@chain("nova.remove_node", hosts=CLOUD, needs=[OpenStackClient])
 def remove_node(run: Run, *, node: str, fenced: str = "") -> None:
     """Stop the services of a drained or evacuated compute node, and delete its records in Nova, Placement and Neutron.
 
@@ -149,7 +149,7 @@ def remove_node(run: Run, *, node: str, fenced: str = "") -> None:
     run.stage("delete records", [bind(deregister_node, node=node)], CLOUD)
 
 
-@chain("nova.replace_node", hosts=CLOUD)
+@chain("nova.replace_node", hosts=CLOUD, needs=[OpenStackClient])
 def replace_node(run: Run, *, old: str, new: str, fenced: str = "") -> None:
     """Add a compute node, then drain or evacuate another one and remove it.
 

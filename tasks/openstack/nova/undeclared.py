@@ -107,7 +107,7 @@ def list_instances(cloud: Any) -> list[CloudInstance]:
     return found
 
 
-@chain("nova.delete_instances", hosts=CLOUD)
+@chain("nova.delete_instances", hosts=CLOUD, needs=[OpenStackClient])
 def delete_instances(run: Run, *, confirm: str = "") -> None:
     """Delete the instances that left the inventory, with their floating IPs. Their volumes stay.
 

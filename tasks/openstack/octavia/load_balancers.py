@@ -25,7 +25,7 @@ _SETTLE_SECONDS = 600.0
 _PAUSE = 0.5
 
 
-@chain("octavia.deploy_load_balancers", hosts=CLOUD)
+@chain("octavia.deploy_load_balancers", hosts=CLOUD, needs=[OpenStackClient])
 def deploy_load_balancers(run: Run) -> None:
     """Create or update the declared load balancers: listener, members with weights, health monitor and floating IP."""
     declared = cloud_settings(run.inventory, OctaviaSettings).load_balancers

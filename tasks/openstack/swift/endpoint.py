@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from nornir_stack import BoundTask, Check, RefusedError, Run, Survey, bind, chain, hosts
+from nornir_stack import BoundTask, Check, OpenStackClient, RefusedError, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog
 from nornir_stack.tasks.openstack.keystone.catalog import catalog as read_catalog
@@ -19,7 +19,7 @@ _TYPES = ("object-store", "s3")
 _TIMEOUT = 90.0
 
 
-@chain("swift.fix_endpoint", hosts=CLOUD)
+@chain("swift.fix_endpoint", hosts=CLOUD, needs=[OpenStackClient])
 def fix_endpoint(run: Run, *, region: str = "", address: str = "", lost: Sequence[str] = ()) -> None:
     """Make Swift usable: configure its proxies for Keystone, and correct its endpoints.
 

@@ -44,7 +44,7 @@ class S3Check:
     false_code: str
 
 
-@chain("swift.deploy_s3", hosts=CLOUD)
+@chain("swift.deploy_s3", hosts=CLOUD, needs=[OpenStackClient])
 def deploy_s3(run: Run, *, user: str = "", project: str = "", region: str = "", lost: Sequence[str] = ()) -> None:
     """Enable S3 in Swift, create S3 keys for a user, and check them with a signed request.
 

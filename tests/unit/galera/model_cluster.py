@@ -17,7 +17,6 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from nornir_stack import Node, Stage, hosts, settings_of
-from nornir_stack.execution import executor
 from nornir_stack.remote_files import files
 from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
@@ -106,7 +105,6 @@ def build_cluster(
         cluster.site[name].sockets["/run/haproxy/admin.sock"] = lambda: cast("Any", _StatisticsSocket(cluster))
     _replace_other_domains(cluster, patch)
     _replace_backup(cluster, patch)
-    patch.setattr(executor, "require_installed", lambda *_: None)  # it takes a quarter of the time of these tests
     return cluster
 
 
