@@ -73,7 +73,9 @@ class PlanContext:
 
     def plan_next(self, plan: Decision) -> Plan[Member]:
         """Observe the members again after this plan, and make the next one."""
-        name = f"check again{f' {self.rounds + 1}' if self.rounds else ''}"
+        name = "check again"
+        if self.rounds:
+            name += f" {self.rounds + 1}"
         has_changed = self.has_changed or not isinstance(plan, Wait)
         context = replace(self, last_plan=plan, rounds=self.rounds + 1, has_changed=has_changed)
         return Plan(name, member_status, partial(build_chain, context=context), DB)
@@ -82,12 +84,16 @@ class PlanContext:
         """Before the first change: check that lost members are not alive, and save the members' state files."""
         if self.has_changed:
             return []
-        has_primary = any(member.primary for _, member in survey.items())
-        save = Stage("save states", [datadir.save_state], members_except(self.lost))
-        return [
-            *([] if has_primary else lost_member_stages(self.lost, confirm=self.confirm)),
-            *([save] if self.saves_state else []),
-        ]
+        stages: list[Stage] = []
+        if not _primary_members(survey):
+            stages += lost_member_stages(self.lost, confirm=self.confirm)
+        if self.saves_state:
+            stages.append(Stage("save states", [datadir.save_state], members_except(self.lost)))
+        return stages
+
+
+def _primary_members(survey: Survey[Member]) -> list[str]:
+    return [name for name, member in survey.items() if member.primary]
 
 
 def start_members(run: Run, name: str, context: PlanContext, *, observe: Callable[..., Result[Member]] = member_status) -> None:
@@ -109,15 +115,12 @@ def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
     if isinstance(plan, Blocked):
         raise RefusedError(plan.reason, run=plan.run)
     if isinstance(plan, NoChange):
-        return Chain("no change", *(context.final_checks if context.has_changed else ()), reasons=[plan.reason])
+        checks = context.final_checks if context.has_changed else ()
+        return Chain("no change", *checks, reasons=[plan.reason])
     if context.rounds > len(survey.hosts) + _EXTRA_ROUNDS:
         raise RefusedError("The state of the members keeps changing. Compare them.", run=_COMPARE)
     if isinstance(plan, Wait):
-        has_primary = any(member.primary for _, member in survey.items())
-        settled = Check(member_status, transition_problems if has_primary else settling_problems, DB, timeout=SETTLE_SECONDS)
-        wait = bind(actions.wait_until_settled, has_primary=has_primary)
-        stage = Stage("wait for members", [wait], hosts(*plan.members), after=settled)
-        return Chain("wait", stage, context.plan_next(plan), reasons=[plan.reason])
+        return Chain("wait", _wait_stage(plan, survey), context.plan_next(plan), reasons=[plan.reason])
     if plan == context.last_plan:
         raise RefusedError("No progress: the last step did not change the cluster's state. Compare the members.", run=_COMPARE)
     if isinstance(plan, StartPlan):
@@ -132,9 +135,19 @@ def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
     )
 
 
+def _wait_stage(plan: Wait, survey: Survey[Member]) -> Stage:
+    has_primary = bool(_primary_members(survey))
+    find_problems = transition_problems if has_primary else settling_problems
+    settled = Check(member_status, find_problems, DB, timeout=SETTLE_SECONDS)
+    wait = bind(actions.wait_until_settled, has_primary=has_primary)
+    return Stage("wait for members", [wait], hosts(*plan.members), after=settled)
+
+
 def _stop_seekers(survey: Survey[Member], plan: Wait) -> Decision:
     """Stop members that waited in vain for a Primary component. They serve no clients."""
-    if any(member.primary for _, member in survey.items()) or not all(survey[host].seeks_component for host in plan.members):
+    if _primary_members(survey):
+        return plan
+    if not all(survey[host].seeks_component for host in plan.members):
         return plan
     names = join_words(plan.members)
     return Stop(plan.members, (f"No member is Primary, and {names} waited in vain for the members of the last view.",))
@@ -159,14 +172,15 @@ def _remerge_stages(survey: Survey[Member]) -> list[Stage]:
     """
     members = {host: member.wsrep for host, member in survey.items() if member.non_primary and member.wsrep}
     apart = any(wsrep.size - wsrep.arbitrators < len(members) for wsrep in members.values())
-    return [Stage("wait for reconnection", [actions.wait_for_remerge], hosts(*members))] if apart else []
+    if not apart:
+        return []
+    return [Stage("wait for reconnection", [actions.wait_for_remerge], hosts(*members))]
 
 
 def _plan_promotion(survey: Survey[Member], *, plan: Promote, lost: tuple[str, ...]) -> Chain:
     """Promote a component, unless a Primary component exists already. After a partition it may form within seconds."""
     refuse(unknown_state_problems(survey, lost) + alive_problems(survey))
-    primary = [name for name, member in survey.items() if member.primary]
-    if primary:
+    if primary := _primary_members(survey):
         return Chain(
             "reconnected", reasons=[f"No promotion is necessary: a Primary component formed on {join_words(primary)}."]
         )
@@ -184,8 +198,9 @@ def _plan_promotion(survey: Survey[Member], *, plan: Promote, lost: tuple[str, .
 def _sst_blockers(plan: StartPlan, survey: Survey[Member], lost: Sequence[str]) -> list[str]:
     """Find joiners that might take an SST from a newer release. Each earlier joiner may be the donor."""
     versions = {host: parse_version(member.version) for host, member in survey.items()}
-    donors = [host for host, member in survey.items() if member.primary and host not in plan.discard]
-    donors += [plan.target.host] if plan.target else []
+    donors = [host for host in _primary_members(survey) if host not in plan.discard]
+    if plan.target:
+        donors.append(plan.target.host)
     blocked: dict[str, dict[str, Version | None]] = {}
     for host in plan.joiners:
         newer = newer_donors(versions[host], {one: versions[one] for one in donors})
@@ -194,7 +209,10 @@ def _sst_blockers(plan: StartPlan, survey: Survey[Member], lost: Sequence[str]) 
         else:
             donors.append(host)
     remedy = _command_without(plan, blocked, lost) if plan.target else ""
-    return [text for host, newer in blocked.items() for text in sst_version_problems(host, versions[host], newer, first=remedy)]
+    problems: list[str] = []
+    for host, newer_versions in blocked.items():
+        problems += sst_version_problems(host, versions[host], newer_versions, first=remedy)
+    return problems
 
 
 def _may_need_sst(plan: StartPlan, host: str, survey: Survey[Member]) -> bool:
@@ -207,15 +225,19 @@ def _may_need_sst(plan: StartPlan, host: str, survey: Survey[Member]) -> bool:
         return True
     if plan.target:
         return member.position != plan.target.position
-    return not any(one.in_service and one.wsrep and one.wsrep.can_send_ist(member.position.seqno) for _, one in survey.items())
+    donors = [one.wsrep for one in survey.values() if one.in_service and one.wsrep]
+    return not any(donor.can_send_ist(member.position.seqno) for donor in donors)
 
 
 def _needs_sst(plan: StartPlan, host: str, survey: Survey[Member]) -> bool:
     """Return whether a joiner certainly needs an SST. A crashed member or a bootstrapped donor may still allow an IST."""
-    no_position = host in plan.discard or bool(survey[host].prepared_xa) or survey[host].position.is_undefined
+    member = survey[host]
+    no_position = host in plan.discard or bool(member.prepared_xa) or member.position.is_undefined
     if plan.target:
         return no_position and not plan.target.new_cluster  # a new cluster has no data to send
-    return no_position or (survey[host].position.is_known and _may_need_sst(plan, host, survey))
+    if no_position:
+        return True
+    return member.position.is_known and _may_need_sst(plan, host, survey)
 
 
 def _command_without(plan: StartPlan, blocked: Iterable[str], lost: Sequence[str]) -> str:
@@ -227,8 +249,10 @@ def _command_without(plan: StartPlan, blocked: Iterable[str], lost: Sequence[str
 
 def _start_problems(plan: StartPlan, survey: Survey[Member], lost: Sequence[str]) -> list[str]:
     problems = _sst_blockers(plan, survey, lost)
-    problems += [text for name in plan.clear_leftovers for text in datadir.manual_cleanup_problems(name, survey[name])]
-    problems += [text for name in plan.joiners for text in start_blockers(name, survey[name])]
+    for name in plan.clear_leftovers:
+        problems += datadir.manual_cleanup_problems(name, survey[name])
+    for name in plan.joiners:
+        problems += start_blockers(name, survey[name])
     if plan.target:
         problems += start_blockers(plan.target.host, survey[plan.target.host], joins=False)
     return problems
@@ -236,24 +260,28 @@ def _start_problems(plan: StartPlan, survey: Survey[Member], lost: Sequence[str]
 
 def _build_start_chain(plan: StartPlan, survey: Survey[Member], context: PlanContext) -> Chain:
     refuse(_start_problems(plan, survey, context.lost))
-    stale = [text for name in plan.joiners if (text := stale_sst_message(name, survey[name]))]
-    reasons = [
-        *plan.reasons,
-        *plan.losses,
-        *(f"{text}. It is left from an interrupted SST and will be killed." for text in stale),
-    ]
-    discarded = _discarded_members(plan, survey, keeps_data=context.keeps_data)
-    archived = [host for host in discarded if context.keeps_data and (survey[host].has_data or survey[host].running)]
+    reasons = [*plan.reasons, *plan.losses]
+    for name in plan.joiners:
+        if stale := stale_sst_message(name, survey[name]):
+            reasons.append(f"{stale}. It is left from an interrupted SST and will be killed.")
+
+    archived = []
+    if context.keeps_data:
+        discarded = _discarded_members(plan, survey, keeps_data=True)
+        archived = [host for host in discarded if survey[host].has_data or survey[host].running]
     if archived:
         reasons.append(
             f"{join_words(archived)}: the old data stays in a copy of the data directory that ends in .given-up-TIME."
         )
+
     others = tuple(dict.fromkeys((*plan.stop_first, *plan.joiners)))
     # In a split brain each side lists only its own members.
-    if plan.target is None and not plan.discard and others and (problems := stale_membership_problems(survey)):
+    joins_running_cluster = plan.target is None and not plan.discard and bool(others)
+    if joins_running_cluster and (problems := stale_membership_problems(survey)):
         agreed = Check(member_status, stale_membership_problems, DB, timeout=EXPEL_SECONDS)
         wait = Stage("wait for membership", [], hosts(*others), after=agreed)
         return Chain("wait", wait, context.plan_next(Wait(others, problems[0])), reasons=problems)
+
     preparation = [*_archive_space_stages(archived), *context.first_stages(survey)]
     if plan.target is None and plan.stop_first:  # their files have their final position only after the stop
         stops = _stop_stages(plan, survey, keeps_data=context.keeps_data)
@@ -271,40 +299,30 @@ def _discarded_members(plan: StartPlan, survey: Survey[Member], *, keeps_data: b
 
 
 def _archive_space_stages(names: Sequence[str]) -> list[Stage]:
-    checks = {name: Check(read_disk_space, partial(archive_blockers, name=name), DB) for name in names}
-    return [Stage(f"disk space for the archive on {name}", [], hosts(name), before=check) for name, check in checks.items()]
+    stages = []
+    for name in names:
+        has_space = Check(read_disk_space, partial(archive_blockers, name=name), DB)
+        stages.append(Stage(f"disk space for the archive on {name}", [], hosts(name), before=has_space))
+    return stages
 
 
 def _stop_stages(plan: StartPlan, survey: Survey[Member], *, keeps_data: bool) -> list[Stage]:
-    kept = [name for name in plan.stop_first if name not in plan.discard]
-    found = [Stage("stop", [actions.stop], hosts(*kept))] if kept else []
-    return found + [
-        Stage(
-            f"stop and discard {name}",
-            [bind(datadir.stop_and_discard, seen=survey[name].position, keep=keeps_data)],
-            hosts(name),
-        )
-        for name in plan.stop_first
-        if name in plan.discard
-    ]
+    found = []
+    if kept := [name for name in plan.stop_first if name not in plan.discard]:
+        found.append(Stage("stop", [actions.stop], hosts(*kept)))
+    for name in plan.stop_first:
+        if name in plan.discard:
+            discard = bind(datadir.stop_and_discard, seen=survey[name].position, keep=keeps_data)
+            found.append(Stage(f"stop and discard {name}", [discard], hosts(name)))
+    return found
 
 
 def build_stages(plan: StartPlan, survey: Survey[Member], lost: tuple[str, ...], *, keeps_data: bool = False) -> list[Stage]:
     """Build the stages of a start plan, in the order of its fields."""
-    found = [
-        Stage(name, [task], hosts(*members))
-        for name, task, members in (
-            ("clear bootstrap leftovers", datadir.clear_bootstrap_leftovers, plan.clear_leftovers),
-            ("stop", actions.stop, plan.stop_first),
-            ("set aside gvwstate.dat", datadir.set_aside_gvwstate, plan.set_aside_gvwstate),
-            ("clear safe_to_bootstrap", datadir.clear_safe_to_bootstrap, plan.clear_safe_to_bootstrap),
-        )
-        if members
-    ]
-    found += [
-        Stage(f"discard {name}", [bind(datadir.discard_state, seen=survey[name].position, keep=keeps_data)], hosts(name))
-        for name in _discarded_members(plan, survey, keeps_data=keeps_data)
-    ]
+    found = _cleanup_stages(plan)
+    for name in _discarded_members(plan, survey, keeps_data=keeps_data):
+        discard = bind(datadir.discard_state, seen=survey[name].position, keep=keeps_data)
+        found.append(Stage(f"discard {name}", [discard], hosts(name)))
     if plan.target:
         host = plan.target.host
         bootstrap = bind(actions.bootstrap, target=plan.target)
@@ -317,23 +335,36 @@ def build_stages(plan: StartPlan, survey: Survey[Member], lost: tuple[str, ...],
                 after=is_ready(host, timeout=AGREE_SECONDS),
             )
         )
-    found += [stage for names in join_groups(plan, survey) for stage in _join_stages(names, plan, survey)]
+    for names in join_groups(plan, survey):
+        found += _join_stages(names, plan, survey)
     for name in plan.restart_without_bootstrap:
         healthy = Check(member_status, partial(health_problems, lost=lost), DB)
-        restart = bind(actions.restart_without_bootstrap, bootstrapped=bool(plan.target and plan.target.host == name))
+        is_first = plan.target is not None and plan.target.host == name
+        restart = bind(actions.restart_without_bootstrap, bootstrapped=is_first)
         found.append(Stage(f"restart {name} normally", [restart], hosts(name), before=healthy, after=has_joined(name)))
+    return found
+
+
+def _cleanup_stages(plan: StartPlan) -> list[Stage]:
+    found = []
+    if plan.clear_leftovers:
+        found.append(Stage("clear bootstrap leftovers", [datadir.clear_bootstrap_leftovers], hosts(*plan.clear_leftovers)))
+    if plan.stop_first:
+        found.append(Stage("stop", [actions.stop], hosts(*plan.stop_first)))
+    if plan.set_aside_gvwstate:
+        found.append(Stage("set aside gvwstate.dat", [datadir.set_aside_gvwstate], hosts(*plan.set_aside_gvwstate)))
+    if plan.clear_safe_to_bootstrap:
+        found.append(Stage("clear safe_to_bootstrap", [datadir.clear_safe_to_bootstrap], hosts(*plan.clear_safe_to_bootstrap)))
     return found
 
 
 def _join_stages(names: Sequence[str], plan: StartPlan, survey: Survey[Member]) -> list[Stage]:
     """Start a group of members while no other member starts or sends data, and wait until all members list them."""
-    found = [
-        Stage(
-            f"disk space on {name}", [], hosts(name), before=Check(read_disk_space, partial(sst_space_problems, name=name), DB)
-        )
-        for name in names
-        if _needs_sst(plan, name, survey)
-    ]
+    found = []
+    for name in names:
+        if _needs_sst(plan, name, survey):
+            has_space = Check(read_disk_space, partial(sst_space_problems, name=name), DB)
+            found.append(Stage(f"disk space on {name}", [], hosts(name), before=has_space))
     if len(names) > 1:
         enough = Check(member_status, partial(donor_problems, names=names), DB)
         found.append(Stage(f"donors for {join_words(names)}", [], hosts(*names), before=enough))

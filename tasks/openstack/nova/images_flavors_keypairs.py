@@ -35,9 +35,11 @@ def declared_item(task: Task, kind: str, name: str) -> Any:
         UsageError: The inventory does not declare it.
     """
     inventory = task.nornir.inventory
-    declared: Mapping[str, Any] = (
-        declared_instances(inventory) if kind == "instances" else getattr(cloud_settings(inventory, NovaSettings), kind)
-    )
+    declared: Mapping[str, Any]
+    if kind == "instances":
+        declared = declared_instances(inventory)
+    else:
+        declared = getattr(cloud_settings(inventory, NovaSettings), kind)
     if name not in declared:
         raise UsageError(f"nova.{kind}: the inventory does not declare {name!r}{did_you_mean(name, declared)}")
     return declared[name]
@@ -58,7 +60,8 @@ def download_image(task: Task, *, image: str) -> Result[bool]:
     """
     node, declared = Node(task), declared_item(task, "images", image)
     file = Path(declared.file)
-    if missing := bool(declared.source) and not file.exists():
+    missing = bool(declared.source) and not file.exists()
+    if missing:
         node.gate.change(
             f"download {declared.source}", partial(_download, node, declared.source, file, declared.sha256), idempotent=True
         )
@@ -103,38 +106,56 @@ def image(task: Task, *, image: str) -> Result[str]:
     declared, cloud = declared_item(task, "images", image), OpenStackClient(node)
     if download_image(task, image=image).value and node.dry_run:
         raise DryRunUnknownError(f"the checksum of {declared.file}", "its download")
-    files = {f"{image}-kernel": declared.kernel, f"{image}-initrd": declared.initrd, image: declared.file}
-    ids: dict[str, str] = {}
-    for name, path in ((name, path) for name, path in files.items() if path):
-        find = partial(_find_image, name=name)
-        image_id, uploaded, status = cloud.read(f"image {name}", find, ignore_pending=True)
-        checksum = compute_sha256(path)
-        if name == image and declared.sha256 not in {None, checksum}:
-            raise RefusedError(f"{path}: the SHA-256 checksum is {checksum}, but the inventory declares {declared.sha256}.")
-        # Another machine may have downloaded an earlier build from the same URL.
-        may_differ = name == image and declared.source and not declared.sha256
-        if image_id and uploaded != checksum and not may_differ:
-            raise RefusedError(f"Glance has an image {name} with other content than {path}. Give the new image another name.")
-        if status in _INCOMPLETE:
-            raise RefusedError(
-                f"The image {name} is {status} in Glance: its upload was interrupted or still runs. If it does not run, delete"
-                f" the image with `openstack image delete {image_id}`, and run this again."
-            )
-        if name == image and not image_id:
-            check_format(path, declared.format)
-        if status == "deactivated":
-            raise RefusedError(
-                f"The image {name} is deactivated in Glance, so new instances cannot use it. Run `openstack image set --activate"
-                f" {image_id}`, or remove it from nova.images. Its instances can stay in the inventory."
-            )
-        if name == image and image_id and declared.properties:
-            _set_properties(cloud, name, image_id, declared.properties)
-        properties: dict[str, Any] = {"disk_format": "raw"}
-        if name == image:
-            properties = {"disk_format": declared.format, **declared.properties}
-            properties |= _kernel_properties(declared.kernel_cmdline, ids, image)
-        ids[name] = image_id or _upload(cloud, name, path, checksum, properties)
+
+    # Glance's properties of an image with a separate kernel (Nova's manual, "Image metadata").
+    boot: dict[str, str] = {}
+    if declared.kernel:
+        boot["kernel_id"] = _boot_file(cloud, f"{image}-kernel", declared.kernel)
+    if declared.initrd:
+        boot["ramdisk_id"] = _boot_file(cloud, f"{image}-initrd", declared.initrd)
+    if declared.kernel_cmdline:
+        boot["os_command_line"] = declared.kernel_cmdline
+
+    checksum = compute_sha256(declared.file)
+    if declared.sha256 and checksum != declared.sha256:
+        raise RefusedError(
+            f"{declared.file}: the SHA-256 checksum is {checksum}, but the inventory declares {declared.sha256}."
+        )
+    # Another machine may have downloaded an earlier build from the same URL.
+    may_differ = bool(declared.source) and not declared.sha256
+    image_id = _usable_image(cloud, image, declared.file, checksum, may_differ=may_differ)
+    if not image_id:
+        check_format(declared.file, declared.format)
+        _upload(cloud, image, declared.file, checksum, {"disk_format": declared.format, **declared.properties, **boot})
+    elif declared.properties:
+        _set_properties(cloud, image, image_id, declared.properties)
     return node.result(lambda: cloud.read(f"image {image}", lambda c: _find_image(c, image)[0]))
+
+
+def _boot_file(cloud: OpenStackClient, name: str, path: str) -> str:
+    """Upload a kernel or an initrd if Glance does not have it. Return its ID, which is empty for a new one in a dry run."""
+    checksum = compute_sha256(path)
+    if image_id := _usable_image(cloud, name, path, checksum):
+        return image_id
+    return _upload(cloud, name, path, checksum, {"disk_format": "raw"})
+
+
+def _usable_image(cloud: OpenStackClient, name: str, path: str, checksum: str, *, may_differ: bool = False) -> str:
+    """Return the ID of an image in Glance, or '' if it does not exist. Raise RefusedError if new instances must not use it."""
+    image_id, uploaded, status = cloud.read(f"image {name}", lambda c: _find_image(c, name), ignore_pending=True)
+    if image_id and uploaded != checksum and not may_differ:
+        raise RefusedError(f"Glance has an image {name} with other content than {path}. Give the new image another name.")
+    if status in _INCOMPLETE:
+        raise RefusedError(
+            f"The image {name} is {status} in Glance: its upload was interrupted or still runs. If it does not run, delete"
+            f" the image with `openstack image delete {image_id}`, and run this again."
+        )
+    if status == "deactivated":
+        raise RefusedError(
+            f"The image {name} is deactivated in Glance, so new instances cannot use it. Run `openstack image set --activate"
+            f" {image_id}`, or remove it from nova.images. Its instances can stay in the inventory."
+        )
+    return image_id
 
 
 def _set_properties(cloud: OpenStackClient, name: str, image_id: str, declared: Mapping[str, str]) -> None:
@@ -145,7 +166,8 @@ def _set_properties(cloud: OpenStackClient, name: str, image_id: str, declared: 
         lambda c: c.image.get(f"/images/{image_id}", raise_exc=True).json(),
         ignore_pending=True,
     )
-    if new := {key: value for key, value in declared.items() if str(current.get(key)).lower() != value.lower()}:
+    new = {key: value for key, value in declared.items() if str(current.get(key)).lower() != value.lower()}
+    if new:
         cloud.change(
             f"set properties of image {name}",
             lambda c: c.image.update_image_properties(c.image.get_image(image_id), **new),
@@ -178,16 +200,6 @@ def _upload(cloud: OpenStackClient, name: str, path: str, checksum: str, propert
     return created.id if created else ""
 
 
-def _kernel_properties(cmdline: str | None, ids: dict[str, str], image: str) -> dict[str, str]:
-    """Return Glance's properties of an image with a separate kernel (Nova's manual, "Image metadata")."""
-    properties = {
-        "kernel_id": ids.get(f"{image}-kernel"),
-        "ramdisk_id": ids.get(f"{image}-initrd"),
-        "os_command_line": cmdline,
-    }
-    return {name: value for name, value in properties.items() if value}
-
-
 def compute_sha256(path: str) -> str:
     """Compute the SHA-256 checksum of a file of this machine, in hexadecimal digits.
 
@@ -217,12 +229,13 @@ def flavor(task: Task, *, flavor: str) -> Result[None]:
     declared, cloud = declared_item(task, "flavors", flavor), OpenStackClient(node)
     desired = {"vcpus": declared.vcpus, "ram": declared.ram, "disk": declared.disk}
     found = cloud.read(f"flavor {flavor}", lambda c: c.compute.find_flavor(flavor, get_extra_specs=False))
-    current = {word: getattr(found, word) for word in desired} if found else desired
-    if current != desired:
-        raise RefusedError(
-            f"Nova has a flavor {flavor} with another size: {_format_flavor(current)}. Give the new flavor another name."
-        )
-    if not found:
+    if found:
+        current = {word: getattr(found, word) for word in desired}
+        if current != desired:
+            raise RefusedError(
+                f"Nova has a flavor {flavor} with another size: {_format_flavor(current)}. Give the new flavor another name."
+            )
+    else:
         cloud.change(
             f"create flavor {flavor}",
             lambda c: c.compute.create_flavor(name=flavor, **desired),
