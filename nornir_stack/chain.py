@@ -321,7 +321,9 @@ class Chain:
 class FunctionChain(Chain):
     """A chain whose steps a function chooses while it runs. `chain` creates it."""
 
-    def __init__(self, name: str, function: Callable[[Run], None], hosts: Selector, needs: Sequence[type[Client[Any]]]) -> None:
+    def __init__(
+        self, name: str, function: Callable[[Run], None], hosts: Selector, needs: Sequence[type[Client[Any]]] = ()
+    ) -> None:
         super().__init__(name, needs=needs)
         self.function = function
         self.hosts = hosts

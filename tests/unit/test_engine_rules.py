@@ -263,7 +263,7 @@ def test_each_chain_declares_the_clients_that_its_code_creates() -> None:
         used = {client for client in used_clients(inspect.unwrap(create)) if client.modules}
         if used and entry.kind == "chain":
             required = [one.name for one in inspect.signature(create).parameters.values() if one.default is one.empty]
-            assert used <= create(**dict.fromkeys(required)).needs, entry.name
+            assert used <= create(**dict.fromkeys(required, "")).needs, entry.name
             checked.add(entry.name)
     assert checked >= {"openstack.deploy", "vm.deploy", "ceilometer.compact_mongodb", "site.deploy_cloud"}
 

@@ -186,13 +186,13 @@ def test_waiting_for_a_starting_member(
         position = replace(now.wsrep.position, seqno=1 if marks == "stuck" else len(seen)) if now.wsrep else None
         return replace(now, wsrep=replace(now.wsrep, position=position)) if now.wsrep and position else now
 
-    def read(*words: object, **_: object) -> Any:
-        return SimpleNamespace(text="" if words[0] == "sleep" else marks[len(seen) - 1])
+    def read(*_words: object, **_: object) -> Any:
+        return SimpleNamespace(text=marks[len(seen) - 1])
 
     monkeypatch.setattr(unit, "read_member", look)
     monkeypatch.setattr(unit, "get_member_settings", lambda _: (SimpleNamespace(datadir="/d", join_timeout=timeout), None))
     monkeypatch.setattr(unit, "time", SimpleNamespace(monotonic=lambda: STEP * len(seen)))
-    node: Any = SimpleNamespace(dry_run=False, read=read)
+    node: Any = SimpleNamespace(dry_run=False, read=read, gate=SimpleNamespace(wait=lambda *_: None))
     assert wait_for_transition(node).starting == (looks != 9)
     assert len(seen) == looks
 
@@ -216,6 +216,6 @@ def test_the_errors_of_a_start_name_a_port_in_use() -> None:
         "[Warning] WSREP: Failed to open IST listener at ssl://10.0.0.13:4568', asio error 'bind: Address already in use",
         "[ERROR] WSREP: Will never receive state. Need to abort.",
     ]
-    script = "journalctl() { cat; }" + unit._READ_ERRORS
+    script = "journalctl() { cat; }\n" + unit._READ_ERRORS
     done = subprocess.run(["sh", "-c", script], input="\n".join(log), capture_output=True, text=True, check=False)
     assert done.stdout.splitlines() == log[1:]

@@ -24,6 +24,7 @@ from nornir_stack.tasks.maintenance.patch import (
     virtual_ip_blockers,
 )
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, parse_pending_updates
+from tests.unit.waiting import waiting_node
 
 NEWER = ("openssl 3.0.15",)
 SHOWN = """\
@@ -61,13 +62,12 @@ def test_the_wait_for_a_reboot_is_limited(monkeypatch: pytest.MonkeyPatch) -> No
         logins.append(task)
         raise ConnectError("no answer")
 
-    node = SimpleNamespace(name="db1", gate=SimpleNamespace(wait=lambda *_: None))
+    node = waiting_node(monkeypatch, lambda: next(clock))
     monkeypatch.setattr(upgrade_host, "Node", lambda _: node)
     monkeypatch.setattr(upgrade_host, "pending_updates", silent)
-    monkeypatch.setattr(upgrade_host, "time", SimpleNamespace(monotonic=lambda: next(clock)))
     with pytest.raises(RefusedError, match="no answer 10 minutes after the reboot"):
         upgrade_host._wait_for_reboot(None, "b-1")  # type: ignore[arg-type]
-    assert len(logins) == 59
+    assert len(logins) == 61
 
 
 def test_a_reboot_ends_when_all_services_have_started(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -88,10 +88,9 @@ def test_a_reboot_ends_when_all_services_have_started(monkeypatch: pytest.Monkey
             raise seen
         return SimpleNamespace(value=seen)
 
-    node = SimpleNamespace(name="db1", gate=SimpleNamespace(wait=lambda *_: None))
+    node = waiting_node(monkeypatch, lambda: next(clock))
     monkeypatch.setattr(upgrade_host, "Node", lambda _: node)
     monkeypatch.setattr(upgrade_host, "pending_updates", looked)
-    monkeypatch.setattr(upgrade_host, "time", SimpleNamespace(monotonic=lambda: next(clock)))
     assert upgrade_host._wait_for_reboot(None, "b-1") == PendingUpdates(boot_id="b-2")  # type: ignore[arg-type]
     assert upgrade_host._wait_for_reboot(None, "b-2") == PendingUpdates(boot_id="b-3", booting=True)  # type: ignore[arg-type]
 

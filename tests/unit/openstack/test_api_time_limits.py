@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -13,11 +12,11 @@ from nornir_stack.tasks.openstack.nova import migrate as moving
 from nornir_stack.tasks.openstack.nova.instance_plan import InstanceState
 from nornir_stack.tasks.openstack.octavia import load_balancers as load_balancer
 from nornir_stack.tasks.openstack.octavia.plan import LoadBalancerState
+from tests.unit.waiting import waiting_node
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-NODE: Any = SimpleNamespace(dry_run=False, gate=SimpleNamespace(wait=lambda *_: None))
 ANY: Any = None
 
 
@@ -36,24 +35,22 @@ class Slow:
 
 
 @pytest.mark.parametrize(
-    ("module", "answer", "wait", "minutes"),
+    ("answer", "wait", "minutes"),
     [
-        (instances, InstanceState("i", "BUILD"), lambda cloud: instances._wait_until_settled(NODE, cloud, "web", ANY), 15),
+        (InstanceState("i", "BUILD"), lambda node, cloud: instances._wait_until_settled(node, cloud, "web", ANY), 15),
         (
-            load_balancer,
             LoadBalancerState("b", "PENDING_UPDATE"),
-            lambda cloud: load_balancer._wait_until_settled(NODE, cloud, "db", ANY),
+            lambda node, cloud: load_balancer._wait_until_settled(node, cloud, "db", ANY),
             10,
         ),
-        (moving, False, lambda cloud: moving._wait_until(NODE, "web", cloud.read), 60),
+        (False, lambda node, cloud: moving._wait_until(node, "web", cloud.read), 60),
     ],
 )
 def test_a_wait_includes_the_time_of_the_answers(
-    module: Any, answer: object, wait: Callable[[Any], object], minutes: int, monkeypatch: pytest.MonkeyPatch
+    answer: object, wait: Callable[[Any, Any], object], minutes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The wait ends after the minutes in its message, although each answer takes a minute."""
     cloud = Slow(answer)
-    monkeypatch.setattr(module, "time", cloud, raising=False)
     with pytest.raises(TimedOutError, match=f"{minutes} minutes"):
-        wait(cloud)
+        wait(waiting_node(monkeypatch, cloud.monotonic), cloud)
     assert cloud.asked == minutes + 1

@@ -261,7 +261,7 @@ def test_a_confirmation_is_on_the_disk_before_it_counts(tmp_path: Path) -> None:
 
 
 NETWORK = 'restore_devices() { :; }\nrestore_network() { echo "not restored, links: br1" >"$1.problems"; }\n'
-ROLLBACK = f"set -- timer\n{NETWORK}{scripts._read('rollback')}"
+ROLLBACK = f"set -- timer\n{NETWORK}{scripts._read('rollback.sh')}"
 
 
 def test_an_undo_leaves_its_record_and_nothing_else(tmp_path: Path) -> None:
@@ -318,7 +318,7 @@ def test_a_failed_step_starts_the_rollback(tmp_path: Path, step: str, printed: l
     state = waiting(tmp_path)
     (state / "steps.sh").write_text(f"({step})\n: >{tmp_path}/later\n")
     systemctl = f'systemctl() {{ [ "$3" != {scripts.UNIT}.service ] || echo "$1 rollback"; }}\n'
-    said = on_node(tmp_path, systemctl + scripts._read("apply")).stdout + on_node(tmp_path, scripts.READ_STATE).stdout
+    said = on_node(tmp_path, systemctl + scripts._read("apply.sh")).stdout + on_node(tmp_path, scripts.READ_STATE).stdout
     assert said.strip().splitlines() == printed
     assert (tmp_path / "later").exists() == (step == "true")
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-NETWORK = scripts._read("network_state")
+NETWORK = scripts._read("network_state.sh")
 WORDS = st.text(alphabet=st.characters(blacklist_categories=["Cs"], blacklist_characters="\0"), max_size=20)
 
 
