@@ -45,8 +45,9 @@ def shell(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 
 @contextmanager
-def time_limit_after(file: Path) -> Iterator[None]:
+def time_limit_after(shell: ShellConnection, file: Path) -> Iterator[None]:
     """Let the time limit of the next command begin when this file has content. A slow machine then cannot end it too early."""
+    assert answers(shell)  # after an earlier test, the next exchange could be the start of a new shell
     exchange = Session.exchange
 
     def begin(session: Session, *args: Any) -> tuple[PendingReply, Reply]:
@@ -135,7 +136,7 @@ def test_ending_a_command_spares_older_processes(shell: ShellConnection, tmp_pat
     """
     pid, same = map(int, shell.run(sh(script, str(tmp_path)), timeout=10).text.split())
     assert int(shell.run(sh("echo $PPID"), timeout=10).text) == same
-    with time_limit_after(tmp_path / "began"), pytest.raises(TimedOutError, match="and was ended"):
+    with time_limit_after(shell, tmp_path / "began"), pytest.raises(TimedOutError, match="and was ended"):
         shell.run(sh('cd "$1"; >flag; sleep 60 & sleep 61', str(tmp_path)), timeout=0.3)
     with pytest.raises(TimedOutError, match="and was ended"):
         shell.run(sh("sleep 60", stdin="x" * (INLINE_STDIN + 1)), timeout=0.2)
@@ -223,7 +224,7 @@ def test_the_environment_does_not_depend_on_the_login(monkeypatch: pytest.Monkey
 def test_timeout_ends_the_command_and_not_the_connection(shell: ShellConnection, tmp_path: Path, script: str) -> None:
     """The error names the command. All of its processes have ended."""
     pids = tmp_path / "pids"
-    with time_limit_after(pids), pytest.raises(TimedOutError, match="sleep 60"):
+    with time_limit_after(shell, pids), pytest.raises(TimedOutError, match="sleep 60"):
         shell.run(sh(f"echo $$ >{pids}; {script}"), timeout=0.3)
     assert not runs(int(pids.read_text("utf-8")))
     assert answers(shell)
@@ -233,7 +234,7 @@ def test_timeout_ends_the_command_and_not_the_connection(shell: ShellConnection,
 def test_a_timeout_ends_other_process_groups_too(shell: ShellConnection, tmp_path: Path) -> None:
     """A process that left the group but not the session is ended."""
     pid = tmp_path / "pid"
-    with time_limit_after(pid), pytest.raises(TimedOutError):
+    with time_limit_after(shell, pid), pytest.raises(TimedOutError):
         shell.run(sh(f"set -m; sleep 60 & echo $! >{pid}; wait"), timeout=0.3)
     assert not runs(int(pid.read_text("utf-8")))
     assert answers(shell)
@@ -418,7 +419,7 @@ def test_late_output_of_a_timed_out_command_is_dropped(
     with monkeypatch.context() as broken:
         broken.setattr("nornir_stack.connections.shell.connection.Session", none)
         broken.setattr("nornir_stack.connections.shell.connection._LAST_OUTPUT_SECONDS", 0.1)
-        with time_limit_after(tmp_path / "begun"), pytest.raises(told):
+        with time_limit_after(shell, tmp_path / "begun"), pytest.raises(told):
             shell.run(sh(first), timeout=0.1)
     second = f"cd {tmp_path}; >go; until [ -e printed ]; do sleep 0.05; done; echo second"
     assert shell.run(sh(second), timeout=60).out == b"second\n"
