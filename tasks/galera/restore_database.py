@@ -74,7 +74,7 @@ def restore_database(
 
 @chain("copy", hosts=DB)
 def _copy_and_clean_up(run: Run, plan: PrivateRestore, copy: BoundTask, *, folder: str) -> None:
-    """Copy the tables through the staging folder. As a chain of its own, it deletes nothing after Ctrl-C in the preflight."""
+    """Copy the tables through the staging folder. As a separate chain, it deletes nothing after Ctrl-C in the preflight."""
     member = hosts(plan.member)
     try:
         for stage in private_restore_stages(plan, folder=folder):

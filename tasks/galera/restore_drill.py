@@ -67,7 +67,7 @@ def test_restore(*, folder: str = FOLDER, storage_host: str = "") -> Chain:  # n
 
 @chain("test", hosts=DB)
 def _query_and_compare(run: Run, plan: PrivateRestore, *, folder: str) -> None:
-    """Query the tables in the staging folder. As a chain of its own, it deletes nothing after Ctrl-C in the preflight."""
+    """Query the tables in the staging folder. As a separate chain, it deletes nothing after Ctrl-C in the preflight."""
     member = hosts(plan.member)
     try:
         for stage in private_restore_stages(plan, folder=folder):

@@ -70,7 +70,7 @@ def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
         run.stage("power off hypervisors", [wait_for_vms, power_off], remaining & HYPERVISORS)
 
 
-# This is a chain of its own, because a dry run stops no member. So it cannot find the last one, and must still continue.
+# This is a separate chain, because a dry run stops no member. So it cannot find the last one, and must still continue.
 @chain("database", hosts=_DATABASE_HOSTS)
 def _stop_database(run: Run, *, lost: Sequence[str]) -> None:
     """Stop the running members one after the other, and find the one that stopped last."""
