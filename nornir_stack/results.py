@@ -189,7 +189,7 @@ class StageReport:
 
     Attributes:
         name: The path in the chain, such as `bootstrap/join db2`.
-        kind: `stage` or `plan`.
+        kind: `stage`, or `plan` for a read of a chain function with the decision that follows it.
         problems: What a check or a decision found.
         assumptions: What a dry run had to assume.
         decided: The reasons for a decision, or why the hosts of a stage took turns.
@@ -566,6 +566,6 @@ class Survey(Mapping[str, T]):
         return [f"No answer from {host}: {why}" for host, why in self.missing.items()]
 
     def require_all(self) -> None:
-        """Raise RefusedError if a host did not answer. For plans that need every host."""
+        """Raise RefusedError if a host did not answer. For decisions that need every host."""
         if self.missing:
             raise RefusedError("\n".join(self.missing_problems()))

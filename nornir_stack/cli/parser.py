@@ -232,7 +232,7 @@ examples:
         "explain",
         "show the steps, checks and hosts of a chain, without contacting a host",
         """\
-A plan chooses its stages when it has read the hosts. `run --dry-run` shows them.
+Most chains choose their stages when they have read the hosts. `run --dry-run` shows them.
 
 examples:
   nornir-stack explain galera.deploy
