@@ -14,7 +14,7 @@ from nornir_stack.chain import Chain, Stage
 from nornir_stack.chain import bind as do_task
 from nornir_stack.changes import RunState
 from nornir_stack.commands import command, sh
-from nornir_stack.errors import ConnectionLostError, RefusedError, RollbackError, RolledBackError
+from nornir_stack.errors import ConnectionLostError, LockedError, RefusedError, RollbackError, RolledBackError
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.node import Node
 from nornir_stack.paths import HOST_FOLDER, ROLLBACK_FOLDER
@@ -337,7 +337,7 @@ def test_the_controller_killed_before_it_confirmed(lab: Lab, nr: Nornir, killed:
     """
     before = state(lab)
     killed(8)
-    with pytest.raises(RefusedError, match="another network change is pending"):
+    with pytest.raises(LockedError, match="n1 is locked by"):
         do(nr, ip("address", "add", "192.0.2.10/24", "dev", "host0"))
     wait_for(lambda: lab.enter("n1", "flock", "-n", scripts.LOCK, "true").returncode == 1, 2, "the lock")
     wait_for(lambda: left_over(lab) == "", 8 + GRACE, "nothing to be left over")
