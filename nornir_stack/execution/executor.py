@@ -17,6 +17,7 @@ from nornir_stack.execution.events import Emitter
 from nornir_stack.execution.history import new_run
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.execution.locks import inventory_lock
+from nornir_stack.execution.nesting import IS_IN_RUN, require_no_outer_run
 from nornir_stack.execution.requirements import require_installed
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.execution.threads import HostRunner
@@ -45,6 +46,9 @@ def execute(
     command: str = "",
 ) -> Report:
     """Run a chain, as `Chain.run` describes."""
+    require_no_outer_run()
+    if not nr.inventory.hosts:
+        raise UsageError(f"{chain.name}: no host is left. Check the filter and the inventory.")
     dry_run = dry_run or nr.data.dry_run
     filtered = filter_of(nr)
     nr = unfiltered(nr)
@@ -65,6 +69,7 @@ def execute(
     emit("run", chain=chain.name, run=record.run, dry_run=dry_run, hosts=acting)
     error, early_error = "", None
     with SignalHandler(state, emit):
+        outside = IS_IN_RUN.set(True)
         try:
             with nullcontext() if dry_run else inventory_lock(nr.inventory, run.owner, wait, state.stop.is_set):
                 if not dry_run:
@@ -77,6 +82,7 @@ def execute(
             if isinstance(problem, (LockedError, UsageError)) and not run.stages:
                 early_error = problem
         finally:
+            IS_IN_RUN.reset(outside)
             run.unlock()
         report = Report(
             chain=chain.name,

@@ -139,10 +139,12 @@ class Run:
 
     def _call(self, function: Callable[[Run], object]) -> None:
         """Call a chain function, and report how it ended."""
-        error = None
+        error: Exception | None = None
         try:
             if function(self) is not None:
                 raise UsageError("A chain function must not return anything. To run a chain or stage, call run.include().")  # noqa: TRY301
+        except SystemExit:
+            error = UsageError("A chain function must not call sys.exit(). End it with `return` or run.refuse().")
         except Exception as raised:  # a bug in a function ends the chain, but not the report
             if isinstance(raised, UsageError) and not (self._engine.stages or self._decision):
                 raise  # wrong arguments, before there is anything to report

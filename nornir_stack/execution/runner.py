@@ -18,6 +18,7 @@ from nornir_stack.execution import locks
 from nornir_stack.execution.chain_run import ChainRun
 from nornir_stack.execution.events import Emitter
 from nornir_stack.execution.host_tasks import innermost_error, list_results
+from nornir_stack.execution.nesting import require_no_outer_run
 from nornir_stack.execution.signals import SignalHandler
 from nornir_stack.execution.threads import MAX_WORKERS, DeadlineRunner, HostRunner
 from nornir_stack.execution.turns import Turns
@@ -54,6 +55,7 @@ class StackRunner:
         """
         if is_closing(task):
             return ThreadedRunner(self.num_workers).run(task, hosts)
+        require_no_outer_run()
         whole = unfiltered(task.nornir)
         state = RunState(dry_run=task.global_dry_run)
         state.failed_hosts = set(whole.data.failed_hosts)

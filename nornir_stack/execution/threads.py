@@ -18,9 +18,10 @@ from nornir.plugins.runners import SerialRunner
 from nornir_stack.chain import to_bound_task
 from nornir_stack.changes import SLOT, Deadline, RunState, Slot, set_deadline
 from nornir_stack.connections import interrupt_command, watch_connections
-from nornir_stack.errors import CancelledError, Interrupted, TimedOutError
+from nornir_stack.errors import CancelledError, Interrupted, TimedOutError, UsageError
 from nornir_stack.execution.events import Emitter
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks
+from nornir_stack.execution.nesting import IS_IN_RUN, NESTED_RUN
 from nornir_stack.execution.placement import placement_of
 from nornir_stack.execution.signals import hide_traceback
 from nornir_stack.execution.slots import Slots
@@ -199,12 +200,16 @@ class DeadlineRunner:
         self._aborted = aborted
         self._only = only
         self._turns = turns
+        self._has_run = False
 
     def run(self, task: Task, hosts: list[Host]) -> AggregatedResult:
         """Run a task, as Nornir's interface of runners demands.
 
         Hosts outside of `only` are left out here, not by a filtered inventory. So a task can still read the whole inventory.
         """
+        if self._has_run:  # a task has called `task.nornir.run`
+            raise UsageError(NESTED_RUN)
+        self._has_run = True
         for host in task.nornir.inventory.hosts.values():
             watch_connections(host)
         wanted = [host for host in hosts if host.name in self._only]
@@ -301,6 +306,7 @@ class _WorkerPool:
         copy = self._task.copy()
         running = _RunningHost(host, self._start_deadline())
         set_deadline(copy, running.deadline)
+        IS_IN_RUN.set(True)
         FORBIDS_CHANGES.set(copy.is_dry_run() or running.deadline.read_only)
         self._running[host.name] = running
         if self._is_stopped:

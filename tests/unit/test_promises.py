@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 import threading
 from contextlib import suppress
 from dataclasses import dataclass
@@ -447,3 +448,52 @@ def test_a_dry_run_does_not_wait(site: Site, route: Route) -> None:
     site["app1"].answer("health", "down")
     assert route.run(site.nr, wait_for_health, dry_run=True).failed == set()
     assert len(site["app1"].commands("health")) == 1
+
+
+# Runs within runs
+
+NESTED = pytest.mark.parametrize(
+    "start",
+    [lambda nr: nr.filter(name="app3").run(mark), lambda nr: Chain("inner", Stage("mark", [mark], APP)).run(nr)],
+    ids=["nr.run", "chain"],
+)
+
+
+@NESTED
+@pytest.mark.parametrize("is_own_nornir", [False, True])
+def test_a_task_cannot_start_a_run(site: Site, route: Route, start: Callable[[Nornir], object], is_own_nornir: bool) -> None:
+    def delegate(task: Task) -> None:
+        start(task.nornir if is_own_nornir else site.nr)
+
+    outcome = route.run(site.nr.filter(name="app1"), delegate)
+    assert outcome.failed == {"app1"}
+    assert "A run cannot start inside" in outcome.text
+    assert site.changes == []
+
+
+@NESTED
+def test_a_chain_function_cannot_leave_its_dry_run(site: Site, start: Callable[[Nornir], object]) -> None:
+    @chain(hosts=APP)
+    def outer(run: Run) -> None:
+        run.read(health, APP)
+        start(site.nr)
+
+    report = outer().run(site.nr, dry_run=True)
+    assert "A run cannot start inside" in reasons(report)
+    assert (report.exit_code, site.changes) == (1, [])
+    assert not site.nr.run(health).failed
+
+
+def test_a_chain_function_that_exits_has_a_report(site: Site) -> None:
+    @chain(hosts=APP)
+    def leaves(run: Run) -> None:
+        run.stage("mark", [mark], APP)
+        sys.exit(0)
+
+    report = leaves().run(site.nr)
+    assert (report.exit_code, len(report.changed)) == (1, 3)
+
+
+def test_a_filter_that_leaves_no_host_is_an_error(site: Site) -> None:
+    with pytest.raises(nornir_stack.UsageError, match="no host is left"):
+        Chain("mark", Stage("mark", [mark], all_hosts)).run(site.nr.filter(name="ap1"))
