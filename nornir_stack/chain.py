@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import inspect
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlias
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlias, overload
 
 from typing_extensions import TypeVar
 
+from nornir_stack.arguments import check_texts
 from nornir_stack.errors import UsageError
 from nornir_stack.node import Node
 from nornir_stack.results import function_name
@@ -33,8 +35,10 @@ Serial: TypeAlias = "int | str | Sequence[int | str] | None"
 
 # Nornir's `run()` has these parameters, so they never reach a task.
 _RESERVED_PARAMETERS = frozenset({"name", "severity_level", "raise_on_error", "on_good", "on_failed"})
+_NOT_A_TASK = (
+    "this is a chain, not a task. Run it with CHAIN(...).run(nr), or with run.include(CHAIN(...)) in a chain function."
+)
 _NAMED = (inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.Parameter.KEYWORD_ONLY)
-_LISTS_OF_TEXT = frozenset({"Sequence[str]", "Collection[str]", "list[str]", "tuple[str, ...]"})
 
 
 @dataclass(frozen=True)
@@ -49,17 +53,28 @@ class BoundTask(Generic[T_co]):
     def name(self) -> str:
         return str(getattr(self.function, "__name__", type(self.function).__name__))
 
+    @property
+    def __name__(self) -> str:
+        """Explain the mistake if Nornir asks for this."""
+        raise AttributeError(f"bind() is for stages and checks. Give Nornir the arguments instead: nr.run({self.name}, ...).")
+
     def with_timeout(self, timeout: float) -> BoundTask[T_co]:
         """Return the same task with a timeout in seconds for each host."""
         return replace(self, timeout=timeout)
 
 
-def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask[T]:
+@overload
+def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask[T]: ...
+@overload
+def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask: ...
+def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
     """Bind arguments to a task.
 
     Raises:
-        UsageError: The arguments do not fit the function, or text is given for a flag, for a list or as a wrong size.
+        UsageError: The arguments do not fit the function, or text is given for a flag or a list, or is not one of the choices.
     """
+    if isinstance(function, Chain):
+        raise UsageError(f"{function.name}: {_NOT_A_TASK}")
     if isinstance(function, partial):
         if function.args:
             raise UsageError(f"{function_name(function.func)}: bind its arguments by name.")
@@ -69,46 +84,16 @@ def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask[T
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):  # likewise
         raise UsageError(f"{function_name(function)}: a task cannot have 'yield'. Return its result.")
     signature = inspect.signature(function)
+    if signature.return_annotation in (Chain, "Chain"):
+        raise UsageError(f"{function.__name__}: {_NOT_A_TASK}")
     if taken := _RESERVED_PARAMETERS.intersection(signature.parameters):
         raise UsageError(f"{function_name(function)}: Nornir reserves the parameter name '{min(taken)}'. Choose another name.")
     try:
         signature.bind(None, **arguments)
     except TypeError as error:
         raise UsageError(f"{function_name(function)}: {error}") from None
-    _check_texts(function, arguments)
+    check_texts(function, arguments)
     return BoundTask(function, arguments)
-
-
-def _check_texts(function: Callable[..., Any], arguments: Mapping[str, Any]) -> None:
-    """Raise UsageError for text that a parameter would misread: 'False' is true, and a name is a list of its letters."""
-    texts = {name: value for name, value in arguments.items() if isinstance(value, str) and value}
-    parameters = inspect.signature(function).parameters if texts else {}
-    for name in texts.keys() & parameters.keys():
-        where, text, kinds = f"{function_name(function)}: {name}", texts[name], _kinds(parameters[name])
-        if kinds - {"str"} == {"Size"}:
-            _require_size(where, text)
-        elif kinds == {"bool"}:
-            raise UsageError(f"{where}: expected True or False, found the text {text!r}.")
-        elif kinds and kinds <= _LISTS_OF_TEXT:
-            raise UsageError(f"{where}: expected a list, found text. Write [{text!r}].")
-
-
-def _kinds(parameter: inspect.Parameter) -> set[str]:
-    """List the types of a parameter, except None. The annotation is not evaluated: its names may exist only for type checkers."""
-    annotation = parameter.annotation
-    text = annotation if isinstance(annotation, str) else inspect.formatannotation(annotation)
-    return {
-        kind.strip().removeprefix("nornir_stack.settings.").removeprefix("collections.abc.") for kind in text.split("|")
-    } - {"None"}
-
-
-def _require_size(where: str, text: str) -> None:
-    from nornir_stack.settings import Size  # noqa: PLC0415  pydantic is slow to import
-
-    try:
-        Size.parse(text)
-    except ValueError as error:
-        raise UsageError(f"{where}: {error}") from None
 
 
 def interrupts_host(function: Callable[Concatenate[Task, P], T]) -> Callable[Concatenate[Task, P], T]:
@@ -172,7 +157,7 @@ class Stage:
     """
 
     name: str
-    tasks: Sequence[Callable[..., Result[Any]] | BoundTask]
+    tasks: Sequence[Callable[..., object] | BoundTask]
     hosts: Selector
     serial: Serial = None
     before: Check[Any] | None = None
@@ -185,6 +170,8 @@ class Stage:
 
     def __post_init__(self) -> None:
         require_selector(f"Stage '{self.name}'", self.hosts)  # first, because it also finds hosts and tasks in the wrong order
+        if not isinstance(self.tasks, Iterable):
+            raise UsageError(f"Stage '{self.name}': the tasks are a list, even if there is only one.")
         _ = self.bound  # wrong arguments are an error before the run
         if self.background and (self.before or self.after or self.always or self.interrupts_hosts):
             raise UsageError(
@@ -220,7 +207,7 @@ class Plan(Generic[T]):
     def __post_init__(self) -> None:
         require_selector(f"Plan '{self.name}'", self.hosts)
         if isinstance(self.decide, partial):  # chains pass their parameters on in this way
-            _check_texts(self.decide.func, self.decide.keywords)
+            check_texts(self.decide.func, self.decide.keywords)
 
 
 class Chain:
@@ -266,6 +253,11 @@ class Chain:
     def decides(self) -> bool:
         """Whether some steps are chosen only while the chain runs."""
         return any(isinstance(part, Plan) or (isinstance(part, Chain) and part.decides) for part in self.parts)
+
+    @property
+    def __name__(self) -> str:
+        """Explain the mistake if Nornir asks for this."""
+        raise AttributeError(f"{self.name}: {_NOT_A_TASK}")
 
     def __repr__(self) -> str:
         return f"Chain({self.name!r}, {', '.join(repr(part.name) for part in self.parts)})"
@@ -370,7 +362,7 @@ def chain(
                 given = signature.bind(*positional, **named)
             except TypeError as error:
                 raise UsageError(f"{name or function.__name__}: {error}") from None
-            _check_texts(function, given.arguments)
+            check_texts(function, given.arguments)
             return FunctionChain(name or function.__name__, partial(function, **given.arguments), hosts, needs)
 
         # help() and the command line show these.

@@ -258,6 +258,13 @@ def overlay_of(task: Task) -> dict[str, FileState | None]:
     return _overlays.setdefault(task, {})
 
 
+def _is_dry_run(task: Task) -> bool:
+    """Return whether the run is dry, or whether this task or one above got `dry_run=True`, as those of Nornir's plugins do."""
+    if task.is_dry_run() or task.params.get("dry_run"):
+        return True
+    return task.parent_task is not None and _is_dry_run(task.parent_task)
+
+
 def _mentions(word: str, path: str) -> bool:
     """Return whether a word contains a path as a whole: `/etc/a.bak` and `/srv/etc/a` do not mention `/etc/a`."""
     return path in word and re.search(rf"(?<![\w./-]){re.escape(path)}(?![\w./-])", word) is not None
@@ -270,7 +277,7 @@ class ChangeGate:
         self._deadline = deadline_of(task)
         self._log = change_log_of(task)
         self._first = len(self._log.changes)
-        self.dry_run: bool = task.is_dry_run()
+        self.dry_run = _is_dry_run(task)
         self._host = task.host.name
         self._answers = task.nornir.data.answers if isinstance(task.nornir.data, RunState) else None
 

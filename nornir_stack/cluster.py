@@ -130,7 +130,10 @@ class Cluster:
 
     def _read_members(self, run: Run) -> Survey[MemberState]:
         self.require_hosts(run.inventory)
-        return run.read(self.observe, self.hosts, name="members")
+        states = run.read(self.observe, self.hosts, name="members")
+        if not all(isinstance(state, MemberState) for state in states.values()):
+            raise UsageError(f"{self.name}: the task `observe` must return node.result(MemberState(...)).")
+        return states
 
     def _barrier(self, member: str, *, joining: str = "") -> Check[MemberState]:
         find_problems = partial(barrier_problems, required=(member,), joining=joining)

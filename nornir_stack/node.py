@@ -6,11 +6,14 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
+from nornir.core.task import Result as NornirResult
+
+from nornir_stack.arguments import check_texts
 from nornir_stack.changes import ChangeGate, RunState, join_diffs, overlay_of
 from nornir_stack.command_log import send_logged
 from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
-from nornir_stack.errors import DryRunUnknownError, RefusedError, TimedOutError, UsageError
+from nornir_stack.errors import DryRunUnknownError, NornirStackError, RefusedError, TimedOutError, UsageError
 from nornir_stack.peers import require_no_peers
 from nornir_stack.remote_files import files, ini
 from nornir_stack.results import Result
@@ -92,6 +95,7 @@ class Node:
     """
 
     def __init__(self, task: Task) -> None:
+        check_texts(task.task, task.params)  # `task.run` and Nornir's own runners have no other place for this
         self.task = task
         self.host = task.host
         self.gate = ChangeGate(task)
@@ -360,6 +364,8 @@ class Node:
             backup: Keep a copy also of a file that this library wrote.
             ignore_pending: See the class.
         """
+        if not isinstance(content, (str, bytes, Secret)):
+            raise UsageError(f"{path}: the content must be text or bytes, not {type(content).__name__}.")
         wanted = reveal(content)
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(len(wanted), files.DIFF_BYTES))
         return self._write(path, now, wanted, mode=mode, owner=owner, backup=backup)
@@ -367,6 +373,7 @@ class Node:
     def _write(
         self, path: str, now: files.FileState | None, wanted: bytes, *, mode: str, owner: str, backup: bool = False
     ) -> bool:
+        _require_text_mode(path, mode)
         if now is not None and now.content == wanted:
             return self._set_attributes(now, path, mode, owner)
         self._change_file(
@@ -414,6 +421,7 @@ class Node:
 
     def make_directory(self, path: str, *, mode: str = "", owner: str = "") -> bool:
         """Create a directory and its parents, or set its mode and owner. Return whether anything differed."""
+        _require_text_mode(path, mode)
         now = self._file_or_link(path)
         if now is not None and now.kind != "directory":
             raise UsageError(f"{self.name}: {path} is not a directory but a {now.kind}.")
@@ -496,14 +504,29 @@ class Node:
         If that task depends on a change that a dry run did not make, the dry run reports the whole task as one change, such as
         `service(unit=apache2.service, state=started), if needed`, and returns None.
         """
+        check_texts(task, arguments)
         try:
-            return task(self.task, **arguments).value
+            result: object = task(self.task, **arguments)
         except DryRunUnknownError:
             if not self.dry_run:
                 raise
+        else:
+            return cast("T", self._value_of(result, task.__name__))
         words = ", ".join(f"{name}={value}" for name, value in arguments.items())
         self.gate.change(f"{task.__name__}({words}), if needed", lambda: None)
         return None
+
+    def _value_of(self, result: object, name: str) -> object:
+        """Return the value of a step. The result of a plugin's task becomes that of a subtask, so that its change counts."""
+        if isinstance(result, Result):
+            return result.value
+        if not isinstance(result, NornirResult):
+            return result
+        result.name = name
+        self.task.results.append(result)
+        if result.failed:
+            raise NornirStackError(f"{self.name}: {name} failed: {result}")
+        return result.result
 
     def cached(self, key: str, read: Callable[[], T]) -> T:
         """Return a fact that cannot change while the system runs. It is read once for each connection."""
@@ -536,6 +559,11 @@ class Node:
     def skipped(self, why: str) -> Result[None]:
         """Return the result of a task that has nothing to do on this host."""
         return Result(self.host, None, skipped=why)
+
+
+def _require_text_mode(path: str, mode: object) -> None:
+    if not isinstance(mode, str):
+        raise UsageError(f'{path}: write the mode as text, such as mode="0644".')
 
 
 def _to_command(argv: tuple[str | Command, ...], stdin: str | bytes | Secret | None) -> Command:

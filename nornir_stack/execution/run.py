@@ -89,7 +89,7 @@ class Run:
     def stage(
         self,
         name: str,
-        tasks: Sequence[Callable[..., Result[Any]] | BoundTask],
+        tasks: Sequence[Callable[..., object] | BoundTask],
         hosts: Selector,
         *,
         serial: Serial = None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -12,6 +13,7 @@ from nornir.core.task import Result as NornirResult
 from nornir.core.task import Task
 from nornir.plugins.runners import ThreadedRunner
 
+from nornir_stack.chain import bind
 from nornir_stack.changes import Deadline, RunState, change_log_of, deadline_of, join_diffs
 from nornir_stack.errors import CancelledError, DryRunUnknownError, LockedError
 from nornir_stack.execution import locks
@@ -37,6 +39,7 @@ class StackRunner:
 
     Peers take turns, and the guards are asked. A host is locked at its first change. A dry run refuses connections that it cannot
     watch. Hosts with `skip` stay untouched. The first Ctrl-C lets running tasks end, and the second one aborts them.
+    `nr.run(TASK, dry_run=True)` is a dry run, even if the task does not have this parameter.
 
     A task finds the whole inventory in `task.nornir`, even after `nr.filter`, because the settings of a host depend on the others.
 
@@ -51,20 +54,25 @@ class StackRunner:
         """Run a task for `nr.run`.
 
         Raises:
+            UsageError: The arguments do not fit the task, or another run called this one.
             KeyboardInterrupt: The run was interrupted, and its tasks have ended.
         """
         if is_closing(task):
             return ThreadedRunner(self.num_workers).run(task, hosts)
         require_no_outer_run()
         whole = unfiltered(task.nornir)
-        state = RunState(dry_run=task.global_dry_run)
+        arguments = dict(task.params)
+        state = RunState(dry_run=task.global_dry_run or bool(arguments.get("dry_run")))
+        if "dry_run" not in inspect.signature(task.task).parameters:
+            arguments.pop("dry_run", None)
+        bind(task.task, **arguments)  # wrong arguments are an error before any host is contacted
         state.failed_hosts = set(whole.data.failed_hosts)
         engine = ChainRun(HostRunner(whole, state), Emitter(()), None, locks.lock_owner("nr.run", task.name))
         calls = _Calls(engine, task.task, [host.name for host in hosts])
         state.turns = Turns(calls.give_turns)
 
         watched = task.copy()
-        watched.task = calls.call
+        watched.task, watched.params, watched.global_dry_run = calls.call, arguments, state.dry_run
         watched.nornir = Nornir(whole.inventory, whole.config, state, whole.processors, self)
         start_deadline = partial(Deadline, aborted=state.aborted)
         runner = DeadlineRunner(self.num_workers, start_deadline, state.aborted, set(calls.hosts), state.turns)

@@ -30,6 +30,7 @@ ENGINE = (
         "execution",
         "chain",
         "node",
+        "arguments",
         "results",
         "rollback",
         "connections",

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from nornir import InitNornir
-from nornir.core.exceptions import NornirSubTaskError
+from nornir.core.exceptions import NornirExecutionError, NornirSubTaskError
 from nornir.core.filter import F
 from nornir.core.task import Result as NornirResult
 from nornir.plugins.runners import ThreadedRunner
@@ -41,6 +41,7 @@ from nornir_stack import (
 )
 from nornir_stack.execution.host_tasks import list_results
 from nornir_stack.execution.locks import lock_host, unlock_host
+from nornir_stack.tasks import galera
 from nornir_stack.tasks.system.services import restart_service, service
 from tests.unit.scripted import Reply, reasons
 from tests.unit.system.models import RUNNING, Systemd
@@ -497,3 +498,74 @@ def test_a_chain_function_that_exits_has_a_report(site: Site) -> None:
 def test_a_filter_that_leaves_no_host_is_an_error(site: Site) -> None:
     with pytest.raises(nornir_stack.UsageError, match="no host is left"):
         Chain("mark", Stage("mark", [mark], all_hosts)).run(site.nr.filter(name="ap1"))
+
+
+# Arguments
+
+
+def refusal_of(attempt: Callable[[], Outcome]) -> str:
+    """Return the text of an error, which comes before the run or as a failure of all hosts."""
+    try:
+        outcome = attempt()
+    except nornir_stack.UsageError as error:
+        return str(error)
+    assert outcome.failed == set(HOSTS)
+    return outcome.text
+
+
+def as_step(task: Task, **arguments: Any) -> None:
+    Node(task).run_task(service, **arguments)
+
+
+@pytest.mark.parametrize("task", [service, as_step])
+@pytest.mark.parametrize(
+    ("arguments", "text"),
+    [({"enabled": "no"}, "expected True or False"), ({"state": "restarted"}, "expected 'started' or 'stopped'")],
+)
+def test_a_misleading_argument_is_refused(site: Site, route: Route, task: Any, arguments: dict[str, Any], text: str) -> None:
+    assert text in refusal_of(lambda: route.run(site.nr, task, unit="app", **arguments))
+    assert site.changes == []
+
+
+def test_nr_run_refuses_a_misleading_argument(site: Site) -> None:
+    with pytest.raises(nornir_stack.UsageError, match="expected True or False"):
+        site.nr.run(service, unit="app", masked="no")
+    assert site.nr.with_runner(ThreadedRunner()).run(service, unit="app", masked="no").failed
+    assert site.changes == []
+
+
+def test_a_dry_run_of_one_call(site: Site) -> None:
+    def own(task: Task, *, dry_run: bool = False) -> None:
+        task.run(mark)
+
+    assert site.nr.run(restart_service, unit="app", dry_run=True)["app1"].changed
+    assert site.nr.run(lambda task: task.run(own, dry_run=True))["app1"].changed
+    assert site.nr.run(own, dry_run=True)["app1"].changed
+    assert site.changes == []
+    site.nr.run(own, dry_run=False)
+    assert changed_hosts(site) == list(HOSTS)
+
+
+@pytest.mark.parametrize(
+    ("mistake", "text"),
+    [
+        (lambda nr: nr.run(galera.status), "this is a chain, not a task"),
+        (lambda nr: nr.run(galera.status()), "this is a chain, not a task"),
+        (lambda _: Stage("status", [galera.status()], APP), "this is a chain, not a task"),  # type: ignore[list-item]
+        (lambda nr: nr.run(bind(service, unit="app")), "Give Nornir the arguments"),
+        (lambda _: Stage("mark", mark, APP), "the tasks are a list"),  # type: ignore[arg-type]
+        (lambda nr: nr.run(lambda task: Node(task).write_file("/a", "", mode=0o644)).raise_on_error(), "mode as text"),  # type: ignore[arg-type]
+        (lambda nr: nr.run(lambda task: Node(task).write_file("/a", ["x"])).raise_on_error(), "must be text or bytes"),  # type: ignore[arg-type]
+    ],
+)
+def test_an_ordinary_mistake_has_a_clear_error(site: Site, mistake: Callable[[Nornir], object], text: str) -> None:
+    with pytest.raises((nornir_stack.UsageError, AttributeError, NornirExecutionError), match=text):
+        mistake(site.nr)
+
+
+def test_the_task_of_a_plugin_as_a_step(site: Site, route: Route, tmp_path: Path) -> None:
+    def save(task: Task) -> None:
+        Node(task).run_task(write_file, filename=str(tmp_path / task.host.name), content="x")  # type: ignore[arg-type]
+
+    assert route.run(site.nr, save).changed == set(HOSTS)
+    assert route.run(site.nr, save).changed == set()
