@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from nornir_stack.connections.client import Client
     from nornir_stack.execution.events import Listener
     from nornir_stack.execution.run import Run
+    from nornir_stack.execution.turns import Turns
     from nornir_stack.results import Report, Result, Survey
     from nornir_stack.selection import Selector
 
@@ -107,7 +108,12 @@ def interrupts_host(function: Callable[Concatenate[Task, P], T]) -> Callable[Con
     @wraps(function)
     def in_turn(task: Task, /, *positional: P.args, **named: P.kwargs) -> T:
         Node(task).wait_for_turn()
-        return function(task, *positional, **named)
+        turns: Turns | None = getattr(task.nornir.data, "turns", None)
+        failed = turns.failed if turns else set()
+        failed.add(task.host.name)  # until the function returns
+        value = function(task, *positional, **named)
+        failed.discard(task.host.name)
+        return value
 
     in_turn.__dict__["interrupts_host"] = True
     return in_turn

@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary
 
 from nornir.core.state import GlobalState
 
-from nornir_stack.errors import CancelledError, DryRunUnknownError, RefusedError, TimedOutError
+from nornir_stack.errors import CancelledError, DryRunUnknownError, TimedOutError, UnwatchedError
 from nornir_stack.redaction import redact_fields
 from nornir_stack.watching import require_watched, watched
 
@@ -382,7 +382,7 @@ class ChangeGate:
             path: As in `Change`.
         """
         if self._deadline.read_only:
-            raise RefusedError(f"A read-only task tried to change the host: {what}")
+            raise UnwatchedError(f"A read-only task tried to change the host: {what}")
         self._deadline.check(what)
         if not self.dry_run:
             self._deadline.lock()

@@ -48,7 +48,7 @@ class SecretError(UsageError):
 
 
 class UnwatchedError(UsageError):
-    """A task of a dry run or survey wanted a connection through which it could change the host unnoticed."""
+    """A task of a dry run or survey wanted a connection that could change the host unnoticed, or a read tried a change."""
 
 
 class RefusedError(NornirStackError):
@@ -224,7 +224,7 @@ class LockedError(NornirStackError):
 class Interrupted(KeyboardInterrupt):
     """A run or a survey was interrupted (exit code 130). As a KeyboardInterrupt it also stops the script that started it.
 
-    `report` has the results until then. The report of a survey has one stage, `survey`.
+    `report` has the results until then. The report of a survey or of `nr.run` has one stage.
     """
 
     def __init__(self, report: Report) -> None:
@@ -233,5 +233,5 @@ class Interrupted(KeyboardInterrupt):
 
     def _render_traceback_(self) -> list[str]:
         """Return what IPython shows in place of a traceback."""
-        kind = "run" if self.report.run else "survey"
+        kind = "survey" if self.report.chain == "survey" else "run"
         return [f"The {kind} was interrupted. Its report is `sys.last_value.report`."]

@@ -335,11 +335,10 @@ class Report(_Printable):
     def ok(self) -> bool:
         """True if nothing failed. A failed host counts, even if its stage continued without that host.
 
-        Hosts that a plan could not read do not count: the plan decides what that means.
+        A host that did not answer a read does not count: the chain decides what that means. A bug in a read counts.
         """
-        acted = (host.status for stage in self.stages if stage.kind == "stage" for host in stage.hosts)
-        failed = any(status.is_failure for status in (*(stage.status for stage in self.stages), *acted))
-        return not self.error and not self.interrupted and not failed
+        has_failed_stage = any(stage.status.is_failure for stage in self.stages)
+        return not (self.error or self.interrupted or has_failed_stage or self.failed_hosts)
 
     @property
     def failed(self) -> bool:
@@ -352,11 +351,12 @@ class Report(_Printable):
         found: dict[str, MultiResult] = {}
         for stage in self.stages:
             for host in stage.hosts:
-                if stage.kind == "stage" and host.status.is_failure:
+                if host.status.is_failure and (stage.kind == "stage" or host.has_unexpected_error):
                     text = _PlainText(host.error or host.reason or host.status)
                     result = NornirResult(
                         None, text, changed=host.changed, failed=True, severity_level=logging.ERROR, name=stage.name
                     )
+                    result.exception = NornirStackError(text)
                     found.setdefault(host.host, MultiResult(self.chain)).append(result)
         return found
 

@@ -516,7 +516,9 @@ class ChainRun:
             return
         # All admitted hosts have ended. One with a current task was abandoned.
         ended = [host for name, host in progress.items() if name in turns.admitted]
-        failed = [host.host for host in ended if host.current or host.report(None).status.is_failure]
+        failed = [
+            host.host for host in ended if host.current or host.host in turns.failed or host.report(None).status.is_failure
+        ]
         if len(failed) <= stage.max_failures:
             failed = []
         self.give_turns(turns, path, list(progress), failed=failed, is_stopping=self._is_stopping and not stage.always)
@@ -528,7 +530,7 @@ class ChainRun:
         if is_stopping:
             turns.refuse_all(_INTERRUPTED, CancelledError)
         elif failed:
-            turns.refuse_all(f"{failed[0]} failed after its service was stopped or restarted")
+            turns.refuse_all(f"{failed[0]} failed in its turn")
         elif problems := self._ask_guards(path, batch, is_first=not turns.admitted):
             turns.refuse_all(problems[0])
         else:

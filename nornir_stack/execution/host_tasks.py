@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from nornir.core.exceptions import NornirSubTaskError
+from nornir.core.task import Result as NornirResult
 
 from nornir_stack.changes import (
     Change,
@@ -37,7 +38,6 @@ from nornir_stack.results import Attempt, HostReport, Result, Status, TaskReport
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from nornir.core.task import Result as NornirResult
     from nornir.core.task import Task
 
     from nornir_stack.chain import BoundTask
@@ -133,7 +133,7 @@ class HostTasks:
             self.progress[task.host.name].change_log = start_change_log(sub)
             timeout = min(filter(None, (bound.timeout, self.state.task_timeout)), default=None)
             set_deadline(sub, deadline_of(task).with_timeout(timeout, self._change_listener(task.host.name, bound)))
-            return self.placement.call_task(sub, bound.function, arguments)
+            return call_with_changes(sub, lambda: self.placement.call_task(sub, bound.function, arguments))
 
         started, clock = time.time(), time.perf_counter()
         result, error = _call(task, call, bound)
@@ -168,6 +168,32 @@ def _call(task: Task, call: Callable[..., object], bound: BoundTask) -> tuple[No
         return cause, cause.exception
     except BaseException as error:  # noqa: BLE001  the host boundary: any exception of a task is a failure of its host
         return None, error
+
+
+def call_with_changes(task: Task, call: Callable[[], object]) -> NornirResult:
+    """Call the function of a task. Nornir's results then have all changes, even if it returns a plain value or raises."""
+    try:
+        value = call()
+    except BaseException:  # Nornir makes the result of the error, without changes
+        if change_log_of(task).changes:
+            before = Result(task.host, None)
+            before.name = "changes before the error"
+            _count_changes(task, before)
+            task.results.append(before)
+        raise
+    result = value if isinstance(value, NornirResult) else NornirResult(task.host, value)
+    _count_changes(task, result)
+    return result
+
+
+def _count_changes(task: Task, result: NornirResult) -> None:
+    """Add the changes of the log to a result. If subtasks have diffs, they are not shown twice."""
+    changes = change_log_of(task).changes
+    if not changes:
+        return
+    result.changed = True
+    if not any(subtask.diff for subtask in list_results(task.results)):
+        result.diff = result.diff or join_diffs(changes)
 
 
 def list_results(results: Iterable[Any]) -> Iterator[NornirResult]:

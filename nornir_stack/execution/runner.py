@@ -14,17 +14,17 @@ from nornir.core.task import Task
 from nornir.plugins.runners import ThreadedRunner
 
 from nornir_stack.chain import bind
-from nornir_stack.changes import Deadline, RunState, change_log_of, deadline_of, join_diffs
-from nornir_stack.errors import CancelledError, DryRunUnknownError, LockedError
+from nornir_stack.changes import Change, Deadline, RunState, deadline_of
+from nornir_stack.errors import CancelledError, DryRunUnknownError, Interrupted, LockedError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_run import ChainRun
 from nornir_stack.execution.events import Emitter
-from nornir_stack.execution.host_tasks import innermost_error, list_results
+from nornir_stack.execution.host_tasks import call_with_changes, innermost_error, list_results, task_report
 from nornir_stack.execution.nesting import require_no_outer_run
-from nornir_stack.execution.signals import SignalHandler
+from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.execution.threads import MAX_WORKERS, DeadlineRunner, HostRunner
 from nornir_stack.execution.turns import Turns
-from nornir_stack.results import Result
+from nornir_stack.results import HostReport, Report, Result, StageReport, Status
 from nornir_stack.unfiltered import unfiltered
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class StackRunner:
 
         Raises:
             UsageError: The arguments do not fit the task, or another run called this one.
-            KeyboardInterrupt: The run was interrupted, and its tasks have ended.
+            Interrupted: The run was interrupted, and its tasks have ended. The exception has a report.
         """
         if is_closing(task):
             return ThreadedRunner(self.num_workers).run(task, hosts)
@@ -83,8 +83,21 @@ class StackRunner:
                 state.turns = None
                 engine.unlock()
         if state.stop.is_set():
-            raise KeyboardInterrupt
+            hide_traceback()
+            raise Interrupted(_report_of(results, dry_run=state.dry_run))
         return results
+
+
+def _report_of(results: AggregatedResult, *, dry_run: bool) -> Report:
+    """Keep the results of an interrupted `nr.run` as a report with one stage."""
+    hosts = []
+    for name, host_results in results.items():
+        first = host_results[0]
+        changes = [Change(str(one.name), one.diff or "") for one in list_results(host_results) if one.changed]
+        task = task_report(results.name, first, innermost_error(first.exception), tuple(changes))
+        hosts.append(HostReport(name, task.status, tasks=(task,)))
+    stage = StageReport(results.name, "stage", Status.CANCELLED, tuple(hosts))
+    return Report("nr.run", "", dry_run=dry_run, stages=(stage,), interrupted=True)
 
 
 def is_closing(task: Task) -> bool:
@@ -108,29 +121,20 @@ class _Calls:
         if self.engine.state.stop.is_set():
             raise CancelledError("The run was interrupted before this task.")
         deadline_of(task).lock = partial(self._lock, task.host)
-        try:
-            result = self._result_of(task, arguments)
-        except BaseException:  # Nornir makes the result of the error, without changes
-            if change_log_of(task).changes:
-                before = NornirResult(task.host, name="changes before the error")
-                _count_changes(task, before)
-                task.results.append(before)
-            raise
-        _count_changes(task, result)
+        result = call_with_changes(task, partial(self._result_of, task, arguments))
         if not (result.failed or task.results.failed):
             self.succeeded.add(task.host.name)
         return result
 
-    def _result_of(self, task: Task, arguments: dict[str, Any]) -> NornirResult:
+    def _result_of(self, task: Task, arguments: dict[str, Any]) -> object:
         try:
-            value = self.function(task, **arguments)
+            return self.function(task, **arguments)
         except (DryRunUnknownError, NornirSubTaskError) as error:
             cause = innermost_error(error)
             if not isinstance(cause, DryRunUnknownError):
                 raise
             _mark_as_unknown(task, cause)
             return Result(task.host, None, unknown=str(cause))
-        return value if isinstance(value, NornirResult) else NornirResult(task.host, value)
 
     def _lock(self, host: Host) -> None:
         """Lock a host before a change. Tasks that only read, and those of plugins, may have no shell to take a lock with."""
@@ -143,18 +147,9 @@ class _Calls:
         engine.locked_hosts.add(host.name)
 
     def give_turns(self, turns: Turns) -> None:
-        failed = [name for name in self.hosts if name in turns.admitted and name not in self.succeeded]
+        succeeded = self.succeeded - turns.failed
+        failed = [name for name in self.hosts if name in turns.admitted and name not in succeeded]
         self.engine.give_turns(turns, "", self.hosts, failed=failed, is_stopping=self.engine.state.stop.is_set())
-
-
-def _count_changes(task: Task, result: NornirResult) -> None:
-    """Add the changes of the log to a result. If subtasks have diffs, they are not shown twice."""
-    changes = change_log_of(task).changes
-    if not changes:
-        return
-    result.changed = True
-    if not any(subtask.diff for subtask in list_results(task.results)):
-        result.diff = result.diff or join_diffs(changes)
 
 
 def _mark_as_unknown(task: Task, cause: DryRunUnknownError) -> None:

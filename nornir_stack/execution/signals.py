@@ -43,7 +43,11 @@ def _end_script(kind: type[BaseException], error: BaseException, trace: Tracebac
         text = f"The run was interrupted. `nornir-stack report {report.run}` shows what it did."
     else:
         answered = [host for host, status in report.hosts.items() if not status.is_failure]
-        text = f"The survey was interrupted. {len(answered)} of {len(report.hosts)} hosts had answered."
+        count = f"{len(answered)} of {len(report.hosts)} hosts"
+        if report.chain == "survey":
+            text = f"The survey was interrupted. {count} had answered."
+        else:
+            text = f"nr.run was interrupted. Its task had succeeded on {count}."
     print(text, file=sys.stderr)  # noqa: T201
     if not (hasattr(sys, "ps1") or sys.flags.inspect):  # an interactive Python continues
         raise SystemExit(_EXIT_CODE)

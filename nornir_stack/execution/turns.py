@@ -28,6 +28,7 @@ class Turns:
         asked: The hosts that asked for a turn.
         waiting: The hosts that wait.
         admitted: The hosts that had their turn.
+        failed: The hosts whose last interruption failed, even if their task has caught the error.
     """
 
     def __init__(self, give: Callable[[Turns], None]) -> None:
@@ -36,6 +37,7 @@ class Turns:
         self.asked: set[str] = set()
         self.waiting: set[str] = set()
         self.admitted: set[str] = set()
+        self.failed: set[str] = set()
         self._refused: dict[str, NornirStackError] = {}
 
     def wait(self, host: str, gate: ChangeGate) -> None:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 from nornir import InitNornir
@@ -30,6 +31,7 @@ from nornir_stack import (
     Result,
     Run,
     Stage,
+    Status,
     all_hosts,
     bind,
     chain,
@@ -41,6 +43,7 @@ from nornir_stack import (
 )
 from nornir_stack.execution.host_tasks import list_results
 from nornir_stack.execution.locks import lock_host, unlock_host
+from nornir_stack.execution.runner import StackRunner
 from nornir_stack.tasks import galera
 from nornir_stack.tasks.system.services import restart_service, service
 from tests.unit.scripted import Reply, reasons
@@ -569,3 +572,52 @@ def test_the_task_of_a_plugin_as_a_step(site: Site, route: Route, tmp_path: Path
 
     assert route.run(site.nr, save).changed == set(HOSTS)
     assert route.run(site.nr, save).changed == set()
+
+
+# Failures that are easily lost
+
+
+def test_a_caught_failure_of_a_restart_ends_the_turns(site: Site, route: Route) -> None:
+    def tolerant(task: Task) -> None:
+        with suppress(nornir_stack.CommandError):
+            Node(task).run_task(restart_service, unit="app")
+
+    site["app1"].answer("SYSTEMCTL_SKIP_SYSV", Reply(exit_code=1))
+    outcome = route.run(site.nr, tolerant)
+    assert changed_hosts(site) == ["app1"]
+    assert outcome.failed == {"app2", "app3"}
+
+
+@pytest.mark.parametrize("read", [lambda _: {"a": 1}["b"], mark], ids=["KeyError", "a change"])
+def test_a_bug_in_a_read_fails_the_run(site: Site, read: Any) -> None:
+    @chain(hosts=APP)
+    def careless(run: Run) -> None:
+        run.read(read, APP, name="look")
+
+    report = careless().run(site.nr, dry_run=True)
+    assert (report.exit_code, set(report.failed_hosts)) == (1, set(HOSTS))
+    assert report.failed_hosts["app1"].exception
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_processor_sees_the_changes(site: Site, route: Route, fails: bool) -> None:
+    def work(task: Task) -> None:
+        mark(task)
+        if fails:
+            raise ValueError
+
+    processor = Mock()
+    route.run(site.nr.with_processors([processor]), work)
+    seen = [call.args[2] for call in processor.task_instance_completed.call_args_list]
+    assert [results.changed for results in seen] == [True] * 3
+
+
+def test_an_interrupted_nr_run_keeps_its_results(site: Site) -> None:
+    def press_ctrl_c(task: Task) -> None:
+        mark(task)
+        signal.raise_signal(signal.SIGINT)
+        assert task.nornir.data.stop.wait(60)  # type: ignore[attr-defined]
+
+    with pytest.raises(nornir_stack.Interrupted) as raised:
+        site.nr.with_runner(StackRunner(num_workers=1)).run(press_ctrl_c)
+    assert raised.value.report.hosts == {"app1": Status.CHANGED, "app2": Status.CANCELLED, "app3": Status.CANCELLED}
