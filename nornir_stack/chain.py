@@ -74,8 +74,7 @@ def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
     Raises:
         UsageError: The arguments do not fit the function, or text is given for a flag or a list, or is not one of the choices.
     """
-    if isinstance(function, Chain):
-        raise UsageError(f"{function.name}: {_NOT_A_TASK}")
+    require_no_chain(function)
     if isinstance(function, partial):
         if function.args:
             raise UsageError(f"{function_name(function.func)}: bind its arguments by name.")
@@ -85,8 +84,6 @@ def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):  # likewise
         raise UsageError(f"{function_name(function)}: a task cannot have 'yield'. Return its result.")
     signature = inspect.signature(function)
-    if signature.return_annotation in (Chain, "Chain"):
-        raise UsageError(f"{function.__name__}: {_NOT_A_TASK}")
     if taken := _RESERVED_PARAMETERS.intersection(signature.parameters):
         raise UsageError(f"{function_name(function)}: Nornir reserves the parameter name '{min(taken)}'. Choose another name.")
     try:
@@ -95,6 +92,14 @@ def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
         raise UsageError(f"{function_name(function)}: {error}") from None
     check_texts(function, arguments)
     return BoundTask(function, arguments)
+
+
+def require_no_chain(function: Callable[..., object] | Chain) -> None:
+    """Raise UsageError if a chain, or the function that creates one, is given as a task."""
+    if isinstance(function, Chain):
+        raise UsageError(f"{function.name}: {_NOT_A_TASK}")
+    if inspect.signature(function).return_annotation in (Chain, "Chain"):
+        raise UsageError(f"{function_name(function)}: {_NOT_A_TASK}")
 
 
 def interrupts_host(function: Callable[Concatenate[Task, P], T]) -> Callable[Concatenate[Task, P], T]:

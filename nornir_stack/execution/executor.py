@@ -47,17 +47,12 @@ def execute(
 ) -> Report:
     """Run a chain, as `Chain.run` describes."""
     require_no_outer_run()
-    if not nr.inventory.hosts:
-        raise UsageError(f"{chain.name}: no host is left. Check the filter and the inventory.")
     dry_run = dry_run or nr.data.dry_run
-    filtered = filter_of(nr)
+    only = _limit_of(nr, limit)
     nr = unfiltered(nr)
     wanted = selected_hosts(chain, nr)
     require_installed(chain, nr.inventory)
     hide_inventory_passwords(nr.inventory)  # InitNornir may have loaded it
-    only = parse_selection(limit, nr.inventory) if isinstance(limit, str) else limit
-    if filtered:
-        only = only & filtered if only else filtered
     state = RunState(dry_run=dry_run, task_timeout=timeout)
     inventory = str(nr.config.inventory.options.get("path", ""))
     record = new_run(chain.name, dry_run=dry_run, job=job, inventory=inventory)
@@ -108,6 +103,18 @@ def execute(
     if nr.config.core.raise_on_error:
         report.raise_on_error()
     return report
+
+
+def _limit_of(nr: Nornir, limit: str | Selector | None) -> Selector | None:
+    """Select the hosts that both the filter of `nr` and the limit allow. Return None if there is neither."""
+    if not nr.inventory.hosts:
+        raise UsageError("The run cannot start: no host is left. Check the filter and the inventory.")
+    if isinstance(limit, str):
+        limit = parse_selection(limit, unfiltered(nr).inventory)
+    filtered = filter_of(nr)
+    if limit and filtered:
+        return limit & filtered
+    return limit or filtered
 
 
 def selected_hosts(chain: Chain, nr: Nornir) -> tuple[str, ...]:

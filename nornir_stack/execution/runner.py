@@ -9,11 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from nornir.core import Nornir
 from nornir.core.exceptions import NornirSubTaskError
-from nornir.core.task import Result as NornirResult
-from nornir.core.task import Task
 from nornir.plugins.runners import ThreadedRunner
 
-from nornir_stack.chain import bind
+from nornir_stack.arguments import check_texts
+from nornir_stack.chain import require_no_chain
 from nornir_stack.changes import Change, Deadline, RunState, deadline_of
 from nornir_stack.errors import CancelledError, DryRunUnknownError, Interrupted, LockedError
 from nornir_stack.execution import locks
@@ -31,7 +30,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir.core.inventory import Host
-    from nornir.core.task import AggregatedResult
+    from nornir.core.task import AggregatedResult, Task
+    from nornir.core.task import Result as NornirResult
 
 
 class StackRunner:
@@ -65,7 +65,8 @@ class StackRunner:
         state = RunState(dry_run=task.global_dry_run or bool(arguments.get("dry_run")))
         if "dry_run" not in inspect.signature(task.task).parameters:
             arguments.pop("dry_run", None)
-        bind(task.task, **arguments)  # wrong arguments are an error before any host is contacted
+        require_no_chain(task.task)
+        check_texts(task.task, arguments)
         state.failed_hosts = set(whole.data.failed_hosts)
         engine = ChainRun(HostRunner(whole, state), Emitter(()), None, locks.lock_owner("nr.run", task.name))
         calls = _Calls(engine, task.task, [host.name for host in hosts])
