@@ -522,7 +522,7 @@ class Node:
             return result.value
         if not isinstance(result, NornirResult):
             return result
-        result.name = name
+        result.name = name  # type: ignore[assignment]  # Nornir declares only None
         self.task.results.append(result)
         if result.failed:
             raise NornirStackError(f"{self.name}: {name} failed: {result}")

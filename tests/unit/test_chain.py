@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextvars
 import os
 import signal
 import threading
@@ -925,7 +926,7 @@ def test_a_full_disk_does_not_keep_a_run_from_its_lock(nr: Nornir, monkeypatch: 
 
     def other(task: Task) -> Result[None]:
         with pytest.raises(LockedError, match="another run"):
-            Chain("second", Stage("a", [look], DB)).run(nr, wait=0)
+            contextvars.Context().run(Chain("second", Stage("a", [look], DB)).run, nr, wait=0)  # as another program
         seen.append(task.host.name)
         return Result(task.host, None)
 
@@ -972,7 +973,7 @@ def test_an_async_task_is_refused() -> None:
         del task
 
     with pytest.raises(UsageError, match="restart: a task cannot be 'async def'"):
-        Stage("a", [restart], DB)  # type: ignore[list-item]
+        Stage("a", [restart], DB)
 
 
 def test_a_task_with_yield_is_refused() -> None:
@@ -982,7 +983,7 @@ def test_a_task_with_yield_is_refused() -> None:
         yield task.host.name
 
     with pytest.raises(UsageError, match="restart: a task cannot have 'yield'"):
-        Stage("a", [restart], DB)  # type: ignore[list-item]
+        Stage("a", [restart], DB)
 
 
 def test_the_serial_runner_of_nornir_holds_for_a_chain(nr: Nornir) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from nornir_stack import Node
 from nornir_stack.changes import ChangeGate, Deadline, set_deadline
-from nornir_stack.errors import CancelledError, RefusedError, TimedOutError
+from nornir_stack.errors import CancelledError, TimedOutError, UnwatchedError
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons
 
@@ -35,7 +35,7 @@ ACTIONS: dict[str, Action] = {
 
 
 def create_gate(deadline: Deadline, *, dry_run: bool = False) -> ChangeGate:
-    task = Mock(parent_task=None, is_dry_run=lambda: dry_run)
+    task = Mock(parent_task=None, params={}, is_dry_run=lambda: dry_run)
     set_deadline(task, deadline)
     return ChangeGate(task)
 
@@ -75,7 +75,7 @@ def test_a_step_that_ends_too_late_fails(action: str) -> None:
 def test_a_survey_and_a_dry_run_send_no_change() -> None:
     """The dry run only logs the change."""
     send = Mock()
-    with pytest.raises(RefusedError, match="read-only"):
+    with pytest.raises(UnwatchedError, match="read-only"):
         create_gate(Deadline(read_only=True)).change("step", send)
     gate = create_gate(Deadline(), dry_run=True)
     gate.change("step", send)

@@ -86,7 +86,7 @@ class Route:
         def middle(task: Task) -> None:
             task.run(function, **arguments)
 
-        work = bind(outer) if self.is_subtask else bind(function, **arguments)  # type: ignore[arg-type]
+        work = bind(outer) if self.is_subtask else bind(function, **arguments)
         nr.data.dry_run = dry_run
         if self.is_chain:
             report = Chain("test", Stage("run", [work], all_hosts)).run(nr)
@@ -419,13 +419,13 @@ def later_steps(task: Any) -> dict[str, Stage | Chain]:
 @pytest.mark.parametrize(("task", "exit_code"), [(divide, 1), (by_shell, 1), (refuse, 3)])
 def test_only_the_librarys_errors_become_unknown(site: Site, step: str, task: Any, exit_code: int) -> None:
     """Otherwise cron would take a bug for drift."""
-    work = Chain("test", Stage("mark", [mark], APP), later_steps(task)[step])  # type: ignore[list-item]
+    work = Chain("test", Stage("mark", [mark], APP), later_steps(task)[step])
     assert site.run(work, dry_run=True).exit_code == exit_code
 
 
 def test_a_bug_in_a_check_is_not_solved_by_pending_changes(site: Site) -> None:
     broken = Check(health, lambda answers: [answers["app9"]], APP)
-    work = Chain("test", Stage("mark", [mark], APP), Stage("later", [], APP, before=broken))  # type: ignore[list-item]
+    work = Chain("test", Stage("mark", [mark], APP), Stage("later", [], APP, before=broken))
     assert site.run(work, dry_run=True).exit_code == 1
 
 
@@ -568,7 +568,7 @@ def test_an_ordinary_mistake_has_a_clear_error(site: Site, mistake: Callable[[No
 
 def test_the_task_of_a_plugin_as_a_step(site: Site, route: Route, tmp_path: Path) -> None:
     def save(task: Task) -> None:
-        Node(task).run_task(write_file, filename=str(tmp_path / task.host.name), content="x")  # type: ignore[arg-type]
+        Node(task).run_task(write_file, filename=str(tmp_path / task.host.name), content="x")
 
     assert route.run(site.nr, save).changed == set(HOSTS)
     assert route.run(site.nr, save).changed == set()
@@ -615,8 +615,8 @@ def test_a_processor_sees_the_changes(site: Site, route: Route, fails: bool) -> 
 def test_an_interrupted_nr_run_keeps_its_results(site: Site) -> None:
     def press_ctrl_c(task: Task) -> None:
         mark(task)
-        signal.raise_signal(signal.SIGINT)
-        assert task.nornir.data.stop.wait(60)  # type: ignore[attr-defined]
+        os.kill(os.getpid(), signal.SIGINT)
+        assert threading.Event.wait(task.nornir.data.stop, 60)  # type: ignore[attr-defined]
 
     with pytest.raises(nornir_stack.Interrupted) as raised:
         site.nr.with_runner(StackRunner(num_workers=1)).run(press_ctrl_c)

@@ -97,7 +97,7 @@ def test_no_host_is_interrupted_after_a_failure(nr: Nornir) -> None:
     lines: list[str] = []
     report = Chain("c", Stage("s", [restart(lines, fails="db1")], all_hosts)).run(nr)
     assert [line for line in lines if "db" in line] == ["stop db1"]
-    assert "db1 failed after" in report.stage("s").host("db3").error
+    assert "db1 failed in its turn" in report.stage("s").host("db3").error
 
 
 def test_the_guards_are_asked_before_each_turn(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:

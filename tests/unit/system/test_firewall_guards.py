@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
     from tests.unit.scripted import Script, Site
 
-OPEN = bind(firewall, purpose="db", ports=["3306/tcp"], sources=["10.0.0.1"])  # type: ignore[misc]  # the result is a union
-CLOSE = bind(firewall, purpose="db", ports=[], sources=[])  # type: ignore[misc]  # the result is a union
+OPEN = bind(firewall, purpose="db", ports=["3306/tcp"], sources=["10.0.0.1"])
+CLOSE = bind(firewall, purpose="db", ports=[], sources=[])
 SSH_RULE = "-A INPUT -p tcp -m tcp --dport 22 -j ACCEPT\n"
 OUR_RULE = '-A INPUT -s 10.0.0.1/32 -p tcp -m multiport --dports 3306 -m comment --comment "nornir-stack db" -j ACCEPT\n'
 TABLE = f"*filter\n:INPUT DROP [0:0]\n{SSH_RULE}COMMIT\n"
