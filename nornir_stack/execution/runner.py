@@ -63,7 +63,7 @@ class StackRunner:
         whole = unfiltered(task.nornir)
         arguments = dict(task.params)
         state = RunState(dry_run=task.global_dry_run or bool(arguments.get("dry_run")))
-        if "dry_run" not in inspect.signature(task.task).parameters:
+        if not _accepts_dry_run(task.task):
             arguments.pop("dry_run", None)
         require_no_chain(task.task)
         check_texts(task.task, arguments)
@@ -87,6 +87,11 @@ class StackRunner:
             hide_traceback()
             raise Interrupted(_report_of(results, dry_run=state.dry_run))
         return results
+
+
+def _accepts_dry_run(function: Callable[..., Any]) -> bool:
+    parameters = inspect.signature(function).parameters.values()
+    return any(one.name == "dry_run" or one.kind is one.VAR_KEYWORD for one in parameters)
 
 
 def _report_of(results: AggregatedResult, *, dry_run: bool) -> Report:

@@ -544,6 +544,7 @@ def test_a_dry_run_of_one_call(site: Site) -> None:
     assert site.nr.run(restart_service, unit="app", dry_run=True)["app1"].changed
     assert site.nr.run(lambda task: task.run(own, dry_run=True))["app1"].changed
     assert site.nr.run(own, dry_run=True)["app1"].changed
+    assert site.nr.run(lambda _, **named: named, dry_run=True)["app1"].result == {"dry_run": True}
     assert site.changes == []
     site.nr.run(own, dry_run=False)
     assert changed_hosts(site) == list(HOSTS)
