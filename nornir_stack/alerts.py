@@ -117,7 +117,7 @@ def report_lines(report: Report) -> tuple[str, ...]:
 
 def _failures(stage: StageReport) -> list[str]:
     """List the failures of a stage. The problem of a plan says what the hosts without an answer mean."""
-    if stage.status is Status.NOT_REACHED or (stage.kind == "plan" and not stage.status.is_failure):
+    if stage.status is Status.NOT_REACHED or not (stage.status.is_failure or stage.failed_hosts):
         return []
     failed = [host for host in stage.hosts if host.status.is_failure and host.status is not Status.NOT_REACHED]
     if stage.problems and (stage.kind == "plan" or not failed):

@@ -222,6 +222,14 @@ class StageReport:
     def changed(self) -> bool:
         return any(host.changed for host in self.hosts)
 
+    @property
+    def failed_hosts(self) -> tuple[HostReport, ...]:
+        """The hosts that make the run fail. In a read, only a bug does: the chain decides what a missing answer means."""
+        failed = tuple(host for host in self.hosts if host.status.is_failure)
+        if self.kind == "stage":
+            return failed
+        return tuple(host for host in failed if host.has_unexpected_error)
+
 
 class _PlainText(str):
     """A text in which rich does not look for markup. A diff of an ini file has `[mysqld]`."""
@@ -350,14 +358,13 @@ class Report(_Printable):
         """The hosts that failed in a stage or were not reached, as in Nornir. Each has a result for each such stage."""
         found: dict[str, MultiResult] = {}
         for stage in self.stages:
-            for host in stage.hosts:
-                if host.status.is_failure and (stage.kind == "stage" or host.has_unexpected_error):
-                    text = _PlainText(host.error or host.reason or host.status)
-                    result = NornirResult(
-                        None, text, changed=host.changed, failed=True, severity_level=logging.ERROR, name=stage.name
-                    )
-                    result.exception = NornirStackError(text)
-                    found.setdefault(host.host, MultiResult(self.chain)).append(result)
+            for host in stage.failed_hosts:
+                text = _PlainText(host.error or host.reason or host.status)
+                result = NornirResult(
+                    None, text, changed=host.changed, failed=True, severity_level=logging.ERROR, name=stage.name
+                )
+                result.exception = NornirStackError(text)
+                found.setdefault(host.host, MultiResult(self.chain)).append(result)
         return found
 
     def raise_on_error(self) -> None:

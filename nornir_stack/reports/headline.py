@@ -92,8 +92,8 @@ def find_failures(report: Report) -> list[Failure]:
                 (host.error or host.reason).removeprefix(f"{host.host}: "),
                 next((task.remedy for task in host.tasks if task.remedy), ""),
             )
-            for host in stage.hosts
-            if stage.kind == "stage" and host.status.is_failure and host.status is not Status.NOT_REACHED
+            for host in stage.failed_hosts
+            if host.status is not Status.NOT_REACHED
         ]
         found += hosts
         if stage.status.is_failure and not hosts and not (stage.status is Status.NOT_REACHED and found):

@@ -41,9 +41,11 @@ from nornir_stack import (
     role,
     survey,
 )
+from nornir_stack.alerts import report_lines
 from nornir_stack.execution.host_tasks import list_results
 from nornir_stack.execution.locks import lock_host, unlock_host
 from nornir_stack.execution.runner import StackRunner
+from nornir_stack.reports.headline import headline
 from nornir_stack.tasks import galera
 from nornir_stack.tasks.system.services import restart_service, service
 from tests.unit.scripted import Reply, reasons
@@ -597,7 +599,9 @@ def test_a_bug_in_a_read_fails_the_run(site: Site, read: Any) -> None:
 
     report = careless().run(site.nr, dry_run=True)
     assert (report.exit_code, set(report.failed_hosts)) == (1, set(HOSTS))
-    assert report.failed_hosts["app1"].exception
+    error = str(report.failed_hosts["app1"].exception)
+    assert error in headline(report)
+    assert f"app1: {error}" in report_lines(report)
 
 
 @pytest.mark.parametrize("fails", [False, True])
