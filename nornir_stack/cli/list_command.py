@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from textwrap import fill
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.cli.arguments import parameters
@@ -41,10 +42,32 @@ GROUPS = {
     "system": "packages, services, disks and firewall of one host",
     "storage": "LVM and NFS",
 }
+# What most people need, in the order in which they need it.
+COMMON = (
+    "site.deploy_cloud",
+    "site.deploy_database",
+    "networking.deploy",
+    "galera.deploy",
+    "galera.status",
+    "galera.backup",
+    "galera.restore",
+    "galera.recover",
+    "galera.rolling_restart",
+    "nova.deploy_instances",
+    "nova.drain_node",
+    "maintenance.check_health",
+    "maintenance.patch",
+    "maintenance.shutdown",
+    "maintenance.startup",
+)
+_WIDTH = 100
 
 
 def command(args: Namespace) -> int:
     """Print a line per name. With a part of a name, print the parameters too."""
+    if not (args.part or args.all or args.json):
+        print_line(_overview())
+        return 0
     found = [describe(entry) for entry in entries() if args.part in entry.name]
     if not found and args.part:
         raise UsageError(f"No name contains '{args.part}'{did_you_mean(args.part, _words())}")
@@ -63,6 +86,25 @@ def command(args: Namespace) -> int:
         print_line("No chains or tasks are installed.\n")
     print_line("`nornir-stack list galera` shows parameters, `nornir-stack run NAME --help` explains them.")
     return 0
+
+
+def _overview() -> str:
+    """List the common commands and the domains. This imports only the modules of these commands."""
+    by_name = {entry.name: entry for entry in entries()}
+    width = max(map(len, COMMON)) + 2
+    lines = [f"  {name:{width}}{describe(by_name[name])['summary']}" for name in COMMON if name in by_name]
+    installed = [name.partition(".")[0] for name in by_name]
+    domains = [name for name in dict.fromkeys([*GROUPS, *installed]) if name in installed]
+    return "\n".join(
+        [
+            "Common commands:",
+            *lines,
+            "\nDomains:",
+            fill(", ".join(domains), _WIDTH, initial_indent="  ", subsequent_indent="  "),
+            "\n`nornir-stack list galera` shows the commands of a domain, and `nornir-stack list --all` those of all.",
+            "`nornir-stack run NAME --help` explains a command.",
+        ]
+    )
 
 
 def _words() -> list[str]:

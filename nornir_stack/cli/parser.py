@@ -290,7 +290,9 @@ def _running(parser: argparse.ArgumentParser) -> None:
     _add_forks(parser)
     _add_output(parser)
     parser.add_argument("--json", metavar="FILE", help="also write the report as JSON (`-`: to stdout, without the tables)")
-    _add_verbose(parser, "show the diffs of all changes. -vv: also each command that is sent to a host, and its answer")
+    _add_verbose(
+        parser, "show every stage, change, diff and field. -vv: also each command that is sent to a host, and its answer"
+    )
     parser.add_argument(
         "--quiet",
         action="store_true",
@@ -341,6 +343,7 @@ def _list(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None
         "part", nargs="?", default="", metavar="PART", help="show only names with this part, and their parameters"
     )
     _complete(part, complete_names)
+    listing.add_argument("--all", action="store_true", help="show all names, not only the common ones")
     listing.add_argument("--json", action="store_true", help="print JSON")
 
 
@@ -384,7 +387,7 @@ examples:
     )
     _add_output(report)
     report.add_argument("--json", action="store_true", help="print JSON")
-    report.add_argument("-v", "--verbose", action="store_true", help="show the diffs of all changes")
+    report.add_argument("-v", "--verbose", action="store_true", help="show every stage, change, diff and field")
 
 
 def _lab(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
