@@ -230,7 +230,7 @@ class Chain:
         uninterruptible: The first Ctrl-C does not stop the chain between its parts.
         reasons: Sentences that explain why these parts were chosen.
         unfinished: What remains to be done if the chain fails or is aborted, such as "db1 is still drained". The report has it
-            unless the `always` stages of the chain succeeded.
+            if the chain has changed something, unless its `always` stages succeeded.
         warnings: What an operator should fix. The run then has exit code 3 if nothing failed.
         needs: The clients that its tasks use and that need an extra of this package, such as `OpenStackClient`. If a package is
             missing, the chain does not begin. The chains among its parts add theirs.

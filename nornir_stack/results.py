@@ -137,6 +137,7 @@ class TaskReport:
         reason: Why the task was skipped, or why its result is unknown.
         remedy: The chain that solves the error, if there is one.
         is_unexpected: The error is not one that the library raises for the state of a host. No pending change can explain it.
+        diff_lengths: For each change, the number of its lines in `diff`.
     """
 
     task: str
@@ -153,6 +154,7 @@ class TaskReport:
     function: str = ""
     remedy: str = ""
     is_unexpected: bool = False
+    diff_lengths: tuple[int, ...] = ()
 
     def __post_init__(self) -> None:
         redact_fields(self, "diff", "error", "reason", "changes")
@@ -263,7 +265,7 @@ else:
 
         @property
         def result(self) -> str:
-            return _PlainText(_text_of(self))
+            return _PlainText(_text_of(self, verbose=True))  # as for any result, Nornir's tools print all of it
 
 
 @dataclass(frozen=True)
@@ -280,6 +282,8 @@ class Report(_Printable):
             member that is still drained), then hosts that stages did not reach.
         warnings: Problems of the run itself, such as a listener that failed.
         command: The command line that runs this again, if it is known.
+        answer: What the chain concluded (`Run.conclude`), or an empty text.
+        is_outage: The answer says that a whole service is down.
     """
 
     chain: str
@@ -294,9 +298,11 @@ class Report(_Printable):
     duration: float = 0.0
     version: int = field(default=REPORT_VERSION)
     command: str = ""
+    answer: str = ""
+    is_outage: bool = False
 
     def __post_init__(self) -> None:
-        redact_fields(self, "error", "unfinished", "warnings", "command")
+        redact_fields(self, "error", "unfinished", "warnings", "command", "answer")
 
     def stage(self, name: str) -> StageReport:
         for report in self.stages:
@@ -403,6 +409,24 @@ class Report(_Printable):
         """Show the text of the report in IPython, and in the text version that a notebook file keeps."""
         printer.text(_text_of(self))
 
+    def to_pandas(self) -> DataFrame:
+        """Return a DataFrame with a row for each task on each host, and for each host that ran no task of a stage.
+
+        The columns are `stage`, `host`, `task`, `status`, `changes` (their number), `seconds`, and `message` (an error or reason).
+
+        Raises:
+            UsageError: pandas is not installed.
+        """
+        rows = []
+        for stage in self.stages:
+            for host in stage.hosts:
+                for task in host.tasks or (TaskReport("", host.status, reason=host.reason),):
+                    changes = len(task.changes) or int(task.changed)
+                    message = task.error or task.reason
+                    rows.append((stage.name, host.host, task.task, str(task.status), changes, task.duration, message))
+        columns = ["stage", "host", "task", "status", "changes", "seconds", "message"]
+        return cast("DataFrame", _import_pandas().DataFrame(rows, columns=columns))
+
     def to_json(self, *, indent: int | None = 1) -> str:
         """Write the report as JSON, without secrets and with values as plain data. `indent=None` is one line, and much faster."""
         stages = [
@@ -458,10 +482,10 @@ class RunFailedError(NornirStackError, NornirExecutionError):
         return str(self.args[0])
 
 
-def _text_of(report: Report) -> str:
+def _text_of(report: Report, *, verbose: bool = False) -> str:
     from nornir_stack.reports.terminal import report_text  # noqa: PLC0415  it imports this module
 
-    return report_text(report)
+    return report_text(report, verbose=verbose)
 
 
 def to_plain_data(value: Any, *, strict: bool = False) -> Any:
@@ -473,6 +497,14 @@ def to_plain_data(value: Any, *, strict: bool = False) -> Any:
         return redact_data(to_jsonable_python(value, fallback=repr, inf_nan_mode="null" if strict else "constants"))
     except Exception:  # noqa: BLE001  a task may return anything, and its result must not be lost
         return redact(_safe_repr(value))
+
+
+def _import_pandas() -> Any:
+    try:
+        import pandas  # noqa: ICN001, PLC0415  optional
+    except ImportError:
+        raise UsageError("to_pandas() needs the package pandas. Install it: pip install pandas") from None
+    return pandas
 
 
 def _safe_repr(value: Any) -> str:
@@ -541,14 +573,10 @@ class Survey(Mapping[str, T]):
         Raises:
             UsageError: pandas is not installed.
         """
-        try:
-            from pandas import DataFrame, Index  # noqa: PLC0415  optional
-        except ImportError:
-            raise UsageError("Surveys need the package pandas for to_pandas(). Install it: pip install pandas") from None
-
         plain = [to_plain_data(value) for value in self.values()]
         rows = [value if isinstance(value, dict) else {"value": value} for value in plain]
-        return DataFrame(rows, index=Index(list(self), name="host"))
+        pandas = _import_pandas()
+        return cast("DataFrame", pandas.DataFrame(rows, index=pandas.Index(list(self), name="host")))
 
     def _repr_html_(self) -> str:
         """Render the survey for a notebook."""

@@ -23,7 +23,7 @@ The demo is running. To work with it, stay in this folder:
   . .venv/bin/activate                 # makes the command nornir-stack available in this shell
   nornir-stack check galera.status     # shows the state of the cluster
   nornir-stack lab ssh db1             # opens a shell on a host
-  nornir-stack list                    # lists all commands
+  nornir-stack list                    # lists the common commands
 
 To cut the power of a host:  {sudo}.venv/bin/nornir-stack lab kill db2
 To remove the demo:          ./scripts/demo --down"""
@@ -45,7 +45,7 @@ def main(words: list[str]) -> int:
         return exit_code
     with nr, show_progress() as listener:
         report = deploy_database().run(nr, listeners=[listener])
-    print_report(report)
+    print_report(report, stages=False)
     if report.ok:
         print(NEXT_STEPS.format(sudo="sudo -E " if os.geteuid() else ""))
     return report.exit_code
@@ -55,7 +55,7 @@ if __name__ == "__main__":
     try:
         sys.exit(main(sys.argv[1:]))
     except Interrupted as interrupted:
-        print_report(interrupted.report)
+        print_report(interrupted.report, stages=False)
         sys.exit(130)
     except NornirStackError as error:
         sys.exit(f"demo: {error}")

@@ -62,10 +62,10 @@ def show_run(verbose: int) -> Iterator[Listener]:
     from nornir_stack.reports.progress import PlainProgress, show_progress  # noqa: PLC0415  slow
 
     if verbose < SHOW_COMMANDS:
-        with show_progress() as listener:
+        with show_progress(verbose=bool(verbose)) as listener:
             yield listener
         return
-    with show_commands(), PlainProgress(sys.stderr) as listener:  # a live display would overwrite the commands
+    with show_commands(), PlainProgress(sys.stderr, verbose=True) as listener:  # a live display would overwrite the commands
         yield listener
 
 

@@ -45,7 +45,7 @@ def command(args: Namespace) -> int:
         from nornir_stack.reports.terminal import format_start_time, print_report  # noqa: PLC0415  slow
 
         print_line(f"{run}, started {format_start_time(report)}\n")
-        print_report(report, diffs=args.verbose)
+        print_report(report, verbose=args.verbose)
     return 0
 
 
@@ -103,7 +103,7 @@ def _line(run: str) -> str:
         report = history.read_report(run)
     except UsageError as error:
         return f"{run}  {error}"
-    from nornir_stack.reports.terminal import summary_line  # noqa: PLC0415  slow
+    from nornir_stack.reports.summary import summary_line  # noqa: PLC0415  slow
 
     return f"{run}  {summary_line(report).plain}"
 
@@ -117,7 +117,7 @@ def _show_events(run: str, args: Namespace) -> int:
     if args.json or args.html or args.output != "table":
         raise UsageError(f"Run {run} has no report: it is still running, or was killed. Its events are in {state_folder()}.")
     print_line(f"{run} has no report: it is still running, or was killed. Its events:\n")
-    with PlainProgress(sys.stdout) as listener:
+    with PlainProgress(sys.stdout, verbose=True) as listener:
         for entry in history.read_events(run):
             listener(Event(**entry))
     return 1

@@ -146,7 +146,7 @@ def _ask(chain: Chain, args: Namespace, nr: Nornir) -> int | None:
     from nornir_stack.results import Status  # noqa: PLC0415
 
     report = _run(chain, args, nr, dry_run=True)
-    print_report(report, Console(stderr=True, highlight=False))
+    print_report(report, Console(stderr=True, highlight=False), verbose=bool(args.verbose))
     if not report.ok:
         print_error("The dry run failed, so nothing was changed. To leave out a host, use --limit=-HOST.")
         return report.exit_code
@@ -176,7 +176,7 @@ def _print_report(report: Report, args: Namespace) -> int:
     def show() -> None:
         kind = "json" if args.json == "-" else args.output
         if kind == "table":
-            print_report(report, diffs=bool(args.verbose))
+            print_report(report, verbose=bool(args.verbose), stages=False)
         else:
             sys.stdout.write(format_report(report, kind))
 

@@ -171,6 +171,8 @@ class ChainRun:
     locked_hosts: set[str] = field(default_factory=set)
     lock_timeout: float = 0.0
     background: list[_Background] = field(default_factory=list)
+    answer: str = ""
+    is_outage: bool = False
 
     def __post_init__(self) -> None:
         self.processors = isolate_errors(self.nr.processors, self.emit.warnings.append)
@@ -223,7 +225,7 @@ class ChainRun:
         steps = Steps(path, has_begun=not self._is_stopping)
         if not steps.has_begun and (chain.parts or isinstance(chain, FunctionChain)):
             steps.stop(_INTERRUPTED)
-        outer = len(self.background)
+        outer, first = len(self.background), len(self.stages)
         self.uninterruptible += chain.uninterruptible
         try:
             if isinstance(chain, FunctionChain):
@@ -235,7 +237,8 @@ class ChainRun:
             del self.background[outer:]
             self.uninterruptible -= chain.uninterruptible
         is_repaired = bool(steps.repairs) and all(steps.repairs)
-        if steps.stopped and steps.has_begun and chain.unfinished and not self.state.dry_run and not is_repaired:
+        has_changed = not self.state.dry_run and any(stage.changed for stage in self.stages[first:])
+        if steps.stopped and chain.unfinished and has_changed and not is_repaired:
             self.unfinished.append(chain.unfinished)
         return not steps.stopped
 

@@ -91,6 +91,8 @@ def execute(
             started=started,
             duration=time.monotonic() - clock,
             command=command,
+            answer=run.answer,
+            is_outage=run.is_outage,
         )
         emit("run-end", exit_code=report.exit_code, changed=len(report.changed))
         record.close(report)

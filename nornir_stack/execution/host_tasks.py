@@ -156,6 +156,7 @@ def _merge_attempts(last: TaskReport, earlier: tuple[TaskReport, ...]) -> TaskRe
         changed=changed,
         diff="\n".join(filter(None, [*(report.diff for report in earlier), last.diff])),
         changes=tuple(change for report in (*earlier, last) for change in report.changes),
+        diff_lengths=tuple(length for report in (*earlier, last) for length in report.diff_lengths),
         attempts=tuple(Attempt(one.status, one.error, one.started, one.duration) for one in (*earlier, last)),
     )
 
@@ -234,6 +235,7 @@ def task_report(name: str, result: NornirResult | None, error: BaseException | N
     descriptions = tuple(change.description for change in changes)
     changed = bool(changes) or bool(result is not None and error is None and result.changed)
     diff = join_diffs(changes)
+    lengths = tuple(len(change.diff.rstrip("\n").split("\n")) if change.diff else 0 for change in changes)
     if error is not None:
         status = status_of(error, changes)
         text = format_error(error)
@@ -248,6 +250,7 @@ def task_report(name: str, result: NornirResult | None, error: BaseException | N
             changes=descriptions,
             remedy=remedy_of(error),
             is_unexpected=is_unexpected(error),
+            diff_lengths=lengths,
         )
     skipped, unknown = getattr(result, "skipped", ""), getattr(result, "unknown", "")
     status = Status.CHANGED if changed else Status.SKIPPED if skipped else Status.UNKNOWN if unknown else Status.OK
@@ -255,7 +258,9 @@ def task_report(name: str, result: NornirResult | None, error: BaseException | N
         status = Status.FAILED
     value = result.value if isinstance(result, Result) else getattr(result, "result", None)
     own_diff = diff or str(getattr(result, "diff", "") or "")
-    report = TaskReport(name, status, changed, own_diff, value, reason=skipped or unknown, changes=descriptions)
+    report = TaskReport(
+        name, status, changed, own_diff, value, reason=skipped or unknown, changes=descriptions, diff_lengths=lengths
+    )
     return replace(report, error=str(value), is_unexpected=True) if status is Status.FAILED else report
 
 

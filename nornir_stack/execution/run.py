@@ -86,6 +86,18 @@ class Run:
         if warnings:
             self._current_decision().warnings += _as_sentences(warnings)
 
+    def conclude(self, answer: str, *, is_outage: bool = False) -> None:
+        """Say in one sentence what the user now has, or what a problem means. It is the first line of the summary and of an alert.
+
+        Call this last, or directly before a refusal. It is ignored in an included chain, and while changes of a dry run are pending.
+
+        Args:
+            answer: Such as "The cluster has 3 members." or "Database down."
+            is_outage: A whole service is down. The schedule then sends no other problems until it is back.
+        """
+        if not self._steps.path and not self._engine.hosts_to_change:
+            self._engine.answer, self._engine.is_outage = answer, is_outage
+
     def stage(
         self,
         name: str,

@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
+from typing import TYPE_CHECKING
 
+from rich.text import Text
+
+from nornir_stack.redaction import MASK
 from nornir_stack.results import Status
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 ABORTING = "Aborting the running steps."
 
+_MASKED_LINES = re.compile(rf"^([-+ ]{re.escape(MASK)}\n)\1+", re.MULTILINE)
+_DIFF_STYLES = (("+++", "bold"), ("---", "bold"), ("@@", "cyan"), ("+", "green"), ("-", "red"))
+_SHORTEST_RANGE = 4
 _STYLES = {
     Status.OK: "green",
     Status.CHANGED: "yellow",
@@ -78,3 +89,43 @@ def count_statuses(statuses: list[Status], *, dry_run: bool) -> str:
     """Count statuses: `1 ok, 2 changed`."""
     counted = Counter(statuses)
     return ", ".join(f"{counted[status]} {status_text(status, dry_run=dry_run)}" for status in Status if counted[status])
+
+
+def color_diff(diff: str) -> Text:
+    """Return a unified diff in colors. The masked lines of a key become one line."""
+    text = Text()
+    for line in _MASKED_LINES.sub(r"\1", diff).rstrip("\n").split("\n"):
+        style = next((style for start, style in _DIFF_STYLES if line.startswith(start)), "dim")
+        text.append(line + "\n", style)
+    text.rstrip()
+    return text
+
+
+def format_hosts(names: Sequence[str]) -> str:
+    """List all hosts. Names with consecutive numbers become a range.
+
+    >>> format_hosts(["db1", "db2", "db3", "db4", "lb1", "lb2"])
+    'db1 to db4, lb1, lb2'
+    """
+    runs: list[list[str]] = []
+    for name in names:
+        if runs and name == _next_name(runs[-1][-1]):
+            runs[-1].append(name)
+        else:
+            runs.append([name])
+    parts = []
+    for run in runs:
+        parts += run if len(run) < _SHORTEST_RANGE else [f"{run[0]} to {run[-1]}"]
+    return ", ".join(parts)
+
+
+def on_hosts(names: Sequence[str], path: str) -> str:
+    """Return the words ` on db1, db2` for a stage, unless its path names these hosts."""
+    if set(names) <= set(re.split(r"[ ,/]", path)):
+        return ""
+    return f" on {format_hosts(names)}"
+
+
+def _next_name(name: str) -> str:
+    """Increase the first number in a name, and keep its leading zeros."""
+    return re.sub(r"\d+", lambda found: str(int(found[0]) + 1).zfill(len(found[0])), name, count=1)

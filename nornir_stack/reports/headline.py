@@ -66,15 +66,30 @@ def advice(report: Report) -> tuple[str, str]:
     """
     if report.ok:
         return "", ""
-    then, command = "When this is solved, continue with:", report.command
+    then, command = next_step(report)
+    return f"{headline(report)} {then}" if command else headline(report), command
+
+
+def next_step(report: Report) -> tuple[str, str]:
+    """Return some words that introduce the next command after a failure, and the command. It is empty if it is not known."""
     if report.interrupted:
-        then = "To continue:"
-    elif remedy := next((failure.remedy for failure in find_failures(report)), ""):
+        return "To continue:", report.command
+    if remedy := next((failure.remedy for failure in find_failures(report)), ""):
         folder = _INVENTORY.search(report.command)
         solution = f"nornir-stack run{folder[0] if folder else ''} {remedy}"
         if solution != report.command:  # this command was just refused
-            then, command = "To solve this:", solution
-    return f"{headline(report)} {then}" if command else headline(report), command
+            return "To solve this:", solution
+    return "When this is solved, continue with:", report.command
+
+
+def answer_of(report: Report) -> tuple[str, ...]:
+    """Return what a chain that ended well says about its result: its conclusion, or the reasons of a decision at its end."""
+    if not report.ok or not report.stages or (report.dry_run and report.changed):
+        return ()
+    if report.answer:
+        return (report.answer,)
+    last = report.stages[-1]
+    return last.decided if last.kind == "plan" and "/" not in last.name else ()
 
 
 def find_failures(report: Report) -> list[Failure]:

@@ -14,14 +14,17 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
 
 from nornir_stack.reports.formatting import format_duration, status_symbol, status_text
-from nornir_stack.reports.headline import advice, headline, short_summary
-from nornir_stack.reports.terminal import count_changes, format_start_time, sections, summary_line
+from nornir_stack.reports.headline import advice, answer_of, headline, short_summary
+from nornir_stack.reports.summary import summary_line
+from nornir_stack.reports.terminal import count_changes, format_start_time, sections
 from nornir_stack.reports.timeline import build_timeline
-from nornir_stack.reports.values import rows_by_field, value_fields, value_rows
+from nornir_stack.reports.values import answer_table, cell_style, final_values, rows_by_field, value_fields
 from nornir_stack.results import Status, to_plain_data
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
+
+    from nornir.core import Nornir
 
     from nornir_stack.reports.site import Cell
     from nornir_stack.results import HostReport, Report, StageReport, Survey, TaskReport
@@ -30,7 +33,7 @@ _TEMPLATES = Path(__file__).parent / "templates"
 _URGENT = frozenset({"Failed", "Unfinished", "Warnings"})
 _LONGEST_OUTPUT = 20_000  # characters. A notebook file keeps all that it shows
 _MOST_LINES = 8  # of an output. A longer one is folded
-_MOST_COLUMNS = 8  # fields of a survey. More columns are too narrow to read
+_CELL_KINDS = {"green": "ok", "red": "failed", "": ""}
 _PAPER_WIDTH = 100  # characters in the 718 pixels of A4 with margins, at the 8 points of a printed row
 _LONGEST_DIFF = 20  # lines. A longer diff is folded, but not in a dry run, which is read for its diffs
 
@@ -112,7 +115,8 @@ def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_det
         "timeline": build_timeline(report, running),
         "label": max(map(len, hosts), default=0) + 2,
         "most_lines": _MOST_LINES,
-        "values": value_rows(report),
+        "answer": report.answer if report.failed else next(iter(answer_of(report)), "").partition("\n")[0],
+        **_answers(final_values(report)),
     }
 
 
@@ -122,18 +126,24 @@ def verdict(report: Report) -> str:
 
 
 def render_survey(survey: Survey[Any]) -> str:
-    """Return the answers of hosts as a table: a row for each host, and a column for each field.
+    """Return the answers of hosts as a table with a row for each host. It has the fields that matter, and all on request."""
+    return _render("survey.html.j2", missing=survey.missing, **_answers(survey))
 
-    If there are many fields, each field has a row, and hosts with the same value share it.
-    """
-    values = {host: to_plain_data(value) for host, value in survey.items()}
-    texts = {host: value_fields(value) for host, value in values.items()}
-    fields = list(dict.fromkeys(field for found in texts.values() for field in found))
-    columns = ["host", *(field or "value" for field in fields)]
-    rows = [(host, *(found.get(field, "") for field in fields)) for host, found in texts.items()]
-    if len(fields) > _MOST_COLUMNS:
-        columns, rows = ["name", "hosts", "value"], [(field, hosts, text) for field, text, hosts in rows_by_field(values)]
-    return _render("survey.html.j2", columns=columns, rows=rows, missing=survey.missing)
+
+def render_inventory(nr: Nornir) -> str:
+    """Return the hosts of a Nornir object as a table, with their addresses and roles."""
+    hosts = {}
+    for name, host in nr.inventory.hosts.items():
+        hosts[name] = {"address": host.hostname or "", "roles": [group.name for group in host.extended_groups()]}
+    return _render("survey.html.j2", missing={}, **_answers(hosts))
+
+
+def _answers(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return what answers.html.j2 needs."""
+    table = answer_table(values)
+    rows = {host: [(cell, _CELL_KINDS[cell_style(cell)]) for cell in cells] for host, cells in table.rows.items()}
+    plain = {host: to_plain_data(value) for host, value in values.items()}
+    return {"answer_columns": table.columns, "answer_rows": rows, "fields": rows_by_field(plain) if table.has_more else []}
 
 
 @cache

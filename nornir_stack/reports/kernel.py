@@ -11,3 +11,11 @@ def notebook_shell() -> Any:
     ipython = sys.modules.get("IPython")
     shell = ipython.get_ipython() if ipython else None
     return shell if getattr(shell, "kernel", None) else None
+
+
+def display_inventories() -> None:
+    """Let a notebook show the hosts of any Nornir object. A subclass would not do: `nr.filter` returns a plain one."""
+    if shell := notebook_shell():
+        from nornir_stack.reports.html import render_inventory  # noqa: PLC0415  only notebooks need it
+
+        shell.display_formatter.formatters["text/html"].for_type_by_name("nornir.core", "Nornir", render_inventory)

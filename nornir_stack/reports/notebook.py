@@ -11,7 +11,7 @@ from nornir_stack.errors import Interrupted
 from nornir_stack.reports.html import render_fragment
 from nornir_stack.reports.kernel import notebook_shell
 from nornir_stack.reports.partial import PartialReport
-from nornir_stack.reports.terminal import summary_line
+from nornir_stack.reports.summary import summary_line
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -22,6 +22,7 @@ from nornir_stack.reports.formatting import (
     stage_status,
 )
 from nornir_stack.reports.kernel import notebook_shell
+from nornir_stack.reports.tree import Tree
 from nornir_stack.results import Status
 
 if TYPE_CHECKING:
@@ -90,6 +91,32 @@ class History:
         return [line, *(errors or [Text(f"    {problem}", "red") for problem in event.data["problems"]])]
 
 
+class BriefHistory:
+    """Turns events into a tree of the stages that did something. The report has the errors, and all changes of a dry run."""
+
+    def __init__(self) -> None:
+        self._tree: Tree | None = None
+        self._started: dict[str, float] = {}
+
+    def lines(self, event: Event, encoding: str = "utf-8") -> list[Text]:
+        """Return the new lines for an event."""
+        if event.kind == "run":
+            self._tree = None if event.data["dry_run"] else Tree(encoding)
+        if self._tree is None:
+            return []
+        if event.kind == "part":
+            self._started[event.path] = event.at
+        elif event.kind == "decided":
+            self._tree.note_decision(event.path, event.data["reasons"])
+        elif event.kind == "change":
+            return self._tree.before_change(event.path)
+        elif event.kind == "part-end":
+            hosts = {host: Status(status) for host, status in event.data["hosts"].items()}
+            duration = event.at - self._started.pop(event.path, event.at)
+            return self._tree.end_stage(event.path, Status(event.data["status"]), hosts, duration)
+        return []
+
+
 class _Details(ProgressColumn):
     """The right column: how many hosts of a stage have ended, and the time."""
 
@@ -126,10 +153,10 @@ class _Display(Progress):
 class LiveProgress:
     """A listener for a terminal. Finished stages scroll up. Below them are the running stages and their hosts."""
 
-    def __init__(self, console: Console) -> None:
+    def __init__(self, console: Console, *, verbose: bool = False) -> None:
         self._console = console
         self._lock = threading.Lock()
-        self._history = History()
+        self._history = History() if verbose else BriefHistory()
         self._rows: dict[tuple[str, str], TaskID] = {}  # by path and host. A stage and its reason to wait have no host.
         self._ended: dict[str, set[str]] = {}
         self._display = _Display(SpinnerColumn(), _Description(), _Details(), console=console, transient=True, expand=True)
@@ -150,14 +177,14 @@ class LiveProgress:
         with self._lock:
             lines = self._history.lines(event, self._console.encoding)
             self._update(event)
-        for line in lines:
-            self._console.print(line, highlight=False)
+            for line in lines:  # within the lock, so that a line stays below its heading
+                self._console.print(line, highlight=False)
 
     def _update(self, event: Event) -> None:
         path, host, data = event.path, event.host, event.data
         if event.kind == "part":
             self._remove("", "waiting")
-            self._show(path, "", path, style="bold", total=len(data["hosts"]))
+            self._show(path, "", path.replace("/", " > "), style="bold", total=len(data["hosts"]))
             self._ended[path] = set()
         elif event.kind == "task":
             self._show(path, host, f"  {host}: {data['task']}")
@@ -202,10 +229,11 @@ class LiveProgress:
 class PlainProgress:
     """A listener for logs and mail. Each line has the time, and no colors."""
 
-    def __init__(self, stream: TextIO) -> None:
+    def __init__(self, stream: TextIO, *, verbose: bool = False) -> None:
         self._stream = stream
+        self._verbose = verbose
         self._lock = threading.Lock()
-        self._history = History()
+        self._history = History() if verbose else BriefHistory()
         self._threads: list[threading.Thread] = []
 
     def __enter__(self) -> Listener:
@@ -231,7 +259,7 @@ class PlainProgress:
         data = event.data
         if event.kind == "run":
             lines.append(f"{data['chain']}: {'dry run' if data['dry_run'] else 'run'} {data['run']} started")
-        elif event.kind == "part" and data["kind"] == "stage":
+        elif event.kind == "part" and data["kind"] == "stage" and self._verbose:
             lines.append(f"> {event.path}  {', '.join(data['hosts'])}")
         elif event.kind == "waiting":
             lines += [f"  {event.path or 'lock'}: waiting: {problem}" for problem in data["problems"]]
@@ -245,7 +273,7 @@ class PlainProgress:
 
 
 @contextmanager
-def show_progress(stream: TextIO | None = None) -> Iterator[Listener]:
+def show_progress(stream: TextIO | None = None, *, verbose: bool = False) -> Iterator[Listener]:
     """Show a run: live on a terminal, as plain lines elsewhere. A notebook shows each run without this.
 
         with show_progress() as listener:
@@ -253,6 +281,7 @@ def show_progress(stream: TextIO | None = None) -> Iterator[Listener]:
 
     Args:
         stream: Where to write. By default, stderr.
+        verbose: Show every stage and decision, not only those that change something.
     """
     if stream is None and notebook_shell():
         yield lambda _: None
@@ -260,5 +289,5 @@ def show_progress(stream: TextIO | None = None) -> Iterator[Listener]:
     stream = stream or sys.stderr
     console = Console(file=stream, highlight=False, force_jupyter=False)
     is_live = stream.isatty() and not console.is_dumb_terminal
-    with LiveProgress(console) if is_live else PlainProgress(stream) as listener:
+    with LiveProgress(console, verbose=verbose) if is_live else PlainProgress(stream, verbose=verbose) as listener:
         yield listener

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import re
 import time
 from typing import TYPE_CHECKING
 
@@ -12,16 +11,18 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from nornir_stack.redaction import MASK
 from nornir_stack.reports.formatting import (
+    color_diff,
     count_hosts,
-    count_statuses,
     escape_unencodable,
     format_duration,
     stage_status,
     status_style,
 )
+from nornir_stack.reports.grouped_changes import plan_lines
 from nornir_stack.reports.headline import advice
+from nornir_stack.reports.summary import summary_line, summary_lines
+from nornir_stack.reports.tree import tree_lines
 from nornir_stack.reports.values import value_rows
 from nornir_stack.results import Status, unreached_hosts
 
@@ -34,59 +35,66 @@ if TYPE_CHECKING:
 
 _FILE_WIDTH = 4000  # columns
 _SHORT_DIFF = 10  # lines. A longer diff is printed only for the first host that has it
-_MASKED_LINES = re.compile(rf"^([-+ ]{re.escape(MASK)}\n)\1+", re.MULTILINE)
-_DIFF_STYLES = (("+++", "bold"), ("---", "bold"), ("@@", "cyan"), ("+", "green"), ("-", "red"))
 
 
-def print_report(report: Report, console: Console | None = None, *, diffs: bool = False) -> None:
-    """Print a report: stages, changes, results, problems, and a summary.
-
-    After a failure, one line says what is broken and what works, and the next line is the command that continues. They are where
-    people look first: at the end in a terminal, and at the beginning of a file or mail.
+def print_report(report: Report, console: Console | None = None, *, verbose: bool = False, stages: bool = True) -> None:
+    """Print a report: the stages that did something, or the changes of a dry run, and then a summary whose first line is the answer.
 
     Args:
         report: The report.
         console: Where to print. By default, stdout.
-        diffs: Also print the diffs of a real run. A dry run always has them.
+        verbose: Print every stage, decision, change, diff and field.
+        stages: False leaves out the stages of a real run, which `show_progress` has printed already.
     """
     console = console or Console(highlight=False, force_jupyter=False)
-    content = render_report(report, console.encoding, diffs=diffs)
-    first, command = advice(report)
-    if console.is_terminal:
-        with console.capture() as captured:
-            console.print(content)
-            if first:
-                console.print(Text(f"\n{first}", style="bold"))
-            if command:
-                console.print(Text(f"  {command}"), soft_wrap=True)  # a line break would be copied, too
-        text = captured.get()
-    else:
-        # do not wrap lines in files, mails and pipes
-        wide = Console(
+    target = console
+    if not console.is_terminal:  # do not wrap lines in files, mails and pipes
+        target = Console(
             file=io.StringIO(), width=_FILE_WIDTH, no_color=True, force_terminal=False, highlight=False, force_jupyter=False
         )
-        with wide.capture() as captured:
-            wide.print(content)
-        opening = [first, *([f"  {command}"] if command else []), ""] if first else []
-        text = "".join(f"{line.rstrip()}\n" for line in (*opening, *captured.get().splitlines()))
+    with target.capture() as captured:
+        if verbose:
+            _print_all(report, target, console.encoding)
+        else:
+            _print_briefly(report, target, console.encoding, stages=stages)
+    text = "".join(f"{line.rstrip()}\n" for line in captured.get().splitlines())
     console.file.write(escape_unencodable(text, console.encoding))
 
 
-def report_text(report: Report) -> str:
+def _print_briefly(report: Report, console: Console, encoding: str, *, stages: bool) -> None:
+    lines = plan_lines(report) if report.dry_run else tree_lines(report, encoding)
+    if lines and (stages or report.dry_run):
+        console.print(*lines, sep="\n", end="\n\n", soft_wrap=True)
+    elif lines and console.is_terminal:  # below the progress
+        console.print()
+    # The terminal wraps long lines itself. A line break of ours would be copied with a command.
+    console.print(*summary_lines(report), sep="\n", soft_wrap=True)
+
+
+def _print_all(report: Report, console: Console, encoding: str) -> None:
+    console.print(render_report(report, encoding))
+    first, command = advice(report)
+    if first:
+        console.print(Text(f"\n{first}", style="bold"))
+    if command:
+        console.print(Text(f"  {command}"), soft_wrap=True)
+
+
+def report_text(report: Report, *, verbose: bool) -> str:
     """Return the report as text without colors."""
     stream = io.StringIO()
-    print_report(report, Console(file=stream, force_terminal=False, force_jupyter=False))
+    print_report(report, Console(file=stream, force_terminal=False, force_jupyter=False), verbose=verbose)
     return stream.getvalue().rstrip("\n")
 
 
-def render_report(report: Report, encoding: str = "utf-8", *, diffs: bool = False) -> RenderableType:
+def render_report(report: Report, encoding: str) -> RenderableType:
     """Return the whole report as an object that rich can print or export. The most urgent part is next to the summary."""
     blocks: list[RenderableType] = []
     if report.stages:
         blocks.append(_stages(report, encoding))
     decisions, *others = sections(report)
     blocks += _section(*decisions)
-    blocks += _changes(report, diffs=diffs or report.dry_run)
+    blocks += _changes(report)
     blocks += _values(report)
     for title, lines in reversed(others):
         blocks += _section(title, lines)
@@ -110,28 +118,6 @@ def sections(report: Report) -> list[tuple[str, list[Text]]]:
 def count_changes(stage: StageReport) -> int:
     """Count the changes of a stage. In a dry run, count the pending ones."""
     return sum(len(task.changes) or 1 for host in stage.hosts for task in host.tasks if task.changed)
-
-
-def summary_line(report: Report) -> Text:
-    """Return the summary of a run: `galera.deploy: 12 changed on 3 hosts in 41.2 s`."""
-    count = len(report.changed)
-    hosts = len({host.host for stage in report.stages for host in stage.hosts if host.changed})
-    verb = ("change pending" if count == 1 else "changes pending") if report.dry_run else "changed"
-    where = f" on {_hosts(hosts)}" if count else ""
-    failed = [status for status in report.hosts.values() if status.is_failure]
-    line = Text.assemble((report.chain, "bold"), ": ")
-    if report.interrupted:
-        line.append("interrupted, ", "bold red")
-    elif not report.ok:
-        line.append(f"failed ({count_statuses(failed, dry_run=report.dry_run)}), " if failed else "failed, ", "bold red")
-    line.append(f"{count} {verb}{where}", "bold yellow" if count else "bold green" if report.ok else "")
-    if unknown := sum(1 for status in report.hosts.values() if status is Status.UNKNOWN):
-        line.append(f", the rest is unknown on {_hosts(unknown)}", "magenta")
-    return line.append(f" in {format_duration(report.duration)}")
-
-
-def _hosts(count: int) -> str:
-    return f"{count} host" if count == 1 else f"{count} hosts"
 
 
 def _stages(report: Report, encoding: str) -> Table:
@@ -225,14 +211,14 @@ def _unknown(stage: StageReport) -> list[Text]:
     return [Text.assemble((", ".join(hosts), "bold"), f" in {stage.name}: {reason}") for reason, hosts in reasons.items()]
 
 
-def _changes(report: Report, *, diffs: bool) -> Iterator[RenderableType]:
+def _changes(report: Report) -> Iterator[RenderableType]:
     done = [(s, h, t) for s in report.stages for h in s.hosts for t in h.tasks if t.changed]
     if done:
         yield Text("\nWould change" if report.dry_run else "\nChanged", style="bold")
     first_hosts: dict[tuple[str, str, str], str] = {}
     for stage, host, task in done:
         yield from _change(stage, host, task)
-        if diffs and task.diff:
+        if task.diff:
             first = first_hosts.setdefault((stage.name, task.task, task.diff), host.host)
             is_repeated = first != host.host and task.diff.count("\n") > _SHORT_DIFF
             yield Padding(color_diff(f"The same diff as on {first}." if is_repeated else task.diff), (0, 0, 0, 6))
@@ -242,16 +228,6 @@ def _change(stage: StageReport, host: HostReport, task: TaskReport) -> Iterator[
     for description in task.changes or ("(no description)",):
         line = Text.assemble((host.host, "bold"), f" {_place(stage.name, task.task)}: ", (description, "yellow"))
         yield Padding(line, (0, 0, 0, 2))
-
-
-def color_diff(diff: str) -> Text:
-    """Return a unified diff in colors. The masked lines of a key become one line."""
-    text = Text()
-    for line in _MASKED_LINES.sub(r"\1", diff).rstrip("\n").split("\n"):
-        style = next((style for start, style in _DIFF_STYLES if line.startswith(start)), "dim")
-        text.append(line + "\n", style)
-    text.rstrip()
-    return text
 
 
 def _values(report: Report) -> Iterator[RenderableType]:

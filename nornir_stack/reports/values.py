@@ -1,7 +1,8 @@
-"""The values that the last stage of a run returned, as rows of a table."""
+"""The values that the last stage of a run returned, or the answers of a survey, as tables."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.results import to_plain_data
@@ -12,23 +13,69 @@ if TYPE_CHECKING:
     from nornir_stack.results import Report
 
 _WIDEST_VALUE = 200
+_MOST_COLUMNS = 6
+_STATE_STYLES = {
+    **dict.fromkeys(("active", "ok", "online", "primary", "running", "synced", "up"), "green"),
+    **dict.fromkeys(("crashing", "down", "error", "failed", "no answer", "non-primary", "offline", "stopped"), "red"),
+}
+
+
+@dataclass(frozen=True)
+class AnswerTable:
+    """The answers of hosts in a few columns.
+
+    Attributes:
+        columns: Their titles. An answer without fields has one empty title.
+        rows: Host to its cells.
+        has_more: The answers have further fields.
+    """
+
+    columns: list[str]
+    rows: dict[str, tuple[str, ...]]
+    has_more: bool
 
 
 def final_values(report: Report) -> dict[str, Any]:
     """Return what the last task of the last stage returned, by host.
 
-    The result is empty for a dry run, for a run that failed early, and for a plan that gave a reason, which is enough.
+    The result is empty if changes are pending, for a run that failed early, and for a decision that gave a reason, which is enough.
     """
-    if report.dry_run or not (report.ok or [stage.kind for stage in report.stages] == ["stage"]):
+    if (report.dry_run and report.changed) or not (report.ok or [stage.kind for stage in report.stages] == ["stage"]):
         return {}
     if report.stages and report.stages[-1].kind == "plan" and report.stages[-1].decided:
         return {}
     return {
-        host.host: to_plain_data(host.tasks[-1].value)
+        host.host: host.tasks[-1].value
         for stage in report.stages[-1:]
         for host in stage.hosts
         if host.tasks and host.tasks[-1].value is not None
     }
+
+
+def answer_table(values: Mapping[str, Any]) -> AnswerTable:
+    """Choose the fields that matter: those that the type of an answer names in `COLUMNS`, or else its first simple ones."""
+    chosen = {host: _chosen_fields(value) for host, value in values.items()}
+    columns = list(dict.fromkeys(name for fields in chosen.values() for name in fields))
+    if not any(hasattr(value, "COLUMNS") for value in values.values()):
+        columns = columns[:_MOST_COLUMNS]
+    rows = {host: tuple(fields.get(name, "") for name in columns) for host, fields in chosen.items()}
+    has_more = any(value_fields(to_plain_data(value)).keys() - columns for value in values.values())
+    return AnswerTable([name.replace("_", " ") for name in columns], rows, has_more)
+
+
+def _chosen_fields(value: Any) -> dict[str, str]:
+    if names := getattr(value, "COLUMNS", ()):
+        return value_fields(to_plain_data({name: getattr(value, name, None) for name in names}))
+    plain = to_plain_data(value)
+    if not isinstance(plain, dict) or len(plain) <= _MOST_COLUMNS:
+        return value_fields(plain)
+    simple = {name: one for name, one in plain.items() if not isinstance(one, (dict, list))}
+    return value_fields(simple or plain)
+
+
+def cell_style(text: str) -> str:
+    """Return `green` or `red` for the usual words of a good or bad state, and otherwise an empty text."""
+    return _STATE_STYLES.get(text.lower(), "")
 
 
 def value_fields(value: Any) -> dict[str, str]:
@@ -53,7 +100,7 @@ def short_text(value: Any) -> str:
 
 def value_rows(report: Report) -> list[tuple[str, str, str]]:
     """Return rows of field, value and hosts for the values of the last stage."""
-    return rows_by_field(final_values(report))
+    return rows_by_field({host: to_plain_data(value) for host, value in final_values(report).items()})
 
 
 def rows_by_field(values: Mapping[str, Any]) -> list[tuple[str, str, str]]:

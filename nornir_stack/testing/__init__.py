@@ -120,5 +120,5 @@ def assert_idempotent(nr: Nornir, work: Chain | BoundTask) -> Report:
 
 def _printed(report: Report) -> str:
     file = io.StringIO()
-    print_report(report, Console(file=file, width=120))
+    print_report(report, Console(file=file, width=120), verbose=True)
     return file.getvalue()

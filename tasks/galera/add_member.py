@@ -18,7 +18,7 @@ from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.setup.install import enable_service, install_packages, open_galera_ports, write_config
-from nornir_stack.tasks.galera.steps.checks import check_replication, health_stage
+from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, health_stage
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
@@ -91,3 +91,4 @@ def _join(run: Run, name: str) -> None:
     start_members(run, "join", context)
     run.include(health_stage(member))
     run.stage("in service", [enable_service, bind(drain, drained=False)], member)
+    conclude_with_members(run)

@@ -26,7 +26,14 @@ from nornir_stack.tasks.galera.setup.install import (
 )
 from nornir_stack.tasks.galera.setup.lost_clients import client_blockers, describe_untested_systems, observe_new_config
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
-from nornir_stack.tasks.galera.steps.checks import check_replication, first_synced, health_stage, is_complete, members_except
+from nornir_stack.tasks.galera.steps.checks import (
+    check_replication,
+    conclude_with_members,
+    first_synced,
+    health_stage,
+    is_complete,
+    members_except,
+)
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
@@ -44,6 +51,7 @@ def deploy(run: Run, *, lost: Sequence[str] = ()) -> None:
     """
     prepare_members(run, tuple(lost))
     form_cluster(run, tuple(lost))
+    conclude_with_members(run, tuple(lost))
 
 
 def prepare_members(run: Run, lost: tuple[str, ...]) -> None:

@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import Blocked, Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
-from nornir_stack.tasks.galera.steps.checks import check_replication
+from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.text import join_words
@@ -48,6 +48,7 @@ def recover(
         confirm=confirm,
     )
     start_members(run, "recover", context)
+    conclude_with_members(run, lost)
 
 
 def plan_recover(survey: Survey[Member], *, lost: tuple[str, ...], keep_data_of: str | None) -> Decision:

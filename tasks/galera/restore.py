@@ -46,7 +46,7 @@ from nornir_stack.tasks.galera.setup.install import (
     write_config,
 )
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
-from nornir_stack.tasks.galera.steps.checks import check_replication, members_except
+from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, members_except
 from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
@@ -118,6 +118,7 @@ def restore(
         if plan.phase != "placed":
             run.include(replace_chain(plan, members, request.lost))
         _start_cluster(run, plan, members, request.lost)
+        conclude_with_members(run, request.lost)
 
     return steps()
 

@@ -13,7 +13,7 @@ from nornir_stack.tasks.galera.planning.compatibility import pending_other_relea
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.restart_order import plan_restart_order
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, refresh_package_lists, replace_server
-from nornir_stack.tasks.galera.steps.checks import check_replication
+from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import member_chain
 from nornir_stack.tasks.galera.tls_check import tls_preflight
@@ -54,6 +54,7 @@ def rolling_restart(run: Run, *, members: Sequence[str] = (), upgrade: bool = Fa
         has_packages = upgrade and state and state.pending
         run.include(member_chain(step, command="galera.rolling_restart", upgrade=upgrade_member if has_packages else None))
     run.include(check_replication())
+    conclude_with_members(run)
 
 
 def release_problems(survey: Survey[RollingTarget]) -> list[str]:

@@ -69,8 +69,11 @@ def status(
     run.warn(place_problems(stores))
 
     members = run.read(bind(metrics, window=window), DB, name="members")
+    if members.hosts and metric_problems(members, thresholds=thresholds, lost=lost):
+        run.conclude(describe_effect(members), is_outage=not _available_members(members))
     require_health(members, thresholds=thresholds, lost=lost)
-    run.explain(describe_health(members, thresholds))
+    health = describe_health(members, thresholds)
+    run.explain(health)
     ist_window, is_too_short = _ist_window(members)
     if is_too_short:
         run.warn([ist_window])
@@ -79,6 +82,7 @@ def status(
 
     lines = {name: format_metrics(member) for name, member in members.items()}
     run.stage("summary", [bind(show_summary, lines=lines)], hosts(*lines))  # the report ends with these lines
+    run.conclude(" ".join(health))
 
 
 def read_status(task: Task, *, window: float) -> Result[tuple[MemberMetrics, BackupStore]]:
@@ -119,6 +123,25 @@ def describe_health(survey: Survey[MemberMetrics], thresholds: Thresholds) -> li
     complete = f"{len(survey) - len(donors)} members are Synced"
     first = f"{complete}." if ignored else f"The cluster is complete: {complete}."
     return [first, *donors, *ignored]
+
+
+def describe_effect(survey: Survey[MemberMetrics]) -> str:
+    """Say what the problems of a cluster mean for its clients, the severity first."""
+    available = _available_members(survey)
+    if not available:
+        return (
+            "Database down: no member is known to serve clients."
+            if survey.missing
+            else "Database down: no member serves clients."
+        )
+    if len(available) < len(survey.hosts):
+        return f"Database degraded: clients have {len(available)} of {len(survey.hosts)} members."
+    return "Database at risk: all members serve clients, but there are problems."
+
+
+def _available_members(survey: Survey[MemberMetrics]) -> list[str]:
+    """List the members that answer queries. A donor does."""
+    return [name for name, one in survey.items() if one.member.in_service and not one.member.client_blockers]
 
 
 def _describe_service(survey: Survey[MemberMetrics]) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Literal, TypeAlias
+from typing import ClassVar, Literal, TypeAlias
 
 from nornir.core.task import Task
 
@@ -62,9 +62,16 @@ class HaproxyState:
         declared: Pairs of listener and backend in the inventory.
     """
 
+    COLUMNS: ClassVar = ("running", "statuses")
+
     running: bool
     backends: tuple[BackendState, ...]
     declared: tuple[tuple[str, str], ...]
+
+    @property
+    def statuses(self) -> list[str]:
+        """Each backend with its status, such as `reads/db1 UP`."""
+        return [f"{backend.listener}/{backend.name} {backend.status}" for backend in self.backends]
 
 
 def backend_status(task: Task) -> Result[HaproxyState]:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_interface, ip_network
-from typing import Any
+from typing import Any, ClassVar
 
 from nornir.core.task import Task
 
@@ -63,6 +63,8 @@ class RouteState:
 class NetworkState:
     """The network of a host."""
 
+    COLUMNS: ClassVar = ("management_address", "link_names", "forwarding")
+
     links: Mapping[str, LinkState] = field(default_factory=dict)
     routes: tuple[RouteState, ...] = ()
     rules: tuple[str, ...] = ()
@@ -86,6 +88,10 @@ class NetworkState:
     def datapath(self) -> str:
         """The datapath for a new Open vSwitch bridge."""
         return "system" if self.kernel_ovs else "netdev"
+
+    @property
+    def link_names(self) -> list[str]:
+        return list(self.links)
 
 
 def status(task: Task) -> Result[NetworkState]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Literal
+from typing import ClassVar, Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, read_script, sh
+from nornir_stack import Node, Result, format_size, read_script, sh
 from nornir_stack.tasks.system.distributions import DEBIAN, REDHAT, Family, detect_family, parse_os_release
 
 SelinuxMode = Literal["enforcing", "permissive", "disabled", "absent"]
@@ -34,6 +34,8 @@ class Mount:
 @dataclass(frozen=True)
 class Facts:
     """Facts about a host."""
+
+    COLUMNS: ClassVar = ("os", "version", "kernel", "cpus", "memory_size", "virtualization")
 
     os: str
     version: str
@@ -62,6 +64,11 @@ class Facts:
         """Find the mount that contains a path."""
         above = [m for m in self.mounts if m.target in {"/", path} or path.startswith(f"{m.target}/")]
         return max(reversed(above), key=lambda mount: len(mount.target), default=None)
+
+    @property
+    def memory_size(self) -> str:
+        """`memory` for people."""
+        return format_size(self.memory)
 
 
 def facts(task: Task, *, fresh: bool = False) -> Result[Facts]:

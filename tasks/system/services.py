@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import ClassVar, Literal
 
 from nornir.core.task import Task
 
@@ -36,6 +36,8 @@ _EXPLAIN = read_script("explain_unit.sh")
 @dataclass(frozen=True)
 class UnitState:
     """The state of a unit, as `systemctl show` prints it."""
+
+    COLUMNS: ClassVar = ("name", "active_state", "sub_state", "file_state", "pid", "restarts")
 
     name: str
     load_state: str

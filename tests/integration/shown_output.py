@@ -36,13 +36,15 @@ def shown_blocks() -> dict[str, list[str]]:
 
 
 def printed_by(runs: Iterable[str]) -> str:
-    """Return what `nornir-stack report` prints of these runs. Runs that were killed have no report."""
+    """Return what `nornir-stack report` prints of these runs, without and with -v. Runs that were killed have no report."""
     file = io.StringIO()
     for run in runs:
         try:
-            print_report(read_report(run), Console(file=file, highlight=False), diffs=True)
+            report = read_report(run)
         except UsageError:
             continue
+        for verbose in (False, True):
+            print_report(report, Console(file=file, highlight=False), verbose=verbose)
         file.write("\n")
     return file.getvalue()
 

@@ -205,7 +205,7 @@ def run(lab: Lab, chain: Chain, *, dry_run: bool = False) -> Report:
     single = {"loadbalancer": ["host"], "backend": ["peer"]}
     with nornir(lab, single if "host" in lab.hosts else {"db": list(DB)}, data) as nr:
         report = chain.run(nr, dry_run=dry_run, limit="host" if "host" in lab.hosts else None)
-    print_report(report, diffs=True)
+    print_report(report, verbose=True)
     return report
 
 

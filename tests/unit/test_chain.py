@@ -560,7 +560,7 @@ def test_second_interrupt_cuts_and_says_what_is_left(nr: Nornir) -> None:
     log = Log()
     unit = Chain(
         "u",
-        Stage("drain", [_interrupting(log, times=2)], hosts("db1")),
+        Stage("drain", [_changing, _interrupting(log, times=2)], hosts("db1")),
         Stage("undrain", [log.task("two")], hosts("db1")),
         uninterruptible=True,
         unfinished="db1 is still drained",
@@ -574,9 +574,19 @@ def test_second_interrupt_cuts_and_says_what_is_left(nr: Nornir) -> None:
     )
 
 
+def _changing(task: Task) -> Result[None]:
+    return Result(task.host, None, changed=True)
+
+
+def test_a_unit_that_changed_nothing_leaves_nothing(nr: Nornir) -> None:
+    """The report must not say both "may be drained" and "Nothing was changed"."""
+    unit = Chain("u", Stage("drain", [Log().task("drain", fails="db1")], hosts("db1")), unfinished="db1 may be drained")
+    assert Chain("c", Stage("before", [_changing], hosts("db2")), unit).run(nr).unfinished == ()
+
+
 def test_a_cut_in_the_last_part_of_a_unit_says_what_is_left(nr: Nornir) -> None:
     """The report lists what is unfinished, although no later stage is left that could show the interruption."""
-    drain = Stage("drain", [_interrupting(Log(), times=2), _looking], hosts("db1"))
+    drain = Stage("drain", [_changing, _interrupting(Log(), times=2), _looking], hosts("db1"))
     unit = Chain("u", drain, uninterruptible=True, unfinished="db1 is drained")
     with pytest.raises(Interrupted) as caught:
         Chain("c", unit).run(nr)
@@ -605,7 +615,8 @@ def test_a_unit_that_failed_says_what_is_left(
     """After a failure, the report lists what is unfinished, and the hosts that later stages did not reach, with the reason."""
     log, db1 = Log(), hosts("db1")
     drain, restart, undrain = (log.task(name, fails="db1" if name == fails else "") for name in ("drain", "restart", "undrain"))
-    parts = [Stage("drain", [drain], db1), Stage("restart", [restart], db1)]
+    first: list[Any] = [drain] if dry_run else [_changing, drain]  # after a pending change, the failure would be unknown
+    parts = [Stage("drain", first, db1), Stage("restart", [restart], db1)]
     parts.append(Stage("undrain", [undrain], db1, always=bool(always)))
     report = Chain("c", Chain("u", *parts, uninterruptible=True, unfinished="db1 may be drained")).run(nr, dry_run=dry_run)
     assert report.unfinished == left

@@ -6,10 +6,11 @@ import re
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import ClassVar
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, Result, Size, Survey, read_script, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, Result, Size, Survey, format_size, read_script, sh
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.disk_space import stale_sst_message
@@ -59,6 +60,8 @@ class Counters:
 class MemberMetrics:
     """The metrics of a member. Sizes are in bytes, on the file system of the data directory."""
 
+    COLUMNS: ClassVar = ("state", "free_disk", "clock_offset", "transition_seconds")
+
     member: Member
     disk_size: int
     disk_free: int
@@ -70,6 +73,14 @@ class MemberMetrics:
     """How long the member has been starting, joining, a donor, or in a backup. 0: it is not, or the host does not show it."""
     drained_seconds: int | None = None
     """How long the drain flag has been set. Load balancers then send no clients. None: it is not set."""
+
+    @property
+    def state(self) -> str:
+        return self.member.state
+
+    @property
+    def free_disk(self) -> str:
+        return format_size(self.disk_free)
 
 
 @dataclass(frozen=True)

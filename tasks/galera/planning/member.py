@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from typing import ClassVar
 
 ZERO_UUID = "00000000-0000-0000-0000-000000000000"
 # Values of wsrep_local_state. A server outside of a Primary component reports 0, Initialized.
@@ -140,6 +141,8 @@ class Wsrep:
 @dataclass(frozen=True)
 class Member:
     """Everything that was read from one member. `None` means unknown."""
+
+    COLUMNS: ClassVar = ("state", "cluster_size", "seqno", "version", "databases")
 
     unit: str = "inactive"
     """systemd's ActiveState. Empty on a host without systemd."""
@@ -366,6 +369,31 @@ class Member:
         """The leftovers of a bootstrap, and the mode of the running server."""
         mode = BootstrapLeftover("the running server was started with --wsrep-new-cluster")
         return (mode, *self.bootstrap_leftovers) if self.in_bootstrap_mode else self.bootstrap_leftovers
+
+    @property
+    def state(self) -> str:
+        """The state in a word or two, for tables."""
+        if self.wsrep is None:
+            if self.crashing:
+                return "crashing"
+            if self.starting:
+                return "starting"
+            return "no answer" if self.running else "down"
+        if self.standalone:
+            return "without Galera"
+        if not self.primary:
+            return "non-Primary"
+        return "Synced" if self.synced else self.wsrep.comment
+
+    @property
+    def cluster_size(self) -> int | None:
+        """The number of members that the running server lists."""
+        return self.wsrep.size if self.wsrep else None
+
+    @property
+    def seqno(self) -> int:
+        """The number of the last transaction. -1: it is not known."""
+        return self.position.seqno
 
 
 def with_recovered_position(member: Member, output: str) -> Member:

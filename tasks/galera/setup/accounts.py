@@ -231,7 +231,7 @@ def write_replication_probe(task: Task) -> Result[str]:
         return node.result(mark)
     sql.change(f"CREATE SCHEMA IF NOT EXISTS {PROBE_SCHEMA}", idempotent=True)
     sql.change(f"CREATE TABLE IF NOT EXISTS {PROBE_SCHEMA}.probe (mark VARCHAR(120) PRIMARY KEY)", idempotent=True)
-    sql.change(f"DELETE FROM {PROBE_SCHEMA}.probe", idempotent=True)  # noqa: S608  a constant
+    sql.change(f"DELETE FROM {PROBE_SCHEMA}.probe", description="clear the test row", idempotent=True)  # noqa: S608  a constant
     sql.change(f"INSERT INTO {PROBE_SCHEMA}.probe (mark) VALUES (%s)", mark, idempotent=True)  # noqa: S608  a constant
     return node.result(mark)
 

@@ -7,7 +7,7 @@ from functools import partial
 
 from nornir_stack import Check, RefusedError, Run, Selector, Stage, Survey, chain, hosts
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
-from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.member.observe import last_member_status, member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import (
@@ -52,6 +52,21 @@ def check_replication(run: Run, lost: Sequence[str] = ()) -> None:
     replicated = Check(check_replication_probe, replication_problems, members_except(lost))
     run.stage("write", [write_replication_probe], first_synced(members), after=replicated)
     run.stage("verify", [], members_except(lost), after=is_complete(lost))
+
+
+def conclude_with_members(run: Run, lost: Sequence[str] = ()) -> None:
+    """End a command with the state of the cluster. It is read again, because a limit can leave out the checks of stages."""
+    members = run.read(last_member_status, members_except(lost), name="result")
+    run.conclude(describe_cluster(members, lost))
+
+
+def describe_cluster(members: Survey[Member], lost: Sequence[str]) -> str:
+    """Say in one sentence how many of the declared members are Synced."""
+    synced = sum(member.synced for member in members.values())
+    declared = len(members.hosts) + len(lost)
+    if synced == declared:
+        return f"The cluster is complete: {synced} of {declared} members are Synced."
+    return f"The cluster is not complete: {synced} of {declared} members are Synced."
 
 
 def replication_problems(survey: Survey[str]) -> list[str]:

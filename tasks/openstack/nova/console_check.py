@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import struct
 from dataclasses import dataclass, replace
+from typing import ClassVar
 from urllib.parse import parse_qs, urlsplit
 from xml.sax.saxutils import unescape
 
@@ -56,6 +57,8 @@ class ConsoleConfig:
         declared_address: The host's address according to the inventory.
         instances: The instances that run on the host.
     """
+
+    COLUMNS: ClassVar = ("enabled", "server_listen", "base_url", "has_certificate")
 
     enabled: bool
     server_listen: str

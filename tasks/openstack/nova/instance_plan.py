@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from typing import ClassVar
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME, Instance
@@ -52,6 +53,8 @@ class InstanceState:
         floating_ip_network: The name of the floating IP's network.
         volumes: Name in the inventory to volume.
     """
+
+    COLUMNS: ClassVar = ("status", "address", "floating_ip", "flavor", "fault")
 
     id: str = ""
     status: str = ""

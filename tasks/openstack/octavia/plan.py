@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, ClassVar
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer
@@ -32,6 +32,8 @@ class LoadBalancerState:
         floating_ip: The floating IP.
         floating_ip_network: The name of the floating IP's network.
     """
+
+    COLUMNS: ClassVar = ("status", "operating_status", "vip", "floating_ip", "protocol")
 
     id: str = ""
     status: str = ""

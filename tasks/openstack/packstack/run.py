@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import re
 from dataclasses import dataclass
+from typing import ClassVar
 
 from nornir.core.task import Task
 
@@ -39,6 +40,8 @@ class Progress:
         log: Path of its log.
         logged: Errors and warnings in the log.
     """
+
+    COLUMNS: ClassVar = ("running", "status", "failed", "log")
 
     running: bool = False
     status: int | None = None

@@ -55,7 +55,10 @@ def demo() -> Iterator[Callable[..., str]]:
 def test_the_demo(demo: Callable[..., str]) -> None:
     """The first run prints what README shows, and the second one changes nothing."""
     (block,) = shown_blocks()["scripts/demo"]
-    assert unprinted_lines(block.replace("'demo'", "'trial'"), demo()) == []
+    first = demo()
+    assert unprinted_lines(block.replace("'demo'", "'trial'"), first) == []
+    summary = first[first.rindex("site.deploy_database: ") : first.index("The demo is running")]
+    assert len(summary.splitlines()) <= 25
     second = demo()
     assert "site.deploy_database: 0 changed" in second
     assert "nornir-stack check galera.status" in second

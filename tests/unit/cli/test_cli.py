@@ -20,7 +20,7 @@ import pytest
 
 from nornir_stack.cli import registry as catalogue
 from nornir_stack.cli.completion import complete_names
-from nornir_stack.cli.list_command import GROUPS
+from nornir_stack.cli.list_command import COMMON, GROUPS
 from nornir_stack.cli.main import main, report_error
 from nornir_stack.cli.registry import Entry
 from nornir_stack.errors import Interrupted
@@ -55,18 +55,18 @@ def program(*words: str) -> list[str]:
 
 
 def test_run_changes_and_reports(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """The tables go to stdout, the progress to stderr, and the report to disk. The exit code is 0."""
+    """The summary goes to stdout, the progress to stderr, and the report to disk. The exit code is 0."""
     assert main(["run", FORM]) == 0
     out, err = capsys.readouterr()
-    assert out.splitlines()[-1].startswith("made.form: 4 changed on 2 hosts in ")
-    assert "+ prepare  2 changed, 1 skipped" in err
+    assert out.splitlines()[0].startswith("made.form: 4 changed on 2 hosts in ")
+    assert "+ prepare on db1, db2" in err
     assert last_report(place).stage("prepare").host("db3").status is Status.SKIPPED
 
 
 def test_a_run_without_changes(capsys: pytest.CaptureFixture[str]) -> None:
     """The summary line says "0 changed"."""
     assert main(["run", FORM, "changes=no"]) == 0
-    assert capsys.readouterr().out.splitlines()[-1].startswith("made.form: 0 changed in ")
+    assert capsys.readouterr().out.splitlines()[0].startswith("made.form: 0 changed in ")
 
 
 def test_parameters_between_options(place: Path) -> None:
@@ -75,12 +75,20 @@ def test_parameters_between_options(place: Path) -> None:
     assert [stage.name for stage in last_report(place).stages] == ["prepare", "elect", "verify"]
 
 
+def test_list_begins_with_the_common_commands(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["list"]) == 0
+    lines = capsys.readouterr().out.splitlines()
+    assert [line.split()[0] for line in lines[1:16]] == list(COMMON)
+    assert "octavia" in "".join(lines[16:])
+    assert len(lines) <= 25
+
+
 def test_a_host_that_failed_is_exit_code_1(capsys: pytest.CaptureFixture[str]) -> None:
     """The output has the task's error and the stages that were not reached."""
     assert main(["run", FORM, "bad=db2"]) == 1
     out = capsys.readouterr().out
-    assert "db2 failed in prepare, touch: db2 holds the data of another cluster: name it as lost" in out
-    assert "not reached in verify: prepare failed." in out
+    assert "made.form failed: db2 in 'prepare': db2 holds the data of another cluster: name it as lost" in out
+    assert "Skipped 2 later steps. Made 2 changes on db1, db2." in out
 
 
 def test_check_is_a_dry_run_with_diffs(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -98,7 +106,7 @@ def test_one_task_runs_on_the_hosts_that_are_named(place: Path, capsys: pytest.C
     report = last_report(place)
     assert list(report.hosts) == ["db1", "lb1"]
     out = capsys.readouterr().out
-    assert "size   all 2  3" in out
+    assert "db1, lb1  3     Synced" in out
 
 
 def test_one_task_runs_everywhere_if_no_host_is_named(place: Path) -> None:
@@ -274,7 +282,7 @@ def test_list_shows_what_can_be_run(monkeypatch: pytest.MonkeyPatch, capsys: pyt
     gone = Entry("made.gone", "task", "tests.unit.made_up:gone")
     known = [Entry("made.form", "chain", FORM), gone, Entry("made.touch", "task", TOUCH)]
     monkeypatch.setattr("nornir_stack.cli.list_command.entries", lambda: known)
-    assert main(["list"]) == 0
+    assert main(["list", "--all"]) == 0
     out = capsys.readouterr().out
     assert "made:\n  form   Form it.\n" in out
     assert "  gone   unusable: Cannot import" in out
@@ -338,8 +346,8 @@ def test_a_failed_run_begins_with_its_cause_and_a_command(place: Path, capsys: p
     """Later, `report` shows the same lines."""
     assert main(["run", FORM, "bad=db2", "--limit", "db2"]) == 1
     lines = capsys.readouterr().out.splitlines()
-    assert lines[0].startswith("db2 failed: db2 holds the data of another cluster: name it as lost.")
-    assert lines[1] == f"  nornir-stack run {FORM} bad=db2 --limit db2"
+    assert lines[0] == "made.form failed: db2 in 'prepare': db2 holds the data of another cluster: name it as lost"
+    assert lines[-1] == f"  nornir-stack run {FORM} bad=db2 --limit db2"
     main(["report"])
     assert lines[0] in capsys.readouterr().out
 
@@ -447,7 +455,8 @@ def test_an_interrupted_run_has_exit_code_130(place: Path, number: signal.Signal
     (place / "go").touch()
     out, err = process.communicate(timeout=30)
     assert process.returncode == 130, err
-    assert "made.form: interrupted, 2 changed" in out
+    assert out.startswith("made.form was interrupted.\n")
+    assert "Made 2 changes on db1, db2." in out
     assert "Traceback" not in err
     assert last_report(place).interrupted
 
@@ -502,7 +511,7 @@ def test_a_report_that_cannot_be_written_is_printed(capsys: pytest.CaptureFixtur
     """If the disk fills up during the run, stdout still has the report."""
     assert main(["run", FORM, "--json", "/dev/full"]) == 1
     out, err = capsys.readouterr()
-    assert out.splitlines()[-1].startswith("made.form: 4 changed on 2 hosts in ")
+    assert out.splitlines()[0].startswith("made.form: 4 changed on 2 hosts in ")
     assert "Cannot write /dev/full: No space left on device. `nornir-stack report " in err
 
 
@@ -695,7 +704,7 @@ def test_a_width_of_zero_is_ignored(monkeypatch: pytest.MonkeyPatch, capsys: pyt
     monkeypatch.setenv("FORCE_COLOR", "1")
     monkeypatch.setenv("TERM", "xterm")
     main(["run", FORM])
-    assert "prepare" in capsys.readouterr().out
+    assert "4 changed" in capsys.readouterr().out
 
 
 def test_a_tilde_in_the_path_of_the_inventory(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -29,7 +29,7 @@ def test_a_command_without_output(capsys: pytest.CaptureFixture[str]) -> None:
     """The hosts have the remark "no output". The report does not claim that the command changed them."""
     assert printed(capsys, "true", "--limit", "db1,db2") == (0, "db1, db2: no output\n")
     assert printed(capsys, "false", "--limit", "db1") == (1, "db1: exit code 1, no output\n")
-    main(["report"])
+    main(["report", "-v"])
     assert "db1 command, change: ran `false`, which may have changed the host" in capsys.readouterr().out
 
 

@@ -143,6 +143,7 @@ def test_other_members_get_the_address_first(galera: NewCluster) -> None:
         "join",
         "health endpoint",
         "in service",
+        "result",
     ]
     members = galera("synced A 9", "empty")
     assert steps(members.succeed(add_member(member="db2"))) == parts

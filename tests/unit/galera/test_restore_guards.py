@@ -236,7 +236,7 @@ def test_an_interrupted_restore_continues(cluster: Cluster, name: str, step: str
     cluster[name].answer_changes()
     report = cluster.site.run(confirmed())
     assert report.exit_code == 0
-    assert steps(report) == ["certificates", "preflight", *remaining, "join", "in service", "mark as complete"]
+    assert steps(report) == ["certificates", "preflight", *remaining, "join", "in service", "mark as complete", "result"]
     assert cluster.site.changes.count(f"db3: create {STAGING}") == 1
     assert cluster.data == RESTORED
     assert cluster.site["db3"].files[f"{OLD_DATA}/ibdata1"] == "present rows"
@@ -274,6 +274,7 @@ def test_a_restore_to_empty_members(cluster: Cluster) -> None:
         "join",
         "in service",
         "mark as complete",
+        "result",
     ]
 
 

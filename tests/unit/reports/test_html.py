@@ -7,11 +7,14 @@ import re
 from types import SimpleNamespace
 
 import pytest
+from IPython.core.formatters import DisplayFormatter
 
+import nornir_stack
 from nornir_stack.reports.html import render_fragment, render_page, render_survey
 from nornir_stack.reports.timeline import batch_starts, build_timeline
 from nornir_stack.results import HostReport, Report, StageReport, Status, Survey, TaskReport
 from nornir_stack.secret import Secret
+from tests import ROOT
 from tests.unit.made_up import DIFF
 from tests.unit.reports.sample_runs import rolling_restart
 
@@ -104,10 +107,10 @@ def test_a_timeline_shows_who_did_what_when() -> None:
     assert build_timeline(Report("c", "r"), {}).tracks == {}
 
 
-def test_results_without_names_have_no_column_for_them() -> None:
+def test_results_have_a_row_for_each_host() -> None:
     """A task can return a text instead of fields."""
-    assert "Results hosts value db1 Synced" in text_of(render_fragment(report_of((task(value="Synced"),))))
-    assert "Results name hosts value state db1" in text_of(render_fragment(report_of((task(value={"state": "Synced"}),))))
+    assert "Results host value db1 Synced" in text_of(render_fragment(report_of((task(value="Synced"),))))
+    assert "Results host state db1 Synced" in text_of(render_fragment(report_of((task(value={"state": "Synced"}),))))
 
 
 def test_a_survey_is_a_table() -> None:
@@ -119,12 +122,13 @@ def test_a_survey_is_a_table() -> None:
     assert "host value db1 Synced" in text_of(render_survey(Survey({"db1": "Synced"})))
 
 
-def test_a_survey_with_many_fields_has_a_row_for_each() -> None:
-    """Otherwise its columns are too narrow to read. Hosts with the same value share a row."""
+def test_a_survey_with_many_fields_shows_the_first_and_all_on_request() -> None:
+    """Among all fields, hosts with the same value share a row."""
     system = {"os": "debian", **dict.fromkeys("abcdefgh", 1)}
     survey = Survey({"db1": {**system, "cpus": 2}, "db2": {**system, "cpus": 4}})
     text = text_of(survey._repr_html_())
-    assert text.startswith("name hosts value os all 2 debian a all 2 1")
+    assert text.startswith("host os a b c d e db1 debian 1 1 1 1 1 db2")
+    assert "All fields name hosts value os all 2 debian a all 2 1" in text
     assert text.endswith("cpus db1 2 cpus db2 4")
 
 
@@ -150,3 +154,11 @@ def test_a_host_that_was_not_reached_has_no_cross() -> None:
     """Only the host that caused the failure has one."""
     text = text_of(render_page(rolling_restart(1, full_disk=True)))
     assert "○ not reached ✘ failed" in text
+
+
+def test_a_notebook_shows_the_hosts_of_a_filtered_inventory(monkeypatch: pytest.MonkeyPatch) -> None:
+    formatter = DisplayFormatter()
+    monkeypatch.setattr("nornir_stack.reports.kernel.notebook_shell", lambda: SimpleNamespace(display_formatter=formatter))
+    shown, _ = formatter.format(nornir_stack.open(ROOT / "inventory").filter(name="db1"))
+    assert text_of(shown["text/html"]).startswith("host address roles db1 10.77.20.11 db")
+    assert "db2" not in shown["text/html"]

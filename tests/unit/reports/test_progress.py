@@ -32,7 +32,7 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def plain(*events: Event) -> str:
     stream = io.StringIO()
-    with PlainProgress(stream) as listener:
+    with PlainProgress(stream, verbose=True) as listener:
         for event in events:
             listener(event)
     return re.sub(r"(?m)^\d\d:\d\d:\d\d ", "", stream.getvalue())
@@ -40,7 +40,7 @@ def plain(*events: Event) -> str:
 
 def live(width: int = 80, height: int = 25) -> tuple[LiveProgress, Callable[[], str]]:
     """Create a live display, and a function that returns what it would draw now."""
-    progress = LiveProgress(Console(width=width, height=height, file=io.StringIO(), color_system=None))
+    progress = LiveProgress(Console(width=width, height=height, file=io.StringIO(), color_system=None), verbose=True)
 
     def draw() -> str:
         console = Console(width=width, height=height, file=io.StringIO(), color_system=None)
@@ -168,7 +168,7 @@ def test_what_a_log_cannot_write_is_escaped() -> None:
     for encoding, shown in (("ascii", "caf\\udce9 \\xef"), ("utf-8", "caf\\udce9 \u00ef")):
         raw = io.BytesIO()
         stream = io.TextIOWrapper(raw, encoding)
-        with PlainProgress(stream) as listener:
+        with PlainProgress(stream, verbose=True) as listener:
             listener(Event("waiting", data={"problems": ["caf\udce9 \u00ef"]}))
         assert shown in raw.getvalue().decode(encoding)
 
@@ -181,7 +181,7 @@ def test_a_stage_that_did_not_start_has_no_line() -> None:
 def test_without_a_terminal_a_run_is_plain_lines() -> None:
     """The output has no escape codes."""
     stream = io.StringIO()
-    with show_progress(stream) as listener:
+    with show_progress(stream, verbose=True) as listener:
         made_up.form().run(fleet({"member": ["db1", "db2"]}), dry_run=True, listeners=[listener])
     text = stream.getvalue()
     assert "\x1b" not in text
@@ -211,7 +211,7 @@ def test_the_display_on_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.delenv("NO_COLOR", raising=False)
     terminal = Terminal()
-    with show_progress(terminal.stream) as listener:
+    with show_progress(terminal.stream, verbose=True) as listener:
         listener(part())
         listener(Event("task", "prepare", "db1", {"task": "install"}))
         terminal.read_until("db1: install")
@@ -231,7 +231,7 @@ def test_no_color_is_respected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TERM", "xterm-256color")
     monkeypatch.setenv("NO_COLOR", "1")
     terminal = Terminal()
-    with show_progress(terminal.stream) as listener:
+    with show_progress(terminal.stream, verbose=True) as listener:
         listener(part())
         listener(part_end(Status.FAILED, ("no",), db1=Status.FAILED))
         terminal.read_until("1 failed")
@@ -244,7 +244,7 @@ def test_a_dumb_terminal_gets_plain_lines(monkeypatch: pytest.MonkeyPatch) -> No
     """With TERM=dumb, a terminal cannot move its cursor."""
     monkeypatch.setenv("TERM", "dumb")
     terminal = Terminal()
-    with show_progress(terminal.stream) as listener:
+    with show_progress(terminal.stream, verbose=True) as listener:
         listener(part())
     terminal.read_until("> prepare  db1, db2")
     terminal.stream.close()

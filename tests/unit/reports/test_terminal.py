@@ -10,8 +10,10 @@ from html.parser import HTMLParser
 import pytest
 from rich.console import Console
 
+from nornir_stack.reports.formatting import color_diff
 from nornir_stack.reports.html import render_fragment, render_page
-from nornir_stack.reports.terminal import color_diff, print_report, summary_line
+from nornir_stack.reports.summary import summary_line
+from nornir_stack.reports.terminal import print_report
 from nornir_stack.reports.values import value_rows
 from nornir_stack.results import Attempt, HostReport, Report, StageReport, Status, TaskReport
 from tests.unit.made_up import DIFF
@@ -71,9 +73,9 @@ BAD = dataclasses.replace(
 DRY = dataclasses.replace(GOOD, dry_run=True)
 
 
-def text_of(report: Report, *, diffs: bool = False) -> str:
+def text_of(report: Report) -> str:
     stream = io.StringIO()
-    print_report(report, Console(file=stream), diffs=diffs)
+    print_report(report, Console(file=stream), verbose=True)
     return stream.getvalue()
 
 
@@ -109,8 +111,8 @@ def test_the_last_line_is_a_summary() -> None:
 
 
 def test_each_error_is_shown_once() -> None:
-    """It has the host, the task and the number of attempts. The stage does not repeat it, only the first line of the report does."""
-    _, text = text_of(BAD).split("\n\n", 1)
+    """It has the host, the task and the number of attempts. The stage does not repeat it, only the advice at the end does."""
+    text, _ = text_of(BAD).rsplit("\n\n", 1)
     assert f"db2 failed in prepare, configure: {FAILED.error} (after 2 attempts)" in text
     assert text.count("systemctl restart") == 1
     assert "db1, db2 not reached in verify: prepare did not end well" in text
@@ -126,7 +128,11 @@ def test_what_no_stream_can_write_is_escaped() -> None:
         for encoding, shown in (("ascii", "caf\\udce9 na\\xefve"), ("utf-8", "caf\\udce9 na\u00efve")):
             raw = io.BytesIO()
             stream = io.TextIOWrapper(raw, encoding)
-            print_report(dataclasses.replace(GOOD, stages=(stage,)), Console(file=stream, force_terminal=terminal, width=200))
+            print_report(
+                dataclasses.replace(GOOD, stages=(stage,)),
+                Console(file=stream, force_terminal=terminal, width=200),
+                verbose=True,
+            )
             stream.flush()
             assert shown in raw.getvalue().decode(encoding)
 
@@ -138,13 +144,11 @@ def test_the_problem_of_a_check_is_shown() -> None:
 
 
 def test_a_dry_run_shows_pending_changes_with_diffs() -> None:
-    """A real run shows diffs only on request."""
     text = text_of(DRY)
     assert "Would change" in text
     assert "1 ok, 1 would change, 1 skipped" in text
     assert "+a = 2" in text
-    assert "+a = 2" not in text_of(GOOD)
-    assert "+a = 2" in text_of(GOOD, diffs=True)
+    assert "+a = 2" in text_of(GOOD)
 
 
 def test_a_diff_has_colors() -> None:
@@ -182,7 +186,7 @@ def test_a_host_is_named_once() -> None:
     failed = HostReport("db3", Status.FAILED, tasks=(dataclasses.replace(FAILED, error="db3: its disk is full"),))
     stages = (StageReport("look", "stage", Status.FAILED, (failed,), ("db3 failed: db3: its disk is full",)),)
     lines = [line.strip() for line in text_of(dataclasses.replace(GOOD, stages=stages)).splitlines() if "disk" in line]
-    assert lines[1:] == ["db3 failed in look, configure: its disk is full (after 2 attempts)"]
+    assert lines[:-1] == ["db3 failed in look, configure: its disk is full (after 2 attempts)"]
 
 
 def test_lines_in_files_are_not_wrapped() -> None:
@@ -196,19 +200,19 @@ def test_lines_on_a_terminal_are_wrapped() -> None:
     """This holds for 80 columns and for fewer."""
     for width in (40, 80):
         stream = io.StringIO()
-        print_report(BAD, Console(file=stream, width=width, force_terminal=True, color_system=None))
+        print_report(BAD, Console(file=stream, width=width, force_terminal=True, color_system=None), verbose=True)
         assert max(map(len, stream.getvalue().splitlines())) <= width
 
 
 @pytest.mark.parametrize("is_terminal", [True, False])
 def test_the_advice_is_where_people_look_first(is_terminal: bool) -> None:
-    """It is at the end in a terminal, and at the beginning of a mail. The command has no line break, so it can be copied."""
+    """It is at the end. The command has no line break, so it can be copied."""
     command = f"nornir-stack run made.form name={'x' * 80}"
     stream = io.StringIO()
     console = Console(file=stream, width=60, force_terminal=is_terminal, color_system=None)
-    print_report(dataclasses.replace(BAD, command=command), console)
+    print_report(dataclasses.replace(BAD, command=command), console, verbose=True)
     lines = [line.rstrip() for line in stream.getvalue().splitlines()]
-    assert lines.index(f"  {command}") == (len(lines) - 1 if is_terminal else 1)
+    assert lines.index(f"  {command}") == len(lines) - 1
 
 
 def test_a_host_that_fails_again_for_the_same_reason_has_one_line() -> None:

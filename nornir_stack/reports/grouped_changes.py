@@ -1,0 +1,155 @@
+"""The changes of a run, each once for all hosts that have it. For a dry run, this is its plan."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import TYPE_CHECKING
+
+from rich.text import Text
+
+from nornir_stack.reports.formatting import color_diff, on_hosts
+from nornir_stack.text import join_words
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from nornir_stack.results import Report, StageReport, TaskReport
+
+_HOST = "HOST"
+_CHECKSUM = re.compile(r"(?<=\.)[0-9a-f]{12}\b")  # in the name of the copy of a replaced file
+_MOST_NEW_LINES = 5
+# The commands of users' tasks have no other sign. A word too many only shows a line too many.
+_DESTROYS = re.compile(
+    r"(?<![\w/.-])(delete|destroy|discard|drop|erase|format|kill|lvremove|mkfs|purge|remove|replace|revoke|rm|truncate|wipe|wipefs)\b(?!-)",
+    re.IGNORECASE,
+)
+
+
+@dataclass
+class SharedChange:
+    """One change on some hosts.
+
+    Attributes:
+        lines: The description, then the diff, as on the first host.
+        shown: The same, with HOST where each host has its own name.
+    """
+
+    lines: list[str]
+    hosts: list[str]
+    shown: list[str] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.shown = list(self.lines)
+
+    @property
+    def is_destructive(self) -> bool:
+        """Whether the change removes something, or overwrites a file of others."""
+        return bool(_DESTROYS.search(self.lines[0])) or "keep the old file" in self.lines[0]
+
+    def add(self, host: str, lines: list[str]) -> bool:
+        """Add a host if this is its change too. Return whether it is."""
+        if host in self.hosts or len(lines) != len(self.lines):
+            return False
+        different = [number for number, line in enumerate(lines) if line != self.lines[number]]
+        if any(_general(lines[number], host) != _general(self.lines[number], self.hosts[0]) for number in different):
+            return False
+        for number in different:
+            self.shown[number] = _general(lines[number], host)
+        self.hosts.append(host)
+        return True
+
+
+@dataclass
+class Step:
+    """A stage, or the stages that differ only by the name of their host."""
+
+    name: str
+    reasons: list[str]
+    changes: list[SharedChange] = field(default_factory=list)
+
+    def add(self, host: str, lines: list[str]) -> None:
+        if not any(change.add(host, lines) for change in self.changes):
+            self.changes.append(SharedChange(lines, [host]))
+
+
+def group_changes(report: Report, *, diffs: bool) -> list[Step]:
+    """List the steps that change something, each with the decisions before it."""
+    steps: dict[str, Step] = {}
+    reasons: list[str] = []
+    for stage in report.stages:
+        reasons += stage.decided
+        if not stage.changed:
+            continue
+        name = _general_name(stage)
+        step = steps.setdefault(name, Step(stage.name, []))
+        if step.name != stage.name:
+            step.name = name
+        step.reasons += [reason for reason in reasons if reason not in step.reasons]
+        reasons = []
+        for host in stage.hosts:
+            for task in host.tasks:
+                for description, diff in _changes_of(task):
+                    step.add(host.host, [description, *(diff if diffs else ())])
+    return list(steps.values())
+
+
+def plan_lines(report: Report) -> list[Text]:
+    """Return what a dry run would change. New files are only named."""
+    lines = []
+    for step in group_changes(report, diffs=True):
+        lines += [Text(reason, "cyan") for reason in step.reasons]
+        for hosts, changes in groupby(step.changes, lambda change: change.hosts):
+            lines.append(Text.assemble((step.name.replace("/", " > "), "bold"), on_hosts(hosts, step.name)))
+            for change in changes:
+                description, *diff = change.shown
+                lines.append(Text(f"  {description}", "red" if change.is_destructive else "yellow"))
+                lines += [Text("      ") + color_diff(line) for line in _shorten(diff)]
+    return lines
+
+
+def _changes_of(task: TaskReport) -> Iterator[tuple[str, list[str]]]:
+    """List the changes of a task, each with the lines of its diff that are worth reading."""
+    if not task.changed:
+        return
+    descriptions = task.changes or (task.task,)
+    lines = task.diff.split("\n")
+    lengths = list(task.diff_lengths)
+    if len(lengths) != len(descriptions) or sum(lengths) != len(lines):  # the task has made the diff itself
+        lengths = [0] * (len(descriptions) - 1) + [len(lines)]
+    for description, length in zip(descriptions, lengths, strict=True):
+        yield description, _edits(lines[:length])
+        del lines[:length]
+
+
+def _edits(diff: list[str]) -> list[str]:
+    """Return a diff without its headers. If it only creates something, its description is enough."""
+    if diff[:1] == ["--- /dev/null"] or all(line.startswith("+") or not line for line in diff):
+        return []
+    if len(diff) > 1 and diff[0].startswith("--- ") and diff[1].startswith("+++ "):
+        diff = diff[2:]
+    lines = [" ..." if line.startswith("@@") else line for line in diff if line]
+    return lines[1:] if lines[:1] == [" ..."] else lines
+
+
+def _shorten(diff: list[str]) -> list[str]:
+    """Fold long blocks of new lines. What is removed, and what replaces it, stays complete."""
+    lines: list[str] = []
+    for sign, group in groupby(diff, lambda line: line[:1]):
+        block = list(group)
+        replaces = bool(lines) and lines[-1].startswith("-")
+        if sign == "+" and not replaces and len(block) > _MOST_NEW_LINES:
+            first = block[: _MOST_NEW_LINES - 2]
+            block = [*first, f"+... {len(block) - len(first) - 1} more lines", block[-1]]
+        lines += block
+    return lines
+
+
+def _general_name(stage: StageReport) -> str:
+    return _general(stage.name, join_words([host.host for host in stage.hosts]))
+
+
+def _general(text: str, host: str) -> str:
+    """Remove from a text what differs between equal hosts."""
+    return _CHECKSUM.sub("*", re.sub(rf"(?<![\w-]){re.escape(host)}(?![\w-])", _HOST, text))

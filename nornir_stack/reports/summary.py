@@ -1,0 +1,212 @@
+"""The end of a run in a few lines. The first one is the answer: what the user now has, or what is wrong."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from rich.text import Text
+
+from nornir_stack.reports.formatting import count_statuses, format_duration, format_hosts
+from nornir_stack.reports.grouped_changes import group_changes
+from nornir_stack.reports.headline import Failure, answer_of, find_failures, next_step
+from nornir_stack.reports.values import answer_table, cell_style, final_values
+from nornir_stack.results import Status, unreached_hosts
+from nornir_stack.text import shorten_list
+
+if TYPE_CHECKING:
+    from nornir_stack.results import Report
+
+_MOST_CAUSES = 4
+_MOST_ERROR_LINES = 10
+_MOST_ROWS = 15
+
+
+def summary_lines(report: Report) -> list[Text]:
+    """Return the summary of a run. Warnings, refusals and destructive changes are complete, however long they are."""
+    if not report.ok:
+        return _failure_summary(report)
+    answer = [line for sentence in answer_of(report) for line in sentence.splitlines()]
+    details = [*_values(report), *_notes(report, "\n".join(answer))]
+    if report.dry_run and report.changed:  # the plan above is the answer
+        return [*details, summary_line(report)]
+    if not answer:
+        return [summary_line(report), *details]
+    count = Text(summary_line(report).plain, "dim")
+    return [Text(answer[0], "bold green"), *map(_indented, answer[1:]), *details, count]
+
+
+def summary_line(report: Report) -> Text:
+    """Count the changes of a run: `galera.deploy: 12 changed on 3 hosts in 41.2 s`."""
+    count = len(report.changed)
+    verb = "changed"
+    if report.dry_run:
+        verb = "change pending" if count == 1 else "changes pending"
+    where = f" on {_count(len(_changed_hosts(report)), 'host')}" if count else ""
+    failed = [status for status in report.hosts.values() if status.is_failure]
+    line = Text.assemble((report.chain, "bold"), ": ")
+    if report.interrupted:
+        line.append("interrupted, ", "bold red")
+    elif not report.ok:
+        line.append(f"failed ({count_statuses(failed, dry_run=report.dry_run)}), " if failed else "failed, ", "bold red")
+    line.append(f"{count} {verb}{where}", "bold yellow" if count else "bold green" if report.ok else "")
+    if unknown := sum(1 for status in report.hosts.values() if status is Status.UNKNOWN):
+        line.append(f", the rest is unknown on {_count(unknown, 'host')}", "magenta")
+    return line.append(f" in {format_duration(report.duration)}")
+
+
+# A failure
+
+
+def _failure_summary(report: Report) -> list[Text]:
+    first, *others = _causes(report)
+    lines = [Text(first, "bold red"), *map(_indented, others)]
+    unreached = unreached_hosts(report.stages)
+    lines += [Text(line, "bold red") for line in report.unfinished if line not in unreached]
+    lines += _notes(report, "\n".join([first, *others]))
+    if progress := _progress(report):
+        lines.append(Text(progress))
+    then, command = next_step(report)
+    if command:
+        lines += [Text(then, "bold"), Text(f"  {command}")]
+    return lines
+
+
+def _causes(report: Report) -> list[str]:
+    """Say why a run failed. Hosts that failed for the same reason share a line."""
+    groups: dict[tuple[str, str, Status], list[Failure]] = {}
+    for failure in find_failures(report):
+        if not (report.interrupted and failure.status in {Status.CANCELLED, Status.NOT_REACHED}):
+            groups.setdefault((failure.stage, failure.reason, failure.status), []).append(failure)
+    causes = list(groups.values())
+    lines = report.error.splitlines()
+    for failures in causes[:_MOST_CAUSES]:
+        lines += _cause(report, failures)
+    if others := [failure.host or failure.stage for failures in causes[_MOST_CAUSES:] for failure in failures]:
+        lines.append(f"Also failed: {format_hosts(others)}. -v shows why.")
+
+    if report.interrupted:
+        return [f"{report.chain} was interrupted.", *lines]
+    if report.answer:
+        return [report.answer, *lines]
+    first, *rest = lines or ["no reason was given"]
+    return [f"{report.chain} failed: {first}", *rest]
+
+
+def _cause(report: Report, failures: list[Failure]) -> list[str]:
+    failure = failures[0]
+    if not failure.host:
+        return "\n".join(report.stage(failure.stage).problems).splitlines()
+    first, *rest = failure.reason.splitlines() or ["no error message"]
+    if len(rest) > _MOST_ERROR_LINES and "confirm=" not in failure.reason:  # a token confirms all that was shown
+        rest = [f"... {len(rest) - _MOST_ERROR_LINES} more lines. -v shows them.", *rest[-_MOST_ERROR_LINES:]]
+    where = format_hosts([each.host for each in failures])
+    if failure.status is not Status.FAILED:
+        where += f" {failure.status}"
+    if len(report.stages) > 1:
+        where += f" in '{failure.stage.replace('/', ' > ')}'"
+    return [f"{where}: {first}", *rest]
+
+
+def _progress(report: Report) -> str:
+    """Say how far a run that failed has come."""
+    sentences = []
+    if skipped := sum(stage.status is Status.NOT_REACHED for stage in report.stages):
+        sentences.append(f"Skipped {_count(skipped, 'later step')}.")
+    changes, hosts = _count(len(report.changed), "change"), format_hosts(_changed_hosts(report))
+    if report.changed:
+        sentences.append(f"Found {changes} for {hosts} until then." if report.dry_run else f"Made {changes} on {hosts}.")
+    elif not report.dry_run:
+        sentences.append("Nothing was changed.")
+    return " ".join(sentences)
+
+
+# What every summary has
+
+
+def _notes(report: Report, shown: str) -> list[Text]:
+    """List what must not be overlooked. `shown` is the text above, which may name silent hosts already."""
+    lines = [] if report.dry_run else _destroyed(report)
+    lines += _silent_hosts(report, shown)
+    lines += _skipped_hosts(report)
+    lines += _unknown_steps(report)
+    warnings = [*(line for stage in report.stages for line in stage.warnings), *report.warnings]
+    return lines + [Text(f"Warning: {line}", "yellow") for line in dict.fromkeys(warnings)]
+
+
+def _destroyed(report: Report) -> list[Text]:
+    changes = [change for step in group_changes(report, diffs=False) for change in step.changes]
+    return [Text(f"  {format_hosts(one.hosts)}: {one.shown[0]}", "red") for one in changes if one.is_destructive]
+
+
+def _silent_hosts(report: Report, shown: str) -> list[Text]:
+    """Name the hosts that did not answer their last read, although the chain went on."""
+    last = {host.host: host for stage in report.stages if stage.kind == "plan" for host in stage.hosts}
+    named = {word.strip(".,:;()") for word in shown.split()}
+    named |= {failure.host for failure in find_failures(report)}
+    silent = [host for host in last.values() if host.status.is_failure and host.status is not Status.NOT_REACHED]
+    silent = [host for host in silent if host.host not in named]
+    if not silent:
+        return []
+    why = (silent[0].error or silent[0].reason).removeprefix(f"{silent[0].host}: ")
+    return [Text(f"No answer from {format_hosts([host.host for host in silent])}: {why}", "yellow")]
+
+
+def _skipped_hosts(report: Report) -> list[Text]:
+    reasons: dict[str, dict[str, None]] = {}
+    for stage in report.stages:
+        for host in stage.hosts:
+            if host.status is Status.SKIPPED and host.reason:
+                reasons.setdefault(host.reason.removeprefix("skipped: "), {})[host.host] = None
+    return [Text(f"Skipped {format_hosts(list(hosts))}: {reason}", "dim") for reason, hosts in reasons.items()]
+
+
+def _unknown_steps(report: Report) -> list[Text]:
+    """Name the steps of a dry run that depend on its changes. Their reasons describe the hosts without these changes."""
+    names = []
+    for stage in report.stages:
+        if Status.UNKNOWN in {stage.status, *(host.status for host in stage.hosts)}:
+            names.append(stage.name.rpartition("/")[2])
+    if not names:
+        return []
+    return [Text(f"Only a real run can tell the rest of: {shorten_list(names)}. -v shows why.", "magenta")]
+
+
+def _values(report: Report) -> list[Text]:
+    """Return what the last stage has read as a small table. Hosts with the same values share a row."""
+    table = answer_table(final_values(report))
+    if not table.rows or (report.answer and table.columns != [""]):
+        return []
+    rows: dict[tuple[str, ...], list[str]] = {}
+    for host, cells in table.rows.items():
+        rows.setdefault(cells, []).append(host)
+    shown = [(format_hosts(hosts), *cells) for cells, hosts in rows.items()][:_MOST_ROWS]
+    header = [] if table.columns == [""] else [("", *table.columns)]
+    widths = [max(map(len, column)) for column in zip(*header, *shown, strict=True)]
+
+    lines = [_row(cells, widths, "dim") for cells in header]
+    lines += [_row(cells, widths) for cells in shown]
+    if len(rows) > _MOST_ROWS:
+        lines.append(Text(f"  ... {len(rows) - _MOST_ROWS} more rows. -v shows all.", "dim"))
+    elif table.has_more:
+        lines.append(Text("  -v shows all fields.", "dim"))
+    return lines
+
+
+def _row(cells: tuple[str, ...], widths: list[int], style: str = "") -> Text:
+    line = Text()
+    for cell, width in zip(cells, widths, strict=True):
+        line.append(f"  {cell:{width}}", style or cell_style(cell))
+    line.rstrip()
+    return line
+
+
+def _indented(line: str) -> Text:
+    return Text(f"  {line}")
+
+
+def _changed_hosts(report: Report) -> list[str]:
+    return list(dict.fromkeys(host.host for stage in report.stages for host in stage.hosts if host.changed))
+
+
+def _count(number: int, word: str) -> str:
+    return f"{number} {word}" if number == 1 else f"{number} {word}s"
