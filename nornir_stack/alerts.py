@@ -12,10 +12,10 @@ import re
 import sys
 import time
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from nornir_stack.errors import LockedError, NornirStackError
 from nornir_stack.inventory.common_keys import schedule_settings
@@ -46,21 +46,33 @@ class Problems:
     Attributes:
         lines: What is wrong.
         commands: What to do, as complete command lines.
+        effect: What the problems mean, the severity first, if the chain says so.
+        is_outage: A whole service is down.
     """
 
     lines: tuple[str, ...] = ()
     commands: tuple[str, ...] = ()
+    effect: str = ""
+    is_outage: bool = False
 
     def __post_init__(self) -> None:
-        redact_fields(self, "lines", "commands")
+        redact_fields(self, "lines", "commands", "effect")
 
 
 @dataclass(frozen=True)
 class Incident:
-    """Problems that were reported. `since` is in seconds since 1970."""
+    """Problems that were reported.
+
+    Attributes:
+        since: In seconds since 1970.
+        held: The parts of other jobs that failed during this outage, and sent no message.
+    """
 
     since: float
     lines: tuple[str, ...]
+    effect: str = ""
+    is_outage: bool = False
+    held: tuple[str, ...] = ()
 
     @property
     def started(self) -> str:
@@ -87,12 +99,12 @@ def report_problems(nr: Nornir, job: str, found: Report | Iterable[str], *, comm
         LockedError: The program is still running from its last start.
         NornirStackError: No channel delivered the message.
     """
-    lines = report_lines(found) if isinstance(found, Report) else tuple(found)
+    problems = problems_of(found, commands) if isinstance(found, Report) else Problems(tuple(found), tuple(commands))
     inventory = str(nr.config.inventory.options.get("path", ""))
     key = f"{job}-{hashlib.sha256(bytes(Path(inventory).expanduser().resolve())).hexdigest()[:6]}" if inventory else job
     with job_lock(key):
-        alert(key, {job: Problems(lines, tuple(commands))}, partial(deliver, schedule_settings(nr.inventory)))
-    return found.exit_code if isinstance(found, Report) else int(bool(lines))
+        alert(key, {job: problems}, partial(deliver, schedule_settings(nr.inventory)))
+    return found.exit_code if isinstance(found, Report) else int(bool(problems.lines))
 
 
 def deliver(settings: ScheduleData, message: str) -> None:
@@ -102,6 +114,12 @@ def deliver(settings: ScheduleData, message: str) -> None:
     sys.stdout.flush()
     for error in notify(settings, message):
         sys.stderr.write(f"{error}\n")
+
+
+def problems_of(report: Report, commands: Sequence[str]) -> Problems:
+    """Return what is wrong according to a report. Only after a failure is its answer the effect of the problems."""
+    effect = report.answer if report.failed else ""
+    return Problems(report_lines(report), tuple(commands), effect, report.failed and report.is_outage)
 
 
 def report_lines(report: Report) -> tuple[str, ...]:
@@ -139,32 +157,51 @@ def _unknown_hosts(report: Report) -> list[str]:
 def describe_change(part: str, before: Incident | None, now: Problems, at: float) -> tuple[Incident | None, str]:
     """Compare what was reported with what is wrong now. Return the new state and a message, which is empty without news.
 
-    Numbers do not count: a disk that is 87 % full after 86 % is the same problem.
+    Numbers do not count: a disk that is 87 % full after 86 % is the same problem. Nor do the details of an outage that continues.
     """
+    if before and before.is_outage and now.is_outage:
+        return before, ""
     if not now.lines:
-        if before is None:
-            return None, ""
-        solved = f"{part}: solved after {format_duration(at - before.since)}"
-        return None, "\n".join([solved, *_shortened([f"  was: {line}" for line in before.lines], 3)])
-    if before is None:
-        return _message(f"{part}: problem", Incident(at, now.lines), list(now.lines), now)
+        return None, _end_of(part, before, now, at) if before else ""
+    if before is None or now.is_outage:
+        incident = Incident(at, now.lines, now.effect, now.is_outage)
+        return incident, _message(_title(part, "problem", incident), now.lines, now)
+
+    incident = Incident(before.since, now.lines, now.effect)
+    if before.is_outage:
+        return incident, _end_of(part, before, now, at)
     old, new = {_identity(line) for line in before.lines}, {_identity(line) for line in now.lines}
     if old == new:
         return before, ""
     marked = [line if _identity(line) in old else f"new: {line}" for line in now.lines]
     marked += [f"solved: {line}" for line in before.lines if _identity(line) not in new]
     marked.sort(key=lambda line: not line.startswith("new: "))
-    return _message(f"{part}: the problem has changed,", Incident(before.since, now.lines), marked, now)
+    return incident, _message(_title(part, "the problem has changed,", incident), marked, now)
 
 
-def _message(title: str, incident: Incident, lines: list[str], now: Problems) -> tuple[Incident, str]:
-    commands = [f"  {command}" for command in now.commands]
-    text = [
-        f"{title} since {incident.started}",
-        *_shortened([f"  {line}" for line in lines]),
-        *(["What to do:"] if commands else []),
-    ]
-    return incident, "\n".join([*text, *commands])
+def _title(part: str, what: str, incident: Incident) -> str:
+    """Return the first line of a message. A phone shows only its beginning."""
+    title = f"{part}: {what} since {incident.started}"
+    return f"{incident.effect} ({title})" if incident.effect else title
+
+
+def _end_of(part: str, incident: Incident, now: Problems, at: float) -> str:
+    """Say that a problem is solved, or that an outage is over and which problems remain."""
+    duration = format_duration(at - incident.since)
+    if not incident.is_outage:
+        return "\n".join([f"{part}: solved after {duration}", *_shortened([f"  was: {line}" for line in incident.lines], 3)])
+    lines = [f"was: {incident.effect}"]
+    if incident.held:
+        lines.append(f"failed meanwhile, and not repeated yet: {', '.join(incident.held)}")
+    lines += [f"remains: {line}" for line in (now.effect, *now.lines) if line]
+    return _message(f"Outage over after {duration} ({part})", lines, now)
+
+
+def _message(title: str, lines: Sequence[str], now: Problems) -> str:
+    text = [title, *_shortened([f"  {line}" for line in lines])]
+    if now.lines and now.commands:
+        text += ["What to do:", *(f"  {command}" for command in now.commands)]
+    return "\n".join(text)
 
 
 def _shortened(lines: list[str], most: int = MAX_LINES) -> list[str]:
@@ -181,17 +218,45 @@ def alert(job: str, parts: Mapping[str, Problems], send: Callable[[str], None]) 
 
     The state is written after `send` has returned. So a message that could not be delivered is sent again by the next run.
     """
+    with _changing_state(job) as state:
+        now = time.time()
+        changes = {part: describe_change(part, state.get(part), problems, now) for part, problems in parts.items()}
+        if news := [text for _, text in changes.values() if text]:
+            send("\n\n".join(news))
+        for part, (incident, _) in changes.items():
+            if incident:
+                state[part] = incident
+            else:
+                state.pop(part, None)
+
+
+def has_new_problems(job: str, parts: Mapping[str, Problems]) -> bool:
+    """Return whether `alert` would report a problem."""
+    known = open_incidents(job)
+    return any(found.lines and describe_change(part, known.get(part), found, time.time())[1] for part, found in parts.items())
+
+
+def add_to_outage(job: str, parts: Sequence[str]) -> None:
+    """Note in the open outage of a job that parts of other jobs have failed. The message about its end names them."""
+    with _changing_state(job) as state:
+        for name, incident in state.items():
+            if incident.is_outage:
+                state[name] = replace(incident, held=tuple(dict.fromkeys([*incident.held, *parts])))
+
+
+@contextmanager
+def _changing_state(job: str) -> Iterator[dict[str, Incident]]:
+    """Give the incidents of a job to one process at a time. Save them unless the caller raises."""
     path = _job_file(job, "json")
-    known, now = _read_state(path), time.time()
-    changes = {part: describe_change(part, known.get(part), problems, now) for part, problems in parts.items()}
-    if news := [text for _, text in changes.values() if text]:
-        send("\n\n".join(news))
-    merged = {**known, **{part: incident for part, (incident, _) in changes.items()}}
-    state = {part: incident for part, incident in merged.items() if incident}
-    if state != known:
-        temporary = path.with_suffix(".part")
-        temporary.write_text(json.dumps({part: asdict(one) for part, one in state.items()}, indent=1), encoding="utf-8")
-        temporary.replace(path)
+    with _job_file(job, "state.lock").open("a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        known = _read_state(path)
+        state = dict(known)
+        yield state
+        if state != known:
+            temporary = path.with_suffix(".part")
+            temporary.write_text(json.dumps({part: asdict(one) for part, one in state.items()}, indent=1), encoding="utf-8")
+            temporary.replace(path)
 
 
 def open_incidents(job: str) -> dict[str, Incident]:
@@ -202,9 +267,14 @@ def open_incidents(job: str) -> dict[str, Incident]:
 def _read_state(path: Path) -> dict[str, Incident]:
     try:
         data = json.loads(path.read_text(encoding="utf-8"))
-        return {part: Incident(float(one["since"]), tuple(one["lines"])) for part, one in data.items()}
+        return {part: _parse_incident(one) for part, one in data.items()}
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return {}  # the first run. After a damaged file the problems are reported again
+
+
+def _parse_incident(data: Mapping[str, Any]) -> Incident:
+    effect, is_outage, held = data.get("effect", ""), data.get("is_outage", False), data.get("held", ())
+    return Incident(float(data["since"]), tuple(data["lines"]), effect, is_outage, tuple(held))
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from nornir_stack.alerts import Problems, alert, deliver, job_lock, report_lines
+from nornir_stack.alerts import Problems, alert, deliver, job_lock, problems_of, report_lines
 from nornir_stack.cli.arguments import arguments
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import exit_code
@@ -84,7 +84,7 @@ def _problems(report: Report, args: Namespace, solution: str) -> Problems:
         solution = " ".join([args.name, *map(shlex.quote, args.words)]) if report.dry_run and report.changed else ""
     solution = solution or next((failure.remedy for failure in find_failures(report)), "")
     commands = [command_line("run", f"{chain} --ask", args) for chain in ([solution] if solution else _advised_chains(lines))]
-    return Problems(lines, (*commands, f"{shlex.quote(program_path())} report {report.run}"))
+    return problems_of(report, (*commands, f"{shlex.quote(program_path())} report {report.run}"))
 
 
 def _advised_chains(lines: Sequence[str]) -> list[str]:

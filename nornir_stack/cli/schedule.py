@@ -7,6 +7,7 @@ import os
 import shlex
 import subprocess
 import threading
+from collections.abc import Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -14,7 +15,7 @@ from pathlib import Path
 from signal import SIGKILL, SIGTERM
 from typing import TYPE_CHECKING
 
-from nornir_stack.alerts import Problems, alert, deliver, job_lock, open_incidents
+from nornir_stack.alerts import Problems, add_to_outage, alert, deliver, has_new_problems, job_lock, open_incidents
 from nornir_stack.cli.common import require_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.quiet import program_path, run_once
@@ -41,7 +42,7 @@ from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
     from argparse import Namespace
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from nornir_stack.scheduler.jobs import Job, Step
 
@@ -49,6 +50,7 @@ _BOOTED = Path("/run/systemd/system")  # sd_booted(3)
 _WAIT_SECONDS = 1800  # for the lock of another run
 _ABORT_SECONDS = 60
 _KILL_SECONDS = 60
+_STATUS = "status"  # the job that finds an outage
 _PENDING, _INTERRUPTED = 3, 130
 
 
@@ -216,10 +218,31 @@ def _run(site: Site, args: Namespace) -> int:
     with job_lock(history):
         if not errors:
             found |= _run_steps(site, jobs[args.job], history)
-        alert(history, {f"{site.name} {part}": problems for part, problems in found.items()}, partial(deliver, settings))
+        parts, send = _named(site, found), partial(deliver, settings)
+        if not errors and args.job != _STATUS and _STATUS in jobs and has_new_problems(history, parts):
+            parts = _without_outage(site, jobs[_STATUS], parts, send)
+        alert(history, parts, send)
         if args.job in settings.ping:
             ping(settings.ping[args.job])
     return 0
+
+
+def _named(site: Site, found: Mapping[str, Problems]) -> dict[str, Problems]:
+    return {f"{site.name} {part}": problems for part, problems in found.items()}
+
+
+def _without_outage(site: Site, status: Job, parts: dict[str, Problems], send: Callable[[str], None]) -> dict[str, Problems]:
+    """Return the parts that a job may report. During an outage most jobs fail, and only the job `status` has the right advice.
+
+    That job may not have noticed the outage yet, so its steps run now.
+    """
+    history = _history(site, status.name)
+    found = _named(site, _run_steps(site, status, history))
+    if not any(problems.is_outage for problems in found.values()):
+        return parts
+    alert(history, found, send)
+    add_to_outage(history, [part.removeprefix(f"{site.name} ") for part, problems in parts.items() if problems.lines])
+    return {part: problems for part, problems in parts.items() if not problems.lines}
 
 
 def _run_steps(site: Site, job: Job, history: str) -> dict[str, Problems]:

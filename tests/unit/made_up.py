@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
+from nornir_stack import Run, chain
 from nornir_stack.chain import Chain, Check, Plan, Stage, bind
 from nornir_stack.changes import ChangeGate
 from nornir_stack.errors import RefusedError
@@ -90,3 +91,11 @@ def _wait_for(path: str, host: str) -> None:
     end = time.monotonic() + 20
     while path and not Path(path).exists() and time.monotonic() < end:
         time.sleep(0.01)
+
+
+@chain("made.status", hosts=MEMBERS)
+def status(run: Run, *, file: str) -> None:
+    """Refuse with the text of a file, unless it is empty. A text that begins with `down` is an outage."""
+    if text := Path(file).read_text("utf-8"):
+        run.conclude(f"Service {text.split()[0]}.", is_outage=text.startswith("down"))
+        run.refuse([text])

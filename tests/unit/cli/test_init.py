@@ -6,6 +6,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -84,7 +85,7 @@ def test_the_schedule_runs(folder: Path, tmp_path: Path) -> None:
     first, second = (
         subprocess.run(["sh", "-c", command], env=environment, capture_output=True, text=True, check=True) for _ in range(2)
     )
-    assert first.stdout.startswith("my-cloud galera.status: problem since")
+    assert first.stdout.startswith("Database down: no member is known to serve clients. (my-cloud galera.status: problem since")
     assert (second.stdout, second.stderr) == ("", "")
 
 
@@ -105,3 +106,21 @@ def test_a_second_run_changes_nothing(folder: Path, capsys: pytest.CaptureFixtur
     assert main(["init", str(folder)]) == 2
     assert "inventory/hosts.yaml" in capsys.readouterr().err
     assert content(folder) == before
+
+
+def test_an_outage_is_one_message_of_all_jobs(folder: Path, tmp_path: Path) -> None:
+    """The job `health` is the first that meets the outage. Nothing listens on port 1."""
+    defaults = folder / "inventory" / "defaults.yaml"
+    defaults.write_text(defaults.read_text().replace("  connection: local\n", ""))
+    (tmp_path / ".ssh").mkdir()
+    (tmp_path / ".ssh/config").write_text("Hostname 127.0.0.1\nPort 1\n")
+    messages = []
+    for job in ("health", "status", "backup", "drift", "restore", "certificates", "updates", "status"):
+        command = [sys.executable, "-m", "nornir_stack.cli.main", "schedule", "run", job, "-i", str(folder / "inventory")]
+        done = subprocess.run(
+            command, env={"HOME": str(tmp_path), "PATH": os.defpath}, capture_output=True, text=True, check=True
+        )
+        messages += [done.stdout] if done.stdout else []
+    (message,) = messages
+    assert message.startswith("Database down")
+    assert message.count("What to do:") == 1

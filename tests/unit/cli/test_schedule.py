@@ -330,3 +330,29 @@ def test_a_ping_follows_the_message(made_up_job: Callable[..., None], place: Pat
     monkeypatch.setattr(schedule, "alert", lambda *_: 1 / 0)
     assert main(["schedule", "run", "status"]) == 1
     assert done == ["problem", "env:PING"]
+
+
+def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Another job that fails meanwhile is named at the end. If it still fails afterwards, it has its own message."""
+    state = tmp_path / "service"
+    status = Step("check", "tests.unit.made_up:status", (f"file={state}",))
+    steps = {"status": status, "backup": Step("run", FORM, ("bad=db1",))}
+    jobs = tuple(Job(name, "", (step,), "daily", "@daily", 0, 60) for name, step in steps.items())
+    monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", jobs)
+
+    def message(job: str, text: str) -> str:
+        state.write_text(text)
+        assert main(["schedule", "run", job]) == 0
+        return capsys.readouterr().out
+
+    assert message("status", "degraded without db1").startswith("Service degraded. (")
+    assert message("backup", "down without db1").startswith("Service down. (")
+    assert message("status", "down without db1 and db2") == ""
+    assert message("backup", "down") == ""
+    over = message("status", "")
+    assert over.startswith("Outage over after ")
+    assert f"failed meanwhile, and not repeated yet: {FORM}" in over
+    assert message("status", "") == ""
+    assert "db1 holds the data of another cluster" in message("backup", "")
