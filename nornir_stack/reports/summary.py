@@ -135,7 +135,8 @@ def _notes(report: Report, shown: str) -> list[Text]:
 
 def _destroyed(report: Report) -> list[Text]:
     changes = [change for step in group_changes(report, diffs=False) for change in step.changes]
-    return [Text(f"  {format_hosts(one.hosts)}: {one.shown[0]}", "red") for one in changes if one.is_destructive]
+    lines = [Text(f"  {format_hosts(one.hosts)}: {one.shown[0]}") for one in changes if one.is_destructive]
+    return [Text("Removed or replaced:", "bold"), *lines] if lines else []
 
 
 def _silent_hosts(report: Report, shown: str) -> list[Text]:

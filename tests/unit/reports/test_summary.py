@@ -140,7 +140,7 @@ def test_a_run_has_a_line_for_each_stage_that_did_something(site: Site) -> None:
 @pytest.mark.parametrize("line", ["rm -rf /srv/old", "mysql -e DROP TABLE t", "wipefs -a /dev/sdb", "mkfs.ext4 /dev/sdb"])
 def test_a_destructive_change_is_in_the_summary(site: Site, line: str) -> None:
     report = site.run(Chain("c", Stage("s", [bind(send, line=line), bind(send, line="touch /etc/rm")], all_hosts)))
-    assert summary(report)[1:] == [f"  a1, a2, a3: {line}"]
+    assert summary(report)[1:] == ["Removed or replaced:", f"  a1, a2, a3: {line}"]
 
 
 def test_the_conclusion_is_the_first_line_and_warnings_stay(site: Site) -> None:
