@@ -48,7 +48,8 @@ class Tree:
         *chains, name = path.split("/")
         symbol, _, style = stage_status(status, list(hosts.values()), self._encoding, dry_run=False)
         line = Text.assemble(_INDENT * len(chains), (f"{symbol} ", style), name)
-        line.append(on_hosts(changed, path))
+        failed = [host for host, own in hosts.items() if own.is_failure and own is not Status.NOT_REACHED]
+        line.append(on_hosts(failed if status.is_failure else changed, path))
         line.append(f"  {format_duration(duration)}", "dim")
         return [*self._enter(chains), line]
 

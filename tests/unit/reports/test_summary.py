@@ -177,7 +177,9 @@ def test_a_failure_has_its_cause_once_then_the_skipped_steps_then_the_command(si
         site[name].answer("start app", Reply(err="no space left", exit_code=1))
     later = [Stage(f"later {number}", [nothing], all_hosts) for number in range(11)]
     failing = Chain("c", Chain("inner", Stage("start", [bind(send, line="start app")], all_hosts)), *later)
-    assert summary(site.run(failing, command="nornir-stack run c")) == [
+    report = site.run(failing, command="nornir-stack run c")
+    assert printed(report)[1].startswith("  ✘ start on a1, a2  ")
+    assert summary(report) == [
         "c failed: a1, a2 in 'inner > start': `start app` ended with exit code 1: no space left",
         "Skipped 11 later steps. Made 3 changes on a1, a2, a3.",
         "When this is solved, continue with:",
