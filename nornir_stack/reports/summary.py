@@ -11,7 +11,7 @@ from nornir_stack.reports.grouped_changes import group_changes
 from nornir_stack.reports.headline import Failure, answer_of, find_failures, next_step
 from nornir_stack.reports.values import answer_table, cell_style, final_values
 from nornir_stack.results import Status, unreached_hosts
-from nornir_stack.text import shorten_list
+from nornir_stack.text import advised_chain, shorten_list
 
 if TYPE_CHECKING:
     from nornir_stack.results import Report
@@ -26,7 +26,7 @@ def summary_lines(report: Report) -> list[Text]:
     if not report.ok:
         return _failure_summary(report)
     answer = [line for sentence in answer_of(report) for line in sentence.splitlines()]
-    details = [*_values(report), *_notes(report, "\n".join(answer))]
+    details = [*_values(report), *_remarks(report, answer), *_notes(report, "\n".join(answer))]
     if report.dry_run and report.changed:  # the plan above is the answer
         return [*details, summary_line(report)]
     if not answer:
@@ -52,6 +52,21 @@ def summary_line(report: Report) -> Text:
     if unknown := sum(1 for status in report.hosts.values() if status is Status.UNKNOWN):
         line.append(f", the rest is unknown on {_count(unknown, 'host')}", "magenta")
     return line.append(f" in {format_duration(report.duration)}")
+
+
+def _remarks(report: Report, answer: list[str]) -> list[Text]:
+    """List the reasons that advise a command, and those of the outermost chain after its last change. No stage shows them."""
+    if report.dry_run and report.changed:  # they may not hold after the changes
+        return []
+    remarks: list[str] = []
+    is_after_changes = True
+    for stage in reversed(report.stages):
+        is_after_changes = is_after_changes and not stage.changed
+        if stage.kind == "plan":
+            is_last_word = is_after_changes and "/" not in stage.name
+            remarks[:0] = [reason for reason in stage.decided if is_last_word or advised_chain(reason)]
+    shown = "\n".join(answer)
+    return [_indented(remark) for remark in dict.fromkeys(remarks) if remark not in shown]
 
 
 # A failure

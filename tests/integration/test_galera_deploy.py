@@ -211,7 +211,7 @@ def test_check_shows_the_line_that_was_changed_by_hand(formed: Cluster) -> None:
     ran = formed.cli("check", "galera.deploy")
     assert ran.code == 3, ran.said
     assert "1 change pending on 1 host" in ran.out
-    assert f"db2 configure, write_config: write {CONFIG}" in ran.out
+    assert f"configure on db2\n  write {CONFIG}" in ran.out
     diff = [line.strip() for line in ran.out.splitlines() if line.strip().startswith(("-max", "+max"))]
     assert diff == ["-max_connections                = 7", "+max_connections                = 100"]
     report = formed.form()
@@ -225,7 +225,8 @@ def test_a_dry_run_on_empty_nodes_changes_no_file(empty: Cluster) -> None:
     empty.lab.reset(*DB)
     before = empty.tree("/")
     json_file = empty.folder.parent / "report.json"
-    ran = empty.cli("run", "galera.deploy", "--dry-run", "--json", str(json_file))
+    ran = empty.cli("run", "galera.deploy", "--dry-run", "-v", "--json", str(json_file))
+    assert len(empty.cli("check", "galera.deploy").said.splitlines()) <= 60
     after = empty.tree("/")
     assert ran.code == 3, ran.said
     assert changed_between(before, after) == {}
@@ -272,7 +273,7 @@ def test_a_cluster_formed_by_hand_is_adopted(fresh: Cluster) -> None:
         inside(fresh.lab, name, "systemctl restart mariadb")
     uuid = fresh.seen()["db1"]["wsrep_cluster_state_uuid"]
     started = fresh.started()
-    before = fresh.cli("check", "galera.deploy")
+    before = fresh.cli("check", "galera.deploy", "-v")
     assert before.code == 3, before.said
     assert "The cluster is complete. Synced members: db1, db2 and db3." in before.out
     assert f"+++ {CONFIG}" in before.out

@@ -80,7 +80,7 @@ def test_the_changes_of_subtasks_are_in_the_report(lab: Lab, folder: Path) -> No
     run_command(folder, "check grouped:outer --limit app1", PENDING)
     assert " 1 changed" in run_command(folder, "run grouped:outer --limit app1")
     enter(lab, "app1", "rm /root/mark")
-    assert " 1 changed" in run_command(folder, "run grouped:then_fail --limit app1", FAILED)
+    assert "Made 1 change on app1" in run_command(folder, "run grouped:then_fail --limit app1", FAILED)
 
 
 def test_the_chain_function_of_the_page(lab: Lab, folder: Path) -> None:

@@ -158,6 +158,25 @@ def test_the_conclusion_is_the_first_line_and_warnings_stay(site: Site) -> None:
     assert site.run(Chain("outer", careful())).answer == ""
 
 
+def test_advice_and_last_words_stay(site: Site) -> None:
+    @chain("inner", hosts=all_hosts)
+    def inner(run: Run) -> None:
+        run.explain(["Nothing to do here.", "The user old is not declared. Run galera.remove_accounts."])
+
+    @chain("c", hosts=all_hosts)
+    def outer(run: Run) -> None:
+        run.explain(["a1 needs a start."])
+        run.include(inner())
+        run.stage("start", [bind(send, line="start app")], hosts("a1"))
+        run.explain(["It has room for a week."])
+        run.conclude("The app runs.")
+
+    assert summary(site.run(outer()))[1:-1] == [
+        "  The user old is not declared. Run galera.remove_accounts.",
+        "  It has room for a week.",
+    ]
+
+
 def test_a_deployment_ends_with_the_cluster(galera: NewCluster) -> None:  # noqa: F811
     lines = summary(galera(*["empty"] * 3).succeed(commands.deploy()))
     assert lines[0] == "The cluster is complete: 3 of 3 members are Synced."
