@@ -148,7 +148,9 @@ def test_unreachable_host_does_not_stop_the_others(cluster: Cluster) -> None:
     """The report shows a disconnected host as unreachable. The other hosts are prepared, but no server starts."""
     cluster.lab.disconnect("db2")
     ran = cluster.cli("run", "galera.deploy")
-    sentence(ran, 1, f"{cluster.address('db2')}:22: no answer within 10 s", "2 changed, 1 unreachable")
+    sentence(
+        ran, 1, f"{cluster.address('db2')}:22: no answer within 10 s", "db2 unreachable in 'prepare'", "changes on db1, db3."
+    )
     assert {said["unit"] for said in cluster.seen().values()} == {"inactive"}
 
 

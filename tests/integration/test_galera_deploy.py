@@ -403,7 +403,7 @@ def test_an_interrupted_run_reports_and_is_completed_by_the_next(fresh: Cluster)
 
     The report shows the remaining steps as not reached.
     """
-    process = fresh.start_cli("run", "galera.deploy")
+    process = fresh.start_cli("run", "galera.deploy", "-v")
     wait_for(lambda: fresh.seen()["db2"]["unit"] == "activating", 120, "db2 to join")
     begun = time.monotonic()
     process.send_signal(signal.SIGINT)
