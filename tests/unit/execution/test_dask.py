@@ -221,6 +221,7 @@ def test_secrets_reach_no_log(
         words = [Node(task).change("cat", stdin=secret).text for secret in (known, literal)]
         with pytest.raises(Exception, match="Subtask"):
             task.run(lambda _: int(words[0]))
+        task.results[-1].failed = False  # as in Nornir, a failed subtask counts even if its error was caught
         return Result(task.host, words)
 
     monkeypatch.setenv("ONLY_HERE", "hunter2 one")
@@ -276,7 +277,7 @@ def test_this_machine_gives_the_turns(nr: Nornir) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("nornir_stack.execution.chain_run.guard_checks", lambda *_, **__: [])
         report = Chain("c", Stage("s", [restart], hosts("far1", "far2"))).run(nr)
-    assert "far1 failed after" in report.stage("s").host("far2").error
+    assert "far1 failed in its turn" in report.stage("s").host("far2").error
 
 
 def test_a_timeout_ends_the_command(nr: Nornir, tmp_path: Path) -> None:
