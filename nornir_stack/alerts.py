@@ -26,7 +26,7 @@ from nornir_stack.reports.formatting import format_duration
 from nornir_stack.results import Report, Status
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
     from nornir.core import Nornir
 
@@ -37,6 +37,7 @@ MAX_LINES = 12
 # A number that is a measurement, such as `86`, `1.5K` or `12:30`. Not one in a name or an address: db1, 10.0.0.5. How long the
 # library waited for an answer differs, too: a router or the kernel can report earlier that a host is down.
 _NUMBER = re.compile(r" within \d+ s\b|(?<![\w.:-])\d+(?:[.,:]\d+)?(?:[KMGT]|%)?(?![\w.:-]*\w)")
+_WORD = re.compile(r"\w[\w.-]*\w|\w")  # such as a host name
 
 
 @dataclass(frozen=True)
@@ -48,12 +49,14 @@ class Problems:
         commands: What to do, as complete command lines.
         effect: What the problems mean, the severity first, if the chain says so.
         is_outage: A whole service is down.
+        down: The hosts whose service is down.
     """
 
     lines: tuple[str, ...] = ()
     commands: tuple[str, ...] = ()
     effect: str = ""
     is_outage: bool = False
+    down: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         redact_fields(self, "lines", "commands", "effect")
@@ -119,7 +122,7 @@ def deliver(settings: ScheduleData, message: str) -> None:
 def problems_of(report: Report, commands: Sequence[str]) -> Problems:
     """Return what is wrong according to a report. Only after a failure is its answer the effect of the problems."""
     effect = report.answer if report.failed else ""
-    return Problems(report_lines(report), tuple(commands), effect, report.failed and report.is_outage)
+    return Problems(report_lines(report), tuple(commands), effect, report.failed and report.is_outage, report.down)
 
 
 def report_lines(report: Report) -> tuple[str, ...]:
@@ -234,6 +237,13 @@ def has_new_problems(job: str, parts: Mapping[str, Problems]) -> bool:
     """Return whether `alert` would report a problem."""
     known = open_incidents(job)
     return any(found.lines and describe_change(part, known.get(part), found, time.time())[1] for part, found in parts.items())
+
+
+def only_repeats(before: Incident | None, now: Problems, down: Collection[str]) -> bool:
+    """Return whether there are new problems, and each names one of the hosts that another message reports as down."""
+    known = {_identity(line) for line in before.lines} if before else set()
+    new = [line for line in now.lines if _identity(line) not in known]
+    return bool(new) and all(set(down).intersection(_WORD.findall(line)) for line in new)
 
 
 def add_to_outage(job: str, parts: Sequence[str]) -> None:

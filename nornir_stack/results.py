@@ -284,6 +284,7 @@ class Report(_Printable):
         command: The command line that runs this again, if it is known.
         answer: What the chain concluded (`Run.conclude`), or an empty text.
         is_outage: The answer says that a whole service is down.
+        down: The hosts whose service is down, according to the answer.
     """
 
     chain: str
@@ -300,6 +301,7 @@ class Report(_Printable):
     command: str = ""
     answer: str = ""
     is_outage: bool = False
+    down: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         redact_fields(self, "error", "unfinished", "warnings", "command", "answer")

@@ -15,7 +15,16 @@ from pathlib import Path
 from signal import SIGKILL, SIGTERM
 from typing import TYPE_CHECKING
 
-from nornir_stack.alerts import Problems, add_to_outage, alert, deliver, has_new_problems, job_lock, open_incidents
+from nornir_stack.alerts import (
+    Problems,
+    add_to_outage,
+    alert,
+    deliver,
+    has_new_problems,
+    job_lock,
+    only_repeats,
+    open_incidents,
+)
 from nornir_stack.cli.common import require_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.quiet import program_path, run_once
@@ -220,7 +229,7 @@ def _run(site: Site, args: Namespace) -> int:
             found |= _run_steps(site, jobs[args.job], history)
         parts, send = _named(site, found), partial(deliver, settings)
         if not errors and args.job != _STATUS and _STATUS in jobs and has_new_problems(history, parts):
-            parts = _without_outage(site, jobs[_STATUS], parts, send)
+            parts = _without_incident(site, jobs[_STATUS], jobs[args.job], parts, send)
         alert(history, parts, send)
         if args.job in settings.ping:
             ping(settings.ping[args.job])
@@ -231,18 +240,28 @@ def _named(site: Site, found: Mapping[str, Problems]) -> dict[str, Problems]:
     return {f"{site.name} {part}": problems for part, problems in found.items()}
 
 
-def _without_outage(site: Site, status: Job, parts: dict[str, Problems], send: Callable[[str], None]) -> dict[str, Problems]:
-    """Return the parts that a job may report. During an outage most jobs fail, and only the job `status` has the right advice.
+def _without_incident(
+    site: Site, status: Job, job: Job, parts: dict[str, Problems], send: Callable[[str], None]
+) -> dict[str, Problems]:
+    """Return the parts that a job may report. If a service or a member is down, only the job `status` has the right advice.
 
-    That job may not have noticed the outage yet, so its steps run now.
+    That job may not have noticed the incident yet, so its steps run now.
     """
     history = _history(site, status.name)
     found = _named(site, _run_steps(site, status, history))
-    if not any(problems.is_outage for problems in found.values()):
+    if any(problems.is_outage for problems in found.values()):
+        alert(history, found, send)
+        add_to_outage(history, [part.removeprefix(f"{site.name} ") for part, problems in parts.items() if problems.lines])
+        return {part: problems for part, problems in parts.items() if not problems.lines}
+
+    down = [host for problems in found.values() for host in problems.down]
+    if not down:
         return parts
     alert(history, found, send)
-    add_to_outage(history, [part.removeprefix(f"{site.name} ") for part, problems in parts.items() if problems.lines])
-    return {part: problems for part, problems in parts.items() if not problems.lines}
+    known = open_incidents(_history(site, job.name))
+    # Work that was not done, such as a backup, is a problem of its own.
+    work = {f"{site.name} {step.chain}" for step in job.steps if step.command == "run" and not step.optional}
+    return {part: now for part, now in parts.items() if part in work or not only_repeats(known.get(part), now, down)}
 
 
 def _run_steps(site: Site, job: Job, history: str) -> dict[str, Problems]:

@@ -173,6 +173,7 @@ class ChainRun:
     background: list[_Background] = field(default_factory=list)
     answer: str = ""
     is_outage: bool = False
+    down: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         self.processors = isolate_errors(self.nr.processors, self.emit.warnings.append)
@@ -186,6 +187,12 @@ class ChainRun:
     @property
     def state(self) -> RunState:
         return self.runner.state
+
+    @property
+    def has_left_out_work(self) -> bool:
+        """Whether the run's limit has kept a stage from one of its hosts."""
+        staged = {host.host for stage in self.stages if stage.kind == "stage" for host in stage.hosts}
+        return self._limited is not None and not staged <= self._limited
 
     # Locks
 

@@ -93,6 +93,7 @@ def execute(
             command=command,
             answer=run.answer,
             is_outage=run.is_outage,
+            down=run.down,
         )
         emit("run-end", exit_code=report.exit_code, changed=len(report.changed))
         record.close(report)

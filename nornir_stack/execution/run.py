@@ -86,17 +86,21 @@ class Run:
         if warnings:
             self._current_decision().warnings += _as_sentences(warnings)
 
-    def conclude(self, answer: str, *, is_outage: bool = False) -> None:
+    def conclude(self, answer: str, *, is_outage: bool = False, down: Sequence[str] = ()) -> None:
         """Say in one sentence what the user now has, or what a problem means. It is the first line of the summary and of an alert.
 
-        Call this last, or directly before a refusal. It is ignored in an included chain, and while changes of a dry run are pending.
+        Call this last, or directly before a refusal. It is ignored in an included chain, while changes of a dry run are pending,
+        and if a limit has left out some of the work.
 
         Args:
             answer: Such as "The cluster has 3 members." or "Database down."
             is_outage: A whole service is down. The schedule then sends no other problems until it is back.
+            down: The hosts whose service is down. Other jobs of the schedule then do not report these hosts again.
         """
-        if not self._steps.path and not self._engine.hosts_to_change:
-            self._engine.answer, self._engine.is_outage = answer, is_outage
+        if not (self._steps.path or self._engine.hosts_to_change or self._engine.has_left_out_work):
+            self._engine.answer = answer
+            self._engine.is_outage = is_outage
+            self._engine.down = tuple(down)
 
     def stage(
         self,

@@ -70,7 +70,9 @@ def status(
 
     members = run.read(bind(metrics, window=window), DB, name="members")
     if members.hosts and metric_problems(members, thresholds=thresholds, lost=lost):
-        run.conclude(describe_effect(members), is_outage=not _available_members(members))
+        available = _available_members(members)
+        down = [name for name in members.hosts if name not in available]
+        run.conclude(describe_effect(members), is_outage=not available, down=down)
     require_health(members, thresholds=thresholds, lost=lost)
     health = describe_health(members, thresholds)
     run.explain(health)

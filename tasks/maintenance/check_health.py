@@ -48,7 +48,9 @@ def check_health(run: Run, *, lost: Sequence[str] = (), textfile: str = "") -> N
         survey = run.read(host_health, shell_hosts, name="hosts")
         warnings = summarize(survey, lost=lost)
         run.warn(warnings)
-        if not warnings:
+        if warnings:
+            run.conclude(f"No severe problem on {shorten_list(list(survey))}, but there are warnings.")
+        else:
             run.explain([f"{len(survey)} hosts, no problems."])
     finally:
         if textfile:
@@ -77,8 +79,8 @@ def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> list[s
     lines = format_table(sorted(rows, key=lambda row: row[0] != "severe"))
     if severe := [row for row in rows if row[0] == "severe"]:
         is_cluster = all(host in survey and survey[host].in_cluster and unit in _DATABASE_UNITS for _, host, unit, _ in severe)
-        advice = ["Galera members are down. Run galera.recover."] if is_cluster else []
         broken = list(dict.fromkeys(host for _, host, _, _ in severe))
+        advice = [f"The database is down on {shorten_list(broken)}. Run galera.recover."] if is_cluster else []
         fine = [host for host in survey if host not in broken]
         first = f"Severe problems on {shorten_list(broken)}.{f' No severe problem on {shorten_list(fine)}.' if fine else ''}"
         remedy = next(filter(None, map(advised_chain, [*advice, *(text for *_, text in severe)])), "")

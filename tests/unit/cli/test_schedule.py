@@ -356,3 +356,25 @@ def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
     assert f"failed meanwhile, and not repeated yet: {FORM}" in over
     assert message("status", "") == ""
     assert "db1 holds the data of another cluster" in message("backup", "")
+
+
+@pytest.mark.parametrize(
+    "case",
+    [("check", "db1: no answer.", 1), ("check", "db1: no answer.\ndb10: full disk.", 2), ("run", "db1: no answer.", 2)],
+    ids=["the same member", "also another host", "work that was not done"],
+)
+def test_a_lost_member_has_one_message(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str], case: tuple[str, str, int]
+) -> None:
+    command, problem, messages = case
+    jobs = []
+    for name, verb, text in (("status", "check", "degraded without db1"), ("other", command, problem)):
+        (tmp_path / name).write_text(text)
+        step = Step(verb, "tests.unit.made_up:status", (f"file={tmp_path / name}",))
+        jobs.append(Job(name, "", (step,), "daily", "@daily", 0, 60))
+    monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", tuple(jobs))
+    for job in ("other", "status", "other"):
+        assert main(["schedule", "run", job]) == 0
+    printed = capsys.readouterr().out
+    assert printed.startswith("Service degraded. (")
+    assert printed.count("problem since") == messages
