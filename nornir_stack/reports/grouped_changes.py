@@ -20,11 +20,14 @@ if TYPE_CHECKING:
 _HOST = "HOST"
 _CHECKSUM = re.compile(r"(?<=\.)[0-9a-f]{12}\b")  # in the name of the copy of a replaced file
 _MOST_NEW_LINES = 5
+_MOST_PLAN_LINES = 55  # with the summary, a plan fits on a large screen
+_PLAIN_CHANGES_OF_A_STEP = (_MOST_PLAN_LINES, 6, 4, 3, 2)  # the first limit with which the plan fits is used
 # The commands of users' tasks have no other sign. A word too many only shows a line too many.
 _DESTROYS = re.compile(
     r"(?<![\w/.-])(delete|destroy|discard|drop|erase|format|kill|lvremove|mkfs|purge|remove|replace|revoke|rm|truncate|wipe|wipefs)\b(?!-)",
     re.IGNORECASE,
 )
+_INTERRUPTS = re.compile(r"(?<![\w/.-])(disable|down|drain|reboot|restart|shut|stop)\b", re.IGNORECASE)
 
 
 @dataclass
@@ -47,6 +50,11 @@ class SharedChange:
     def is_destructive(self) -> bool:
         """Whether the change removes something, or overwrites a file of others."""
         return bool(_DESTROYS.search(self.lines[0])) or "keep the old file" in self.lines[0]
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the change has no diff, and neither removes nor interrupts anything."""
+        return len(self.lines) == 1 and not self.is_destructive and not _INTERRUPTS.search(self.lines[0])
 
     def add(self, host: str, lines: list[str]) -> bool:
         """Add a host if this is its change too. Return whether it is."""
@@ -96,16 +104,29 @@ def group_changes(report: Report, *, diffs: bool) -> list[Step]:
 
 
 def plan_lines(report: Report) -> list[Text]:
-    """Return what a dry run would change. New files are only named."""
-    lines = []
-    for step in group_changes(report, diffs=True):
-        lines += [Text(reason, "cyan") for reason in step.reasons]
-        for hosts, changes in groupby(step.changes, lambda change: change.hosts):
-            lines.append(Text.assemble((step.name.replace("/", " > "), "bold"), on_hosts(hosts, step.name)))
-            for change in changes:
+    """Return what a dry run would change. New files are only named, and a long plan only counts some plain changes."""
+    steps = group_changes(report, diffs=True)
+    for most in _PLAIN_CHANGES_OF_A_STEP:
+        lines = [line for step in steps for line in _step_lines(step, most)]
+        if len(lines) <= _MOST_PLAN_LINES:
+            break
+    return lines
+
+
+def _step_lines(step: Step, most: int) -> list[Text]:
+    lines = [Text(reason, "cyan") for reason in step.reasons]
+    for hosts, group in groupby(step.changes, lambda change: change.hosts):
+        changes = list(group)
+        lines.append(Text.assemble((step.name.replace("/", " > "), "bold"), on_hosts(hosts, step.name)))
+        plain = [change for change in changes if change.is_plain]
+        folded = plain[most - 1 :] if len(plain) > most else []
+        for change in changes:
+            if change not in folded:
                 description, *diff = change.shown
                 lines.append(Text(f"  {description}", "red" if change.is_destructive else "yellow"))
                 lines += [Text("      ") + color_diff(line) for line in _shorten(diff)]
+        if folded:
+            lines.append(Text(f"  and {len(folded)} more changes that remove nothing. -v shows them.", "dim"))
     return lines
 
 

@@ -100,6 +100,18 @@ def test_a_plan_has_the_diffs_of_existing_files_and_the_names_of_new_ones(site: 
     assert lines[-1].startswith("c: 6 changes pending on 3 hosts")
 
 
+def test_a_long_plan_counts_plain_changes_but_shows_each_that_removes_or_interrupts(site: Site) -> None:
+    lines = [f"touch file{number}" for number in range(70)]
+    lines[40:40] = ["rm file0", "svc restart app"]
+    stage = Stage("files", [bind(send, line=line) for line in lines], all_hosts)
+    assert printed(site.run(Chain("c", stage), dry_run=True))[5:9] == [
+        "  touch file4",
+        "  rm file0",
+        "  svc restart app",
+        "  and 65 more changes that remove nothing. -v shows them.",
+    ]
+
+
 def test_removed_lines_and_their_replacement_are_never_folded(site: Site) -> None:
     old, new = ("".join(f"{word}{number}\n" for number in range(30)) for word in ("old", "new"))
     site["a1"].files["/etc/app"] = old
@@ -155,6 +167,7 @@ def test_the_conclusion_is_the_first_line_and_warnings_stay(site: Site) -> None:
     assert len([line for line in summary(report) if line.startswith("Warning: Disk")]) == 40
     assert printed(Report.from_json(report.to_json())) == printed(report)
     assert site.run(careful(), dry_run=True).answer == ""
+    assert site.run(careful(), limit="a1").answer == ""
     assert site.run(Chain("outer", careful())).answer == ""
 
 
