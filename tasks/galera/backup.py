@@ -98,6 +98,7 @@ def backup(
             start_stream(run, after.stream)
         if after.expired_copies:
             run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
+        run.conclude(describe_backup(plan, after))
 
     return steps(incremental=incremental)
 
@@ -145,6 +146,12 @@ def describe_aftercare(plan: BackupPlan, after: Aftercare) -> list[str]:
     for place, labels in (*after.expired.items(), (BUCKET, after.expired_copies)):
         reasons += [f"Afterwards {label} on {place} is deleted." for label in labels]
     return reasons
+
+
+def describe_backup(plan: BackupPlan, after: Aftercare) -> str:
+    """Say which backup exists now, and where."""
+    places = f"on {plan.storage_host} and in the bucket" if after.uploads else f"on {plan.storage_host}"
+    return f"The backup {plan.label} of {plan.member} is verified, and stored {places}."
 
 
 def _choose_stream(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str, to_bucket: bool) -> BinlogStream | None:

@@ -70,6 +70,7 @@ def restore_database(
     )
     run.explain([f"Restore {source} from {plan.label} on {plan.place} into the new database {target}, by {plan.member}."])
     run.include(_copy_and_clean_up(plan, copy, folder=folder))
+    run.conclude(f"The new database {target} has {source} from the backup {plan.label}.")
 
 
 @chain("copy", hosts=DB)

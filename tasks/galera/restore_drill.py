@@ -61,6 +61,7 @@ def test_restore(*, folder: str = FOLDER, storage_host: str = "") -> Chain:  # n
         plan = choose_private_restore(read_restore_inputs(run, folder=folder, storage_host=storage_host))
         run.explain([f"Restore {plan.label} on {plan.place} to a private server on {plan.member}."])
         run.include(_query_and_compare(plan, folder=folder))
+        run.conclude(f"The backup {plan.label} can be restored.")
 
     return steps()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Check, ConnectError, Node, Result, Run, Survey, bind, chain, hosts, settings_of
@@ -17,8 +18,9 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
     virtual_ip_problems,
     virtual_ip_status,
 )
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer
+from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer, load_balancers
 from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.text import join_words
 
 FAILOVER_SECONDS = 20.0  # until keepalived takes a free address after its start: four seconds, with reserve
 _CHECK_SECONDS = 10.0  # a backend may restart its health endpoint just now
@@ -48,6 +50,16 @@ def deploy(run: Run, *, timeout: float = 60.0) -> None:
 
     has_one_owner = Check(virtual_ip_status, virtual_ip_problems, LOADBALANCER, timeout=FAILOVER_SECONDS)
     run.stage("virtual IP", [keepalived], LOADBALANCER, after=has_one_owner)
+    run.conclude(describe_listeners(run.inventory))
+
+
+def describe_listeners(inventory: Inventory) -> str:
+    """Say where clients connect. The text is empty without a load balancer."""
+    listeners = []
+    for balancer in load_balancers(inventory).values():
+        address = balancer.virtual_address
+        listeners += [f"{name} at {address} port {listener.port}" for name, listener in balancer.listeners.items()]
+    return f"Clients can connect: {join_words(list(dict.fromkeys(listeners)))}." if listeners else ""
 
 
 def closed_check_ports(task: Task) -> Result[dict[str, str]]:

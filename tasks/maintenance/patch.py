@@ -48,6 +48,7 @@ from nornir_stack.tasks.maintenance.upgrade_host import (
 )
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, join_names, list_compute_nodes
+from nornir_stack.text import shorten_list
 
 CLOUD = role("cloud")
 _REJOIN_SECONDS = 3600.0  # systemd may start the member at boot, and then an SST can follow
@@ -97,6 +98,8 @@ def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True, clusters:
             _patch_member(run, host, patch_host(host, updates, reboot=reboot), clusters)
     if compute_nodes:
         _reboot_compute_nodes(run, compute_nodes, clusters)
+    if order:
+        run.conclude(f"Patched {shorten_list(order)}.")
 
 
 def refresh_lists() -> Chain:

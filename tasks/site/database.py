@@ -7,13 +7,14 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Check, Node, Result, Run, Stage, chain
+from nornir_stack import Check, Node, Result, Run, chain
 from nornir_stack.tasks.galera.deploy import form_cluster, prepare_members
 from nornir_stack.tasks.galera.listener_probe import listener_problems, probe_listeners, read_listeners
 from nornir_stack.tasks.galera.member.observe import read_last_member
 from nornir_stack.tasks.galera.member.vendors import DB
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
+from nornir_stack.tasks.loadbalancer.deploy import describe_listeners
 from nornir_stack.tasks.loadbalancer.haproxy import install_on_new_host as install_haproxy
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.web.apache import install_on_new_host as install_apache
@@ -24,22 +25,21 @@ from nornir_stack.tasks.web.page import last_page
 _PROBE_SECONDS = 10.0
 
 
-def deploy_database(*, lost: Sequence[str] = ()) -> Chain:
+@chain("site.deploy_database", hosts=DB | LOADBALANCER | WEB)
+def deploy_database(run: Run, *, lost: Sequence[str] = ()) -> None:
     """Deploy a Galera cluster, its load balancers, and a test page that shows which member answers.
 
     Args:
         lost: Members that are lost. The cluster starts without them.
     """
+    run.include(_deploy_galera(lost=lost))
+    run.include(deploy_loadbalancer())
     members_answer = Check(probe_listeners, listener_problems, LOADBALANCER, timeout=_PROBE_SECONDS)
-    return Chain(
-        "site.deploy_database",
-        _deploy_galera(lost=lost),
-        deploy_loadbalancer(),
-        Stage("listeners", [], LOADBALANCER, after=members_answer),
-        deploy_web(),
-        # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
-        Stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1),
-    )
+    run.stage("listeners", [], LOADBALANCER, after=members_answer)
+    run.include(deploy_web())
+    # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
+    run.stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1)
+    run.conclude(describe_listeners(run.inventory))
 
 
 @chain("galera.deploy", hosts=DB | LOADBALANCER | WEB)

@@ -55,7 +55,7 @@ def check_replication(run: Run, lost: Sequence[str] = ()) -> None:
 
 
 def conclude_with_members(run: Run, lost: Sequence[str] = ()) -> None:
-    """End a command with the state of the cluster. It is read again, because a limit can leave out the checks of stages."""
+    """End a command with the state of the cluster."""
     members = run.read(last_member_status, members_except(lost), name="result")
     run.conclude(describe_cluster(members, lost))
 

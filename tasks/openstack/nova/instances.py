@@ -43,7 +43,7 @@ from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME, Instance, In
 from nornir_stack.tasks.openstack.nova.virtual_ip import allow_virtual_ip
 from nornir_stack.tasks.system.known_hosts import add_known_host
 from nornir_stack.tasks.system.ssh_check import ssh_check
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import did_you_mean, shorten_list
 
 _BOOT_SECONDS = 900.0
 _SSH_SECONDS = 1200.0  # an emulated instance needs minutes until its sshd runs
@@ -96,6 +96,7 @@ def deploy_instances(run: Run) -> None:
         run.stage("host keys", [bind(trust_host_keys, instances=members)], CLOUD, after=answer)
     if ssh_from:
         _check_by_ssh(run, ssh_from)
+    run.conclude(f"The cloud has the declared instances: {shorten_list(list(instances))}.")
 
 
 def _ssh_sources(inventory: Inventory, instances: Mapping[str, Instance]) -> dict[str, str]:

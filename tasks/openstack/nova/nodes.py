@@ -76,6 +76,7 @@ def add_node(run: Run, *, node: str) -> None:
     run.stage("agents", [agent_status], CLOUD, after=agents_report)
     run.stage("cell", [discover_hosts], CONTROLLER)
     run.stage("enable", [bind(enable_node, node=node)], CLOUD)
+    run.conclude(f"{node} is enabled, and takes new instances.")
 
 
 @chain("nova.drain_node", hosts=CLOUD, needs=[OpenStackClient])
@@ -98,6 +99,7 @@ def drain_node(run: Run, *, node: str) -> None:
     is_empty = Check(list_compute_nodes, partial(remaining_instance_problems, node=node), CLOUD, timeout=10.0)
     run.stage("disable", [bind(disable_node, node=node)], CLOUD)
     run.stage("migrate", [bind(migrate_instances, node=node)], CLOUD, after=is_empty)
+    run.conclude(f"{node} is disabled and has no instances. To return it to service, run nova.add_node node={node}.")
 
 
 @chain("nova.evacuate_node", hosts=CLOUD, needs=[OpenStackClient])
