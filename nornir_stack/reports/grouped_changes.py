@@ -18,16 +18,18 @@ if TYPE_CHECKING:
     from nornir_stack.results import Report, StageReport, TaskReport
 
 _HOST = "HOST"
+_GAP = " ..."  # for lines of a diff that are left out
 _CHECKSUM = re.compile(r"(?<=\.)[0-9a-f]{12}\b")  # in the name of the copy of a replaced file
 _MOST_NEW_LINES = 5
 _MOST_PLAN_LINES = 55  # with the summary, a plan fits on a large screen
 _PLAIN_CHANGES_OF_A_STEP = (_MOST_PLAN_LINES, 6, 4, 3, 2)  # the first limit with which the plan fits is used
 # The commands of users' tasks have no other sign. A word too many only shows a line too many.
-_DESTROYS = re.compile(
-    r"(?<![\w/.-])(delete|destroy|discard|drop|erase|format|kill|lvremove|mkfs|purge|remove|replace|revoke|rm|truncate|wipe|wipefs)\b(?!-)",
-    re.IGNORECASE,
-)
-_INTERRUPTS = re.compile(r"(?<![\w/.-])(disable|down|drain|reboot|restart|shut|stop)\b", re.IGNORECASE)
+_DESTROYING_WORDS = """dd delete destroy discard drop erase format kill lvremove mkfs mv purge remove replace revoke rm rmdir shred
+truncate unlink wipe wipefs"""
+_DESTROYS = re.compile(rf"(?<![\w/.-])-?({'|'.join(_DESTROYING_WORDS.split())})\b(?!-)", re.IGNORECASE)
+# Only these changes are known to add something. Any other command might destroy, whatever its words are.
+_ADDS = re.compile(r"(create|fetch|grant|install|write) |systemctl (daemon-reload|enable|start)\b|service\(.*\), if needed$")
+_STOPS = re.compile(r"restart|stop|masked")
 
 
 @dataclass
@@ -53,18 +55,22 @@ class SharedChange:
 
     @property
     def is_plain(self) -> bool:
-        """Whether the change has no diff, and neither removes nor interrupts anything."""
-        return len(self.lines) == 1 and not self.is_destructive and not _INTERRUPTS.search(self.lines[0])
+        """Whether the change has no diff, and only creates or starts something."""
+        description = self.lines[0]
+        return (
+            len(self.lines) == 1 and bool(_ADDS.match(description)) and not (self.is_destructive or _STOPS.search(description))
+        )
 
     def add(self, host: str, lines: list[str]) -> bool:
         """Add a host if this is its change too. Return whether it is."""
         if host in self.hosts or len(lines) != len(self.lines):
             return False
         different = [number for number, line in enumerate(lines) if line != self.lines[number]]
-        if any(_general(lines[number], host) != _general(self.lines[number], self.hosts[0]) for number in different):
+        shown = {number: _common_line(self.lines[number], self.hosts[0], lines[number], host) for number in different}
+        if not all(shown.values()):
             return False
-        for number in different:
-            self.shown[number] = _general(lines[number], host)
+        for number, line in shown.items():
+            self.shown[number] = _GAP if self.shown[number] == _GAP else line
         self.hosts.append(host)
         return True
 
@@ -107,13 +113,15 @@ def plan_lines(report: Report) -> list[Text]:
     """Return what a dry run would change. New files are only named, and a long plan only counts some plain changes."""
     steps = group_changes(report, diffs=True)
     for most in _PLAIN_CHANGES_OF_A_STEP:
-        lines = [line for step in steps for line in _step_lines(step, most)]
+        diffs: list[list[str]] = []
+        lines = [line for step in steps for line in _step_lines(step, most, diffs)]
         if len(lines) <= _MOST_PLAN_LINES:
             break
     return lines
 
 
-def _step_lines(step: Step, most: int) -> list[Text]:
+def _step_lines(step: Step, most: int, diffs: list[list[str]]) -> list[Text]:
+    """Return the lines of a step. `diffs` collects those that the plan has shown, so that it does not repeat one."""
     lines = [Text(reason, "cyan") for reason in step.reasons]
     for hosts, group in groupby(step.changes, lambda change: change.hosts):
         changes = list(group)
@@ -122,12 +130,20 @@ def _step_lines(step: Step, most: int) -> list[Text]:
         folded = plain[most - 1 :] if len(plain) > most else []
         for change in changes:
             if change not in folded:
-                description, *diff = change.shown
-                lines.append(Text(f"  {description}", "red" if change.is_destructive else "yellow"))
-                lines += [Text("      ") + color_diff(line) for line in _shorten(diff)]
+                lines += _change_lines(change, diffs)
         if folded:
-            lines.append(Text(f"  and {len(folded)} more changes that remove nothing. -v shows them.", "dim"))
+            lines.append(Text(f"  and {len(folded)} more changes that create or start something. -v shows them.", "dim"))
     return lines
+
+
+def _change_lines(change: SharedChange, diffs: list[list[str]]) -> list[Text]:
+    description, *diff = change.shown
+    line = Text(f"  {description}", "red" if change.is_destructive else "yellow")
+    general = [_general(text, change.hosts[0]) for text in change.shown]
+    if diff and general in diffs:
+        return [line.append(" (the same diff as above)", "dim")]
+    diffs.append(general)
+    return [line, *(Text("      ") + color_diff(text) for text in _shorten(diff))]
 
 
 def _changes_of(task: TaskReport) -> Iterator[tuple[str, list[str]]]:
@@ -149,9 +165,11 @@ def _edits(diff: list[str]) -> list[str]:
     if diff[:1] == ["--- /dev/null"] or all(line.startswith("+") or not line for line in diff):
         return []
     if len(diff) > 1 and diff[0].startswith("--- ") and diff[1].startswith("+++ "):
+        if diff[0] == "--- packages" and not any(line.startswith("-") for line in diff[2:]):
+            return []
         diff = diff[2:]
-    lines = [" ..." if line.startswith("@@") else line for line in diff if line]
-    return lines[1:] if lines[:1] == [" ..."] else lines
+    lines = [_GAP if line.startswith("@@") else line for line in diff if line]
+    return lines[1:] if lines[:1] == [_GAP] else lines
 
 
 def _shorten(diff: list[str]) -> list[str]:
@@ -165,6 +183,14 @@ def _shorten(diff: list[str]) -> list[str]:
             block = [*first, f"+... {len(block) - len(first) - 1} more lines", block[-1]]
         lines += block
     return lines
+
+
+def _common_line(line: str, host: str, other_line: str, other_host: str) -> str:
+    """Return one line for the different lines of two hosts, or '' if they mean different changes."""
+    general = _general(line, host)
+    if general == _general(other_line, other_host):
+        return general
+    return _GAP if line.startswith(" ") and other_line.startswith(" ") else ""  # unchanged lines around the change
 
 
 def _general_name(stage: StageReport) -> str:

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from nornir_stack.results import Report
 
 _INVENTORY = re.compile(r" (?:-i ?|--inventory[ =])(?:'[^']*'|\S+)")  # in a command line. Another command needs it, too
+_GIVE_UP = "Start the host and repeat the command. Only if it stays down, continue without it:"
 _MOST_HOSTS = 6
 _MOST_LINES = 4
 
@@ -78,7 +79,8 @@ def next_step(report: Report) -> tuple[str, str]:
         folder = _INVENTORY.search(report.command)
         solution = f"nornir-stack run{folder[0] if folder else ''} {remedy}"
         if solution != report.command:  # this command was just refused
-            return "To solve this:", solution
+            gives_up = " lost=" in remedy
+            return (_GIVE_UP if gives_up else "To solve this:"), solution
     return "When this is solved, continue with:", report.command
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from rich.text import Text
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 _MOST_CAUSES = 4
 _MOST_ERROR_LINES = 10
 _MOST_ROWS = 15
+_MOST_SINGLE_FILES = 6
+_REPLACED = re.compile(r"write (\S+), and keep the old file as (\S+/replaced)/")
 
 
 def summary_lines(report: Report) -> list[Text]:
@@ -65,6 +68,7 @@ def _remarks(report: Report, answer: list[str]) -> list[Text]:
         if stage.kind == "plan":
             is_last_word = is_after_changes and "/" not in stage.name
             remarks[:0] = [reason for reason in stage.decided if is_last_word or advised_chain(reason)]
+            is_after_changes = is_after_changes and not report.answer  # the conclusion replaces what the chain thought earlier
     shown = "\n".join(answer)
     return [_indented(remark) for remark in dict.fromkeys(remarks) if remark not in shown]
 
@@ -149,9 +153,20 @@ def _notes(report: Report, shown: str) -> list[Text]:
 
 
 def _destroyed(report: Report) -> list[Text]:
-    changes = [change for step in group_changes(report, diffs=False) for change in step.changes]
-    lines = [Text(f"  {format_hosts(one.hosts)}: {one.shown[0]}") for one in changes if one.is_destructive]
-    return [Text("Removed or replaced:", "bold"), *lines] if lines else []
+    """List the destructive changes. If many files were replaced, those of one host share a line."""
+    changes = [change for step in group_changes(report, diffs=False) for change in step.changes if change.is_destructive]
+    is_long = len(changes) > _MOST_SINGLE_FILES
+    lines = []
+    replaced: dict[tuple[str, str], list[str]] = {}
+    for change in changes:
+        written = _REPLACED.match(change.shown[0])
+        if written and is_long:
+            replaced.setdefault((format_hosts(change.hosts), written[2]), []).append(written[1])
+        else:
+            lines.append(f"{format_hosts(change.hosts)}: {change.shown[0]}")
+    for (hosts, folder), paths in replaced.items():
+        lines.append(f"{hosts}: replaced {', '.join(dict.fromkeys(paths))}. The old content is in {folder}.")
+    return [Text("Removed or replaced:", "bold"), *map(_indented, lines)] if lines else []
 
 
 def _silent_hosts(report: Report, shown: str) -> list[Text]:

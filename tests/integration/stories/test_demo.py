@@ -57,7 +57,7 @@ def test_the_demo(demo: Callable[..., str]) -> None:
     (block,) = shown_blocks()["scripts/demo"]
     first = demo()
     assert unprinted_lines(block.replace("'demo'", "'trial'"), first) == []
-    summary = first[first.rindex("site.deploy_database: ") : first.index("The demo is running")]
+    summary = first[first.rindex("Clients can connect") : first.index("The demo is running")]
     assert len(summary.splitlines()) <= 25
     second = demo()
     assert "site.deploy_database: 0 changed" in second

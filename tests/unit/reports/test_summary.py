@@ -100,16 +100,32 @@ def test_a_plan_has_the_diffs_of_existing_files_and_the_names_of_new_ones(site: 
     assert lines[-1].startswith("c: 6 changes pending on 3 hosts")
 
 
-def test_a_long_plan_counts_plain_changes_but_shows_each_that_removes_or_interrupts(site: Site) -> None:
-    lines = [f"touch file{number}" for number in range(70)]
-    lines[40:40] = ["rm file0", "svc restart app"]
-    stage = Stage("files", [bind(send, line=line) for line in lines], all_hosts)
-    assert printed(site.run(Chain("c", stage), dry_run=True))[5:9] == [
-        "  touch file4",
+def test_a_long_plan_counts_only_changes_that_are_known_to_add_something(site: Site) -> None:
+    tasks = [bind(write, path=f"/etc/new{number}", text="new") for number in range(70)]
+    tasks[40:40] = [bind(send, line=line) for line in ("rm file0", "mytool --cleanup")]
+    assert printed(site.run(Chain("c", Stage("files", tasks, all_hosts)), dry_run=True))[5:9] == [
+        "  write /etc/new4",
         "  rm file0",
-        "  svc restart app",
-        "  and 65 more changes that remove nothing. -v shows them.",
+        "  mytool --cleanup",
+        "  and 65 more changes that create or start something. -v shows them.",
     ]
+
+
+def test_a_plan_has_each_diff_once(site: Site) -> None:
+    """The hosts differ in an unchanged line. A later stage makes the same change on a host of its own."""
+    for number in (1, 2, 3):
+        site[f"a{number}"].files["/etc/app"] = f"address = 10.0.0.{number}\nport = 1\n"
+
+    def set_port(task: Task) -> None:
+        Node(task).edit_lines("/etc/app", lambda lines: [lines[0], "port = 2"])
+
+    lines = printed(site.run(Chain("c", Stage("port", [set_port], all_hosts)), dry_run=True))
+    assert [line.strip() for line in lines[2:-2]] == ["...", "-port = 1", "+port = 2"]
+
+    for name in ("a1", "a2"):
+        site[name].files["/etc/app"] = f"name = {name}\nport = 1\n"
+    stages = Stage("one", [set_port], hosts("a1")), Stage("two", [set_port], hosts("a2"))
+    assert printed(site.run(Chain("c", *stages), dry_run=True))[-3].endswith(" (the same diff as above)")
 
 
 def test_removed_lines_and_their_replacement_are_never_folded(site: Site) -> None:
@@ -153,6 +169,16 @@ def test_a_run_has_a_line_for_each_stage_that_did_something(site: Site) -> None:
 def test_a_destructive_change_is_in_the_summary(site: Site, line: str) -> None:
     report = site.run(Chain("c", Stage("s", [bind(send, line=line), bind(send, line="touch /etc/rm")], all_hosts)))
     assert summary(report)[1:] == ["Removed or replaced:", f"  a1, a2, a3: {line}"]
+
+
+def test_replaced_files_share_a_line(site: Site) -> None:
+    """A cloud replaces some thirty files of its packages."""
+    paths = [f"/etc/app{number}" for number in range(30)]
+    site["a1"].files |= dict.fromkeys(paths, "old")
+    report = site.run(Chain("c", Stage("files", [bind(write, path=path, text="new") for path in paths], hosts("a1"))))
+    assert summary(report)[2:] == [
+        f"  a1: replaced {', '.join(paths)}. The old content is in /var/lib/nornir-stack/files/replaced."
+    ]
 
 
 def test_the_conclusion_is_the_first_line_and_warnings_stay(site: Site) -> None:
