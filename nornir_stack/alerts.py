@@ -24,6 +24,7 @@ from nornir_stack.paths import state_folder
 from nornir_stack.redaction import redact_fields
 from nornir_stack.reports.formatting import format_duration
 from nornir_stack.results import Report, Status
+from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -68,6 +69,7 @@ class Incident:
 
     Attributes:
         since: In seconds since 1970.
+        down: The hosts whose service is down.
         held: The parts of other jobs that failed during this outage, and sent no message.
     """
 
@@ -75,6 +77,7 @@ class Incident:
     lines: tuple[str, ...]
     effect: str = ""
     is_outage: bool = False
+    down: tuple[str, ...] = ()
     held: tuple[str, ...] = ()
 
     @property
@@ -166,12 +169,13 @@ def describe_change(part: str, before: Incident | None, now: Problems, at: float
         return before, ""
     if not now.lines:
         return None, _end_of(part, before, now, at) if before else ""
-    if before is None or now.is_outage:
-        incident = Incident(at, now.lines, now.effect, now.is_outage)
+    # A host that goes down begins a new incident. Earlier problems are not solved, even if that host can no longer show them.
+    if before is None or now.is_outage or (not before.is_outage and set(now.down) - set(before.down)):
+        incident = Incident(at, now.lines, now.effect, now.is_outage, now.down)
         return incident, _message(_title(part, "problem", incident), now.lines, now)
 
-    incident = Incident(before.since, now.lines, now.effect)
-    if before.is_outage:
+    incident = Incident(before.since, now.lines, now.effect, down=now.down)
+    if before.is_outage or (before.down and not now.down):
         return incident, _end_of(part, before, now, at)
     old, new = {_identity(line) for line in before.lines}, {_identity(line) for line in now.lines}
     if old == new:
@@ -189,15 +193,17 @@ def _title(part: str, what: str, incident: Incident) -> str:
 
 
 def _end_of(part: str, incident: Incident, now: Problems, at: float) -> str:
-    """Say that a problem is solved, or that an outage is over and which problems remain."""
+    """Say that a problem is solved, or that a service or its hosts are back and which problems remain."""
     duration = format_duration(at - incident.since)
-    if not incident.is_outage:
+    if not (incident.is_outage or incident.down):
         return "\n".join([f"{part}: solved after {duration}", *_shortened([f"  was: {line}" for line in incident.lines], 3)])
     lines = [f"was: {incident.effect}"]
     if incident.held:
         lines.append(f"failed meanwhile, and not repeated yet: {', '.join(incident.held)}")
     lines += [f"remains: {line}" for line in (now.effect, *now.lines) if line]
-    return _message(f"Outage over after {duration} ({part})", lines, now)
+    if incident.is_outage:
+        return _message(f"Outage over after {duration} ({part})", lines, now)
+    return _message(f"Back in service after {duration}: {join_words(incident.down)} ({part})", lines, now)
 
 
 def _message(title: str, lines: Sequence[str], now: Problems) -> str:
@@ -239,11 +245,13 @@ def has_new_problems(job: str, parts: Mapping[str, Problems]) -> bool:
     return any(found.lines and describe_change(part, known.get(part), found, time.time())[1] for part, found in parts.items())
 
 
-def only_repeats(before: Incident | None, now: Problems, down: Collection[str]) -> bool:
-    """Return whether there are new problems, and each names one of the hosts that another message reports as down."""
+def only_repeats(before: Incident | None, now: Problems, reported: Collection[Problems]) -> bool:
+    """Return whether there are new problems, and each repeats a line of `reported`, or names a host that is down there."""
     known = {_identity(line) for line in before.lines} if before else set()
     new = [line for line in now.lines if _identity(line) not in known]
-    return bool(new) and all(set(down).intersection(_WORD.findall(line)) for line in new)
+    down = {host for problems in reported for host in problems.down}
+    lines = tuple(_identity(line) for problems in reported for line in problems.lines)
+    return bool(new) and all(down.intersection(_WORD.findall(line)) or _identity(line).endswith(lines) for line in new)
 
 
 def add_to_outage(job: str, parts: Sequence[str]) -> None:
@@ -283,8 +291,14 @@ def _read_state(path: Path) -> dict[str, Incident]:
 
 
 def _parse_incident(data: Mapping[str, Any]) -> Incident:
-    effect, is_outage, held = data.get("effect", ""), data.get("is_outage", False), data.get("held", ())
-    return Incident(float(data["since"]), tuple(data["lines"]), effect, is_outage, tuple(held))
+    return Incident(
+        since=float(data["since"]),
+        lines=tuple(data["lines"]),
+        effect=data.get("effect", ""),
+        is_outage=data.get("is_outage", False),
+        down=tuple(data.get("down", ())),
+        held=tuple(data.get("held", ())),
+    )
 
 
 @contextmanager

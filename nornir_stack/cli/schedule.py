@@ -254,14 +254,13 @@ def _without_incident(
         add_to_outage(history, [part.removeprefix(f"{site.name} ") for part, problems in parts.items() if problems.lines])
         return {part: problems for part, problems in parts.items() if not problems.lines}
 
-    down = [host for problems in found.values() for host in problems.down]
-    if not down:
+    if not any(problems.lines for problems in found.values()):
         return parts
     alert(history, found, send)
     known = open_incidents(_history(site, job.name))
-    # Work that was not done, such as a backup, is a problem of its own.
+    # Work that was not done, such as a backup, is a separate problem.
     work = {f"{site.name} {step.chain}" for step in job.steps if step.command == "run" and not step.optional}
-    return {part: now for part, now in parts.items() if part in work or not only_repeats(known.get(part), now, down)}
+    return {part: now for part, now in parts.items() if part in work or not only_repeats(known.get(part), now, found.values())}
 
 
 def _run_steps(site: Site, job: Job, history: str) -> dict[str, Problems]:

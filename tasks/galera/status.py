@@ -114,7 +114,9 @@ def require_health(survey: Survey[MemberMetrics], *, thresholds: Thresholds, los
     problems = metric_problems(survey, thresholds=thresholds, lost=lost)
     if problems:
         advice = _start_advice(survey, lost)
-        text = "\n".join([_describe_service(survey), *problems, *advice])
+        silent = [name for name in survey.unreachable if name not in lost]
+        boot = [f"Start {join_words(silent)} or repair the connection first, and then run galera.recover."] if silent else []
+        text = "\n".join([_describe_service(survey), *problems, *boot, *advice])
         raise RefusedError(text, run="galera.recover" if advice else "")
 
 

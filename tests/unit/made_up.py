@@ -97,5 +97,5 @@ def _wait_for(path: str, host: str) -> None:
 def status(run: Run, *, file: str) -> None:
     """Refuse with the text of a file, unless it is empty. A text that begins with `down` is an outage."""
     if text := Path(file).read_text("utf-8"):
-        run.conclude(f"Service {text.split()[0]}.", is_outage=text.startswith("down"), down=text.split()[2:])
+        run.conclude(f"Service {text.split()[0]}.", is_outage=text.startswith("down"), down=text.split()[2:3])
         run.refuse([text])

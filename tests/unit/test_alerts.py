@@ -45,6 +45,19 @@ def test_a_problem_is_reported_once() -> None:
     assert again == first
 
 
+def test_a_lost_host_is_an_incident_of_its_own() -> None:
+    """The host had a warning, which is neither solved while it is down nor hides its return."""
+    warning = Problems(("The backup is only on db3.",))
+    before, _ = describe_change("job", None, warning, 0)
+    during, text = describe_change("job", before, Problems(("No answer from db3.",), effect="Degraded.", down=("db3",)), 3600)
+    assert text.splitlines() == ["Degraded. (job: problem since 1970-01-01 01:00)", "  No answer from db3."]
+    assert describe_change("job", during, warning, 3660)[1].splitlines() == [
+        "Back in service after 1 min 00 s: db3 (job)",
+        "  was: Degraded.",
+        "  remains: The backup is only on db3.",
+    ]
+
+
 def test_a_change_marks_what_is_new() -> None:
     """The beginning of the problem stays. New lines come first."""
     before = Incident(since=0, lines=("a is down", "b is slow"))

@@ -360,15 +360,20 @@ def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
 
 @pytest.mark.parametrize(
     "case",
-    [("check", "db1: no answer.", 1), ("check", "db1: no answer.\ndb10: full disk.", 2), ("run", "db1: no answer.", 2)],
-    ids=["the same member", "also another host", "work that was not done"],
+    [
+        ("check", "db1: no answer.", 1),
+        ("check", "warning lb1 The disk is 72 % full.", 1),
+        ("check", "db1: no answer.\ndb10: full disk.", 2),
+        ("run", "db1: no answer.", 2),
+    ],
+    ids=["the same member", "the same sentence", "also another host", "work that was not done"],
 )
 def test_a_lost_member_has_one_message(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str], case: tuple[str, str, int]
 ) -> None:
     command, problem, messages = case
     jobs = []
-    for name, verb, text in (("status", "check", "degraded without db1"), ("other", command, problem)):
+    for name, verb, text in (("status", "check", "degraded without db1\nThe disk is 71 % full."), ("other", command, problem)):
         (tmp_path / name).write_text(text)
         step = Step(verb, "tests.unit.made_up:status", (f"file={tmp_path / name}",))
         jobs.append(Job(name, "", (step,), "daily", "@daily", 0, 60))
