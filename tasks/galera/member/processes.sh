@@ -8,6 +8,8 @@ galera_processes() {
         mariadbd|mysqld|mysqld_safe|mariadbd-safe|wsrep_sst_*|garbd|debian-start|mariadb-upgrade|mysql_upgrade) ;;
         *) continue ;;
         esac
+        # Another run may be asking the program for its version or its options.
+        if grep -qzxE -e '--(help|version|print-defaults)' "$process/cmdline" 2>/dev/null; then continue; fi
         foreign=
         while read -r key first more; do
             case $key in
