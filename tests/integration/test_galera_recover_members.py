@@ -47,7 +47,7 @@ head -c 4M /dev/urandom | dd of={DATADIR}/ibdata1 bs=8192 seek=15 conv=notrunc s
 """
 FILL = f"cat /dev/zero >{DATADIR}/filler; true"
 LEFT = "pgrep -l 'rsync|socat|wsrep_sst'; true"
-DISK_MIB = 160  # enough for an SST, until a test fills the disk
+DISK_MIB = 400  # enough for an SST with the rows of earlier tests, until a test fills the disk
 
 
 @pytest.fixture(scope="module")

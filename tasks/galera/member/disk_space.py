@@ -82,7 +82,8 @@ def sst_space_problems(seen: Survey[DiskSpace], name: str) -> list[str]:
     needed, available = _needed_bytes(seen, name), free + seen[name].data_bytes
     if available >= needed:
         return []
-    return [f"{name}: an SST needs {_gib(needed)}, but only {_gib(available)} are available. Delete files or extend the disk."]
+    sizes = f"{_format_size(needed)}, but only {_format_size(available)}"
+    return [f"{name}: an SST needs {sizes} are available. Delete files or extend the disk."]
 
 
 def start_blockers(name: str, member: Member, *, joins: bool = True) -> list[str]:
@@ -120,10 +121,10 @@ def archive_blockers(seen: Survey[DiskSpace], name: str) -> list[str]:
     needed, free = _needed_bytes(seen, name), mine.member.free_bytes
     if free is None or free >= needed:
         return []
-    return [
-        f"{name}: the old data are archived, so an SST needs {_gib(needed)}, but only {_gib(free)} are free. Extend the disk. {other}"
-    ]
+    sizes = f"{_format_size(needed)}, but only {_format_size(free)}"
+    return [f"{name}: the old data are archived, so an SST needs {sizes} are free. Extend the disk. {other}"]
 
 
-def _gib(size: float) -> str:
-    return f"{size / (1 << 30):.1f} GiB"
+def _format_size(size: float) -> str:
+    """Format bytes. Small sizes are in MiB, because two of them would look equal in GiB."""
+    return f"{size / (1 << 30):.1f} GiB" if size >= 1 << 30 else f"{size / (1 << 20):.0f} MiB"
