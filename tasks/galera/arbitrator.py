@@ -8,6 +8,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, bind, chain, hosts, role, settings_of
+from nornir_stack.tasks.galera.member.datadir import clear_bootstrap_leftovers
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import DB, member_addresses
@@ -41,6 +42,8 @@ def deploy_arbitrator(run: Run) -> None:
     together with a member. Members must reach the arbitrator at its hostname.
     """
     run.stage("open ports", [open_ports], DB)
+    if len(DB.resolve(run.inventory)) == 1:  # it may still bootstrap at each start
+        run.stage("clear bootstrap leftovers", [clear_bootstrap_leftovers], DB)
     # The CA of the members signs the certificates of arbitrators.
     authority = find_authority(run.read(observe_certificates, DB, name="certificates"))
     arbitrators = run.read(observe_garbd, ARBITRATOR, name="arbitrators")

@@ -24,19 +24,22 @@ from nornir_stack.tasks.galera.setup.install import (
     open_galera_ports,
     write_config,
 )
+from nornir_stack.tasks.galera.setup.lone_member import bootstrap_at_each_start
 from nornir_stack.tasks.galera.setup.lost_clients import client_blockers, describe_untested_systems, observe_new_config
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
 from nornir_stack.tasks.galera.steps.checks import (
     check_replication,
-    conclude_with_members,
+    describe_cluster,
     first_synced,
     health_stage,
     is_complete,
     members_except,
 )
+from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, observe_maintenance
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.text import join_words
 
 
 @chain("galera.deploy", hosts=DB)
@@ -45,13 +48,28 @@ def deploy(run: Run, *, lost: Sequence[str] = ()) -> None:
 
     The members of the role `db` are installed and configured. One is bootstrapped, and the others join. A running
     cluster is never bootstrapped again, and existing data is never overwritten. If a member does not answer, the run stops.
+    A member that is the whole cluster bootstraps at each start, until the inventory has a second one.
 
     Args:
         lost: Members that are lost. The cluster starts without them. The run stops if one of them is alive.
     """
     prepare_members(run, tuple(lost))
     form_cluster(run, tuple(lost))
-    conclude_with_members(run, tuple(lost))
+    members = run.read(observe_maintenance, members_except(lost), name="result")
+    run.explain(restart_advice(members))
+    states = Survey({name: state.member for name, state in members.items()}, members.missing, members.hosts)
+    run.conclude(describe_cluster(states, lost))
+
+
+def restart_advice(members: Survey[MemberMaintenance]) -> list[str]:
+    """Name the running members whose new configuration is not in effect yet."""
+    waiting = [name for name, state in members.items() if state.member.running and state.configured > state.started]
+    if not waiting:
+        return []
+    command = (
+        "galera.rolling_restart" if len(members.hosts) > 1 else f"system.restart_service unit=mariadb --limit {waiting[0]}"
+    )
+    return [f"The new configuration of {join_words(waiting)} takes effect at the next start. Run {command}."]
 
 
 def prepare_members(run: Run, lost: tuple[str, ...]) -> None:
@@ -86,7 +104,12 @@ def form_cluster(run: Run, lost: tuple[str, ...]) -> None:
     start_members(run, "cluster", context, observe=member_status_for_start)
     run.include(_sync_databases())
     run.include(health_stage(members))
-    run.stage("verify", [enable_service], members, after=replace(is_complete(lost), observe=last_member_status))
+    run.stage(
+        "verify",
+        [bootstrap_at_each_start, enable_service],
+        members,
+        after=replace(is_complete(lost), observe=last_member_status),
+    )
 
 
 @chain("accounts", hosts=DB)

@@ -61,7 +61,7 @@ def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True, clusters:
     """Install updates on all hosts, one host after the other, and reboot where it is required.
 
     - A database member is drained, stopped, upgraded, and Synced again before the next host. The rules of galera.rolling_restart
-      apply.
+      apply. The only member of a cluster has no other to wait for, so it is patched like any host.
     - A load balancer first gives its virtual IP to another one. The load balancer that has the virtual IP is the last.
     - Compute nodes stay in service for the upgrade. At the end those without instances reboot (nova.drain_node).
     - Hypervisors are only listed, because their VMs must move first.
@@ -237,7 +237,7 @@ def patch_host(name: str, pending: PendingUpdates, *, reboot: bool) -> Chain:
     upgrading = [upgrade_packages, *([reboot_host] if reboot and not pending.is_this_machine else [])]
     # All services run only after the database and keepalived were started, so their check comes last.
     check_services = Stage("check services", [], hosts(name), after=healthy)
-    if pending.role == "db":
+    if pending.role == "db" and not pending.is_only_member:
         parts = [*_upgrade_member(name, upgrading), check_services]
     elif pending.shares_virtual_ip:
         parts = [Stage("upgrade", upgrading, hosts(name)), check_services]

@@ -9,6 +9,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, read_script, sh
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.member.vendors import has_one_vote
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_ip_status
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.packages import find_package_error
@@ -35,6 +36,7 @@ class PendingUpdates:
         booting: The boot has not ended yet.
         is_compute: Nova runs instances on the host.
         virtual_ip: The virtual IP of a load balancer.
+        is_only_member: The host is the whole database cluster, so its clients wait while it restarts.
         is_this_machine: The command runs on this host, so its reboot would end the run.
     """
 
@@ -49,6 +51,7 @@ class PendingUpdates:
     booting: bool = False
     is_compute: bool = False
     virtual_ip: VirtualIpStatus | None = None
+    is_only_member: bool = False
     is_this_machine: bool = False
 
     @property
@@ -85,6 +88,7 @@ def pending_updates(task: Task) -> Result[PendingUpdates]:
             database_version=(member_status(task).value.version or "") if "db" in roles else "",
             virtual_ip=virtual_ip_status(task).value if "loadbalancer" in roles else None,
             is_compute=task.host.has_parent_group("compute"),
+            is_only_member="db" in roles and has_one_vote(task.nornir.inventory),
             is_this_machine=task.host.get("connection") == "local",
         )
     )

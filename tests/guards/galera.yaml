@@ -164,5 +164,8 @@ dangerous:
     survivors:
       "configure_repository: always: node.gate.changes or (forecast and manager.parse_simulation(node.read(":
         It only saves an update of the package lists, which endangers nothing.
+  tasks/galera/setup/lone_member.py:
+    danger: Makes a server bootstrap at each start.
+    tests: [tests/unit/galera/test_lone_member.py]
 harmless:
   tasks/galera/status.py: Only writes its own file of metrics.

@@ -10,7 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, settings_of, sh
 from nornir_stack.tasks.galera.member import probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
-from nornir_stack.tasks.galera.member.vendors import Product, member_addresses, product_on
+from nornir_stack.tasks.galera.member.vendors import Product, has_one_vote, member_addresses, product_on
 from nornir_stack.tasks.galera.planning.member import ZERO_UUID, Member, Position, with_recovered_position
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.facts import facts
@@ -76,6 +76,8 @@ def _read_member(node: Node, ask: Sequence[str]) -> Member:
     targets = " ".join(f"{address}/{port}" for address, port in peers)
     arguments = (datadir, product.unit, product.bootstrap_unit, galera.data_mount or "", targets)
     seen = probe.parse_probe(node.read(sh(probe.SCRIPT, *arguments, label="read the member's state")).out)
+    if probe.LONE_BOOTSTRAP in seen.leftovers and has_one_vote(node.task.nornir.inventory):
+        seen = replace(seen, leftovers=tuple(path for path in seen.leftovers if path != probe.LONE_BOOTSTRAP))
     node.gate.recent(_OPTIONS, lambda: seen.options, max_age=0)
     status, variables, error = _read_wsrep(node) if seen.processes else (None, None, "")
     is_member = (status or {}).get("wsrep_cluster_state_uuid", "") not in {"", ZERO_UUID}

@@ -21,6 +21,7 @@ from nornir_stack.tasks.galera.planning.member import (
 # Shell functions that other scripts need too.
 PROCESSES = read_script("processes.sh")
 SERVER_OPTIONS = read_script("server_options.sh")
+LONE_BOOTSTRAP = "/etc/nornir-stack/galera/wsrep-new-cluster"  # also in probe.sh. See setup/lone_member.py
 SCRIPT = PROCESSES + SERVER_OPTIONS + read_script("probe.sh")
 
 _SYSTEM_DATABASES = frozenset({"mysql", "sys", "performance_schema", "information_schema", "lost+found"})

@@ -77,7 +77,7 @@ stat -f -c 'free %a %S' -- "${folder:-/}"
 [ ! -e "$datadir/ibdata1" ] || echo "data ibdata1"
 [ ! -e "$datadir/sst_in_progress" ] || echo "marker sst_in_progress"
 for file in /run/mariadb-wsrep-new-cluster* /run/mysqld/wsrep-new-cluster* /run/mariadb/wsrep-new-cluster* \
-    /var/lib/mysql/wsrep-new-cluster* "$datadir"/wsrep-new-cluster*
+    /var/lib/mysql/wsrep-new-cluster* "$datadir"/wsrep-new-cluster* /etc/nornir-stack/galera/wsrep-new-cluster
 do
     [ ! -f "$file" ] || echo "leftover $file"
 done

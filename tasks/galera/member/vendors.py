@@ -119,3 +119,8 @@ def member_addresses(inventory: Inventory, cluster_name: str) -> dict[str, str]:
 
 def _galera(host: Host) -> Galera:
     return settings_of(host, Galera)
+
+
+def has_one_vote(inventory: Inventory) -> bool:
+    """Return whether the inventory has one member and no arbitrator. No other part of the cluster can then be alive."""
+    return len((DB | role("arbitrator")).resolve(inventory)) == 1
