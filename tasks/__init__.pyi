@@ -1,3 +1,4 @@
+from . import ceph as ceph
 from . import galera as galera
 from . import loadbalancer as loadbalancer
 from . import maintenance as maintenance

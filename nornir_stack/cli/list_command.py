@@ -26,6 +26,7 @@ GROUPS = {
     "monitoring": "Prometheus, its exporters and alerts",
     "site": "several domains in one run",
     "web": "a test page behind the load balancer",
+    "ceph": "storage for images, volumes and instances",
     "vm": "libvirt VMs and their hypervisors",
     "openstack": "services of a cloud",
     "keystone": "endpoints, keys and LDAP users",

@@ -66,8 +66,11 @@ class Job:
 JOBS = (
     Job(
         name="status",
-        summary="status of the database cluster",
-        steps=(Step("check", "galera.status", role="db", solution="galera.recover"),),
+        summary="status of the database cluster and of Ceph",
+        steps=(
+            Step("check", "galera.status", role="db", solution="galera.recover"),
+            Step("check", "ceph.status", role="ceph"),
+        ),
         calendar="*:0/5",
         cron="*/5 * * * *",
         delay=30,
@@ -134,6 +137,7 @@ JOBS = (
             Step("check", "networking.deploy", key="networking"),
             Step("check", "vm.deploy", role="hypervisor"),
             Step("check", "vm.deploy_uplinks", role="hypervisor", key="uplinks"),
+            Step("check", "ceph.deploy", role="ceph"),
             Step("check", "galera.deploy", role="db"),
             Step("check", "galera.deploy_arbitrator", role="arbitrator"),
             Step("check", "loadbalancer.deploy", role="loadbalancer"),

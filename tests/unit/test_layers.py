@@ -61,6 +61,7 @@ TASKS = (
     "maintenance",
     "monitoring",
     "openstack",
+    "ceph",
     "galera",
     "loadbalancer",
     "vm",

@@ -106,7 +106,7 @@ def _list_contents(disk: Disk) -> list[str]:
 
 def wipe_steps(disks: Sequence[Disk], confirm: str, hint: str = "") -> list[DiskStep]:
     """Plan the wipe of the disks that are not empty. Raises RefusedError unless `confirm` is the token of all their contents."""
-    used = [disk for disk in disks if _list_contents(disk)]
+    used = [disk for disk in disks if disk.has_contents]
     if len(used) == 1:
         require_confirmation(confirm, f"{used[0]} is not empty. {hint}This deletes:", _list_contents(used[0]))
     elif used:

@@ -64,6 +64,11 @@ class Disk:
     def __str__(self) -> str:
         return f"{self.host}: {self.path}"
 
+    @property
+    def has_contents(self) -> bool:
+        """Whether a wipe would delete something."""
+        return bool(self.signature or self.other_signatures or self.partitions or self.data_checksum)
+
 
 @dataclass(frozen=True)
 class MountState:

@@ -9,6 +9,7 @@ from typing import Any
 
 from nornir_stack.tasks.maintenance.health.check import HealthCheck
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS
+from nornir_stack.tasks.maintenance.health.checks.ceph import CEPH
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS
@@ -26,6 +27,6 @@ from nornir_stack.tasks.maintenance.health.checks.stale_services import STALE_SE
 from nornir_stack.tasks.maintenance.health.checks.units import UNITS
 
 CHECKS: tuple[HealthCheck[Any], ...] = (
-    *(DISKS, RAID, SMART, MEMORY, UNITS, RABBITMQ, CERTIFICATES, KEYSTONE_KEYS, BACKUPS),
+    *(DISKS, RAID, SMART, MEMORY, UNITS, CEPH, RABBITMQ, CERTIFICATES, KEYSTONE_KEYS, BACKUPS),
     *(CLOCK, LOGS, PACKAGES, KERNEL, STALE_SERVICES, NAMESPACES, OVS_PORTS),
 )

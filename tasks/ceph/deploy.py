@@ -1,0 +1,78 @@
+"""`ceph.deploy`: create the Ceph cluster, complete it, or give it more space."""
+
+from __future__ import annotations
+
+from nornir_stack import Check, MemberState, Run, Survey, bind, chain, hosts
+from nornir_stack.tasks.ceph.parts.health import (
+    answering_state,
+    cluster_problems,
+    cluster_warnings,
+    describe_space,
+    redundancy_problems,
+    service_problems,
+)
+from nornir_stack.tasks.ceph.parts.identity import derive_uuid
+from nornir_stack.tasks.ceph.parts.monitors import MONITORS, install, manager, monitor_state
+from nornir_stack.tasks.ceph.parts.options import cluster_options, space_limits
+from nornir_stack.tasks.ceph.parts.osd_plan import HostStorage, check_storage, list_disks_to_wipe, undeclared_osd_warnings
+from nornir_stack.tasks.ceph.parts.osds import host_storage, osds
+from nornir_stack.tasks.ceph.parts.state import cluster_state
+from nornir_stack.tasks.ceph.pools import raise_copies
+from nornir_stack.tasks.ceph.settings import CEPH, ceph_hosts, count_copies
+
+_START_SECONDS = 300.0
+_COPY_SECONDS = 24 * 3600.0  # a terabyte needs three hours at one gigabit
+
+
+@chain("ceph.deploy", hosts=CEPH)
+def deploy(run: Run, *, confirm: str = "") -> None:
+    """Create the Ceph cluster, or complete it. The chain also starts stopped daemons, and adds declared disks and hosts.
+
+    Each host gets a monitor, a manager, and an OSD on each of its disks or in a file. Data have one copy on each host, up to three.
+    A file grows to its declared size, and its OSD stops for some seconds meanwhile. No OSD is ever removed. The hosts need Debian 13.
+
+    Args:
+        confirm: The token that the refusal printed. Necessary if a new disk is not empty: all its data are deleted.
+    """
+    first = hosts(next(iter(ceph_hosts(run.inventory))))
+    storage = check_hosts(run)
+    to_wipe = list_disks_to_wipe(storage, confirm)
+
+    have_quorum = Check(monitor_state, quorum_problems, CEPH, timeout=_START_SECONDS)
+    run.stage("install", [install], CEPH, after=have_quorum)
+    run.include(MONITORS.form())
+    run.stage("options", [cluster_options], first)
+    run.stage("managers", [manager], CEPH)
+    serves = Check(cluster_state, service_problems, CEPH, timeout=_START_SECONDS)
+    run.stage("OSDs", [bind(osds, planned=dict(storage), to_wipe=to_wipe)], CEPH, after=serves)
+    run.stage("limits", [space_limits], first)
+
+    # With three copies Ceph accepts writes only if two exist. So the second copy must be complete first.
+    copies = count_copies(run.inventory)
+    is_copied = Check(cluster_state, redundancy_problems, CEPH, timeout=_COPY_SECONDS)
+    for number in range(2, copies + 1):
+        run.stage(f"{number} copies", [bind(raise_copies, copies=number)], first, after=is_copied)
+
+    state = answering_state(run.read(cluster_state, CEPH, name="result"))
+    if state:
+        run.warn([*cluster_problems(state), *cluster_warnings(state)])
+        run.conclude(describe_space(state, copies))
+
+
+def check_hosts(run: Run) -> Survey[HostStorage]:
+    """Refuse hosts whose system, disks or space do not fit. Return their storage."""
+    storage = run.read(host_storage, CEPH, name="disks")
+    storage.require_all()
+    for host in storage.values():
+        check_storage(host, derive_uuid(run.inventory, "fsid"))
+        run.warn(undeclared_osd_warnings(host))
+    return storage
+
+
+def quorum_problems(monitors: Survey[MemberState]) -> list[str]:
+    """List the existing monitors that are not in the quorum. They need a moment after their start."""
+    return [
+        f"{host} has data of Ceph, but its monitor is not in the quorum. Read /var/log/ceph/ceph-mon.{host}.log there."
+        for host, monitor in monitors.items()
+        if monitor.has_data and not monitor.healthy
+    ]

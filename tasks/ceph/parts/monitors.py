@@ -1,0 +1,127 @@
+"""The monitor and the manager of each host. The monitors form a cluster: the first bootstraps, and the others join."""
+
+from __future__ import annotations
+
+import json
+
+from nornir.core.task import Task
+
+from nornir_stack import Cluster, MemberState, Node, Result, Secret, read_script, settings_of, sh
+from nornir_stack.inventory import networks_of
+from nornir_stack.tasks.ceph.parts.clients import CONFIG, ceph_user, write_config, write_keyring
+from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
+from nornir_stack.tasks.ceph.settings import CEPH, Ceph, ceph_hosts
+from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.services import service
+
+_PACKAGES = ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd")
+_PORTS = ("3300/tcp", "6789/tcp", "6800-7568/tcp")  # Ceph's manual, "Network Configuration Reference"
+_READ = read_script("read_monitor.sh")
+_CREATE = read_script("create_monitor.sh")
+_ALL = "allow *"
+_MODULES = "/usr/local/lib/ceph-mgr"
+# The packaged units give up after a few starts in 30 minutes, for example while a disk is full.
+_KEEP_TRYING = "[Unit]\nStartLimitIntervalSec=0\n"
+_DROP_INS = {
+    "mon": _KEEP_TRYING,
+    # Debian's manager loads none of its modules, because they import bcrypt in subinterpreters, which PyO3 refuses. Only the
+    # passwords of Ceph's dashboard need bcrypt, so the manager gets an empty module of that name.
+    "mgr": f"{_KEEP_TRYING}\n[Service]\nEnvironment=PYTHONPATH={_MODULES}\n",
+    # After a boot, a disk belongs to root again.
+    "osd": f"{_KEEP_TRYING}\n[Service]\nExecStartPre=/usr/bin/chown ceph: /var/lib/ceph/osd/ceph-%i/block\n",
+}
+
+
+def install(task: Task) -> Result[None]:
+    """Install Ceph's packages and files on this host, and start its monitor if it has one."""
+    node = Node(task)
+    address = str(settings_of(task.host, Ceph).address)
+    packages(task, present=_PACKAGES, no_start=True)
+    write_config(node)
+    for daemon in _DROP_INS:
+        node.edit_ini(CONFIG, daemon, {"public_addr": address}, ignore_pending=True)
+    node.edit_ini(CONFIG, "osd", {"cluster_addr": address}, ignore_pending=True)
+    write_keyring(node, "admin", group="root")
+    _write_drop_ins(node)
+    node.run_task(_open_ports)
+    for target in ("ceph", "ceph-mon", "ceph-mgr", "ceph-osd"):
+        node.run_task(service, unit=f"{target}.target", enabled=True)
+    if node.file_state(f"/var/lib/ceph/mon/ceph-{node.name}", ignore_pending=True):
+        _start_monitor(node)
+    return node.result()
+
+
+def _write_drop_ins(node: Node) -> None:
+    """Write the additions to Ceph's units. `system.service` reloads systemd before the next start."""
+    files = {f"/etc/systemd/system/ceph-{daemon}@.service.d/nornir-stack.conf": text for daemon, text in _DROP_INS.items()}
+    files[f"{_MODULES}/bcrypt.py"] = "# Written by nornir_stack (ceph.deploy). This module is empty on purpose.\n"
+    for path, text in files.items():
+        node.make_directory(path.rpartition("/")[0])
+        node.write_file(path, text, ignore_pending=True)
+
+
+def _open_ports(task: Task) -> Result[None]:
+    """Open the firewall for the network of Ceph, or for its hosts if the inventory does not declare that network."""
+    node = Node(task)
+    network = networks_of(task.host.defaults).get(settings_of(task.host, Ceph).network)
+    peers = [str(host.address) for host in ceph_hosts(task.nornir.inventory).values()]
+    firewall(task, purpose="ceph", ports=_PORTS, sources=[str(network.cidr)] if network else peers)
+    return node.result()
+
+
+def monitor_state(task: Task) -> Result[MemberState]:
+    """Show whether this host has data of Ceph, and which monitors it sees in the quorum."""
+    node = Node(task)
+    return node.result(parse_monitor(node.read(sh(_READ, node.name, label="read the monitor"), ignore_pending=True).text))
+
+
+def parse_monitor(text: str) -> MemberState:
+    """Parse the output of read_monitor.sh: a line about data, then the JSON of `mon_status` if the monitor answers."""
+    data, _, answer = text.partition("\n")
+    if not answer:
+        return MemberState(has_data=data == "data", healthy=False)
+    status = json.loads(answer)
+    quorum = [monitor["name"] for monitor in status["monmap"]["mons"] if monitor["rank"] in status["quorum"]]
+    return MemberState(has_data=True, healthy=status["state"] in {"leader", "peon"}, members=quorum)
+
+
+def bootstrap_monitor(task: Task) -> Result[None]:
+    """Create a new cluster, with this host as its only monitor."""
+    return _create_monitor(Node(task), seed="")
+
+
+def join_monitor(task: Task, *, seed: str) -> Result[None]:
+    """Add a monitor on this host to the cluster of the host `seed`."""
+    return _create_monitor(Node(task), seed=str(ceph_hosts(task.nornir.inventory)[seed].address))
+
+
+def _create_monitor(node: Node, *, seed: str) -> Result[None]:
+    inventory = node.task.nornir.inventory
+    own = format_keyring(inventory, "mon.", {"mon": _ALL})
+    admin = format_keyring(inventory, "client.admin", dict.fromkeys(("mds", "mgr", "mon", "osd"), _ALL))
+    address = str(settings_of(node.host, Ceph).address)
+    keyring = Secret(literal=own.reveal() + admin.reveal())
+    create = sh(_CREATE, node.name, derive_uuid(inventory, "fsid"), address, seed, stdin=keyring)
+    node.change(create, description=f"create the monitor {node.name}")
+    _start_monitor(node)
+    return node.result()
+
+
+def _start_monitor(node: Node) -> None:
+    node.run_task(service, unit=f"ceph-mon@{node.name}.service", state="started", enabled=True)
+
+
+def manager(task: Task) -> Result[None]:
+    """Run a manager on this host. One of the managers is active, and knows how full the OSDs are."""
+    node = Node(task)
+    entity, folder = f"mgr.{node.name}", f"/var/lib/ceph/mgr/ceph-{node.name}"
+    node.run_task(ceph_user, entity=entity, caps={"mds": _ALL, "mon": "allow profile mgr", "osd": _ALL})
+    node.make_directory(folder, owner="ceph:ceph")
+    keyring = format_keyring(task.nornir.inventory, entity, {})
+    node.write_file(f"{folder}/keyring", keyring, mode="0600", owner="ceph:ceph", ignore_pending=True)
+    node.run_task(service, unit=f"ceph-mgr@{node.name}.service", state="started", enabled=True)
+    return node.result()
+
+
+MONITORS = Cluster("ceph", CEPH, observe=monitor_state, bootstrap=bootstrap_monitor, join=join_monitor)

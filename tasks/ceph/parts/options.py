@@ -1,0 +1,70 @@
+"""The options of the cluster, which the monitors store, and its limits of space."""
+
+from __future__ import annotations
+
+import json
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result
+from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
+from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT
+from nornir_stack.tasks.ceph.parts.state import CephState, read_state
+from nornir_stack.tasks.ceph.settings import BACKFILLFULL, FULL, NEARFULL, ceph_hosts, count_copies
+
+_LIMITS = {"nearfull": NEARFULL, "backfillfull": BACKFILLFULL, "full": FULL}
+
+
+def declared_options(inventory: Inventory) -> dict[tuple[str, str], str]:
+    """Map the daemons and the name of each option to its value."""
+    copies = count_copies(inventory)
+    options = {
+        ("global", "osd_pool_default_size"): str(copies),
+        ("global", "mon_allow_pool_size_one"): "true",
+        ("global", "mon_warn_on_pool_no_redundancy"): "true" if copies > 1 else "false",
+        ("mon", "auth_allow_insecure_global_id_reclaim"): "false",  # CVE-2021-20288
+        ("mon", "mon_data_avail_warn"): str(FREE_PERCENT),
+        # The default scheduler runs a benchmark on each new OSD, and limits the OSD by its result for good.
+        ("osd", "osd_op_queue"): "wpq",
+    }
+    for name, host in ceph_hosts(inventory).items():
+        options[f"osd/host:{name}", "osd_memory_target"] = str(int(host.osd_memory))
+    return options
+
+
+def cluster_options(task: Task) -> Result[None]:
+    """Set the options of the cluster. Other options stay."""
+    node = Node(task)
+    current = {}
+    for row in json.loads(node.read(*CEPH_COMMAND, "--format=json", "config", "dump").stdout):
+        daemons = f"{row['section']}/{row['mask']}" if row["mask"] else row["section"]
+        current[daemons, row["name"]] = row["value"]
+    modules = json.loads(node.read(*CEPH_COMMAND, "--format=json", "mgr", "dump").stdout)["modules"]
+
+    for (daemons, name), value in declared_options(task.nornir.inventory).items():
+        if current.get((daemons, name)) != value:
+            description = f"set {name} = {value} for {daemons}"
+            node.change(*CEPH_COMMAND, "config", "set", daemons, name, value, description=description, idempotent=True)
+    if "restful" in modules:  # it needs OpenSSL, which does not load for the same reason as bcrypt
+        node.change(
+            *CEPH_COMMAND, "mgr", "module", "disable", "restful", description="leave out the module restful", idempotent=True
+        )
+    return node.result()
+
+
+def space_limits(task: Task) -> Result[None]:
+    """Make Ceph warn early and keep a reserve."""
+    node = Node(task)
+    for name, share in plan_limits(read_state(node)).items():
+        description = f"set the {name} ratio to {share}"
+        node.change(*CEPH_COMMAND, "osd", f"set-{name}-ratio", str(share), description=description, idempotent=True)
+    return node.result()
+
+
+def plan_limits(state: CephState) -> dict[str, float]:
+    """Return the limits that must change. While Ceph is almost full they stay, because a lower limit would stop the writes."""
+    if not state.total or state.fullest >= BACKFILLFULL:
+        return {}
+    current = dict(zip(_LIMITS, state.limits, strict=True))
+    return {name: share for name, share in _LIMITS.items() if current[name] != share}

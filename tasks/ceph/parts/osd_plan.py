@@ -1,0 +1,127 @@
+"""Decide which OSDs a host gets, or explain why that is not safe."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from nornir_stack import RefusedError
+from nornir_stack.settings import Size
+from nornir_stack.tasks.ceph.settings import SMALLEST_OSD
+from nornir_stack.tasks.system.disks.plan import check_unused, check_usable, wipe_steps
+from nornir_stack.tasks.system.disks.state import Disk
+
+FILE = "file"  # the place of an OSD that is not on a disk
+# A monitor stops when 5 % of its file system are free (mon_data_avail_crit).
+FREE_PERCENT = 10
+
+
+@dataclass(frozen=True)
+class Osd:
+    """An OSD of a host.
+
+    Attributes:
+        number: Its ID in the cluster.
+        fsid: The ID of its cluster.
+        place: The path of its disk without links, or FILE.
+        size: The bytes of a file that the OSD knows of. 0 for a disk.
+    """
+
+    number: int
+    fsid: str
+    place: str
+    size: int = 0
+
+    @property
+    def unit(self) -> str:
+        return f"ceph-osd@{self.number}.service"
+
+
+@dataclass(frozen=True)
+class HostStorage:
+    """The storage of a host.
+
+    Attributes:
+        name: The host.
+        disks: The state of the declared disks, by their declared paths.
+        file_size: The declared size of its file in bytes, or 0.
+        allocated: The bytes that this file has already, even after an interrupted run.
+        free: Free bytes of the file system of /var/lib/ceph.
+        total: All its bytes.
+        other_clusters: The IDs of clusters that cephadm has installed here.
+    """
+
+    name: str
+    osds: tuple[Osd, ...] = ()
+    disks: Mapping[str, Disk] = field(default_factory=dict)
+    file_size: int = 0
+    allocated: int = 0
+    free: int = 0
+    total: int = 0
+    other_clusters: tuple[str, ...] = ()
+
+    @property
+    def file(self) -> Osd | None:
+        """The OSD in a file."""
+        return next((osd for osd in self.osds if osd.place == FILE), None)
+
+    @property
+    def new_disks(self) -> dict[str, Disk]:
+        """The declared disks without an OSD."""
+        used = {osd.place for osd in self.osds}
+        return {path: disk for path, disk in self.disks.items() if disk.path not in used}
+
+
+def check_storage(host: HostStorage, fsid: str) -> None:
+    """Raise RefusedError if the host has another Ceph, or if a declared disk or the file cannot be used."""
+    others = {*host.other_clusters, *(osd.fsid for osd in host.osds)} - {fsid}
+    if others:
+        raise RefusedError(f"{host.name} has data of the Ceph cluster {min(others)} in /var/lib/ceph. Use another host.")
+    paths = [disk.path for disk in host.disks.values()]
+    for disk in host.new_disks.values():
+        check_usable(disk)
+        check_unused(disk)
+        if paths.count(disk.path) > 1:
+            raise RefusedError(f"{disk} is declared twice, by two names. Remove one from 'ceph: disks'.")
+        if disk.size < SMALLEST_OSD:
+            raise RefusedError(f"{disk} has {format_gib(disk.size)}, but an OSD needs {SMALLEST_OSD}. Choose a larger disk.")
+    if host.file_size:
+        _check_file(host)
+
+
+def _check_file(host: HostStorage) -> None:
+    if host.file_size < host.allocated and host.file:
+        raise RefusedError(
+            f"{host.name}: the file of Ceph has {Size(host.allocated)} and cannot shrink. Declare this file_size."
+        )
+    missing = host.file_size - host.allocated
+    usable = host.free - host.total * FREE_PERCENT // 100
+    if missing > max(usable, 0):
+        raise RefusedError(
+            f"{host.name}: the file of Ceph needs {format_gib(missing)} in /var/lib/ceph, but only {format_gib(max(usable, 0))} are"
+            f" available, because the monitor needs {FREE_PERCENT} % of free space. Use a smaller file_size, or a disk."
+        )
+
+
+def list_disks_to_wipe(hosts: Mapping[str, HostStorage], confirm: str) -> dict[str, list[str]]:
+    """List the new disks of each host that have data. Raise RefusedError unless `confirm` is the token of all these data."""
+    new = [disk for host in hosts.values() for disk in host.new_disks.values()]
+    wipe_steps(new, confirm)
+    return {name: [path for path, disk in host.new_disks.items() if disk.has_contents] for name, host in hosts.items()}
+
+
+def undeclared_osd_warnings(host: HostStorage) -> list[str]:
+    """Name the OSDs that the inventory no longer declares. They have data, so they stay."""
+    declared = {disk.path for disk in host.disks.values()}
+    if host.file_size:
+        declared.add(FILE)
+    return [
+        f"{host.name}: the inventory does not declare osd.{osd.number} ({osd.place}), which stays in use. Declare it again."
+        for osd in host.osds
+        if osd.place not in declared
+    ]
+
+
+def format_gib(size: float) -> str:
+    """Format bytes as `12.5 GiB`."""
+    return f"{size / (1 << 30):.1f} GiB"

@@ -1,0 +1,88 @@
+"""The inventory key `ceph`: settings of the hosts with the role `ceph`."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from ipaddress import ip_address
+from typing import Annotated, Any, ClassVar
+
+from nornir.core.inventory import Host, Inventory
+
+from nornir_stack import Secret, UsageError, role, settings_of
+from nornir_stack.settings import Address, AddressClaim, SettingsProblem, Size, Text, matching, without_zone
+
+CEPH = role("ceph")
+# Shares of an OSD. Ceph stops all writes at FULL, but a fast writer passes it by more than a GiB. The rest is the reserve from
+# which `ceph.unfreeze` gives. Ceph's own limits (0.85, 0.90, 0.95) leave too little on small disks.
+NEARFULL, BACKFILLFULL, FULL = 0.70, 0.80, 0.85
+SMALLEST_OSD = Size(20 << 30)  # it has a reserve of 3 GiB
+_LEAST_MEMORY = Size(896 << 20)  # Ceph's minimum of osd_memory_target
+_MOST_COPIES = 3
+_IPV4 = 4
+_OSD_MEMORY = Size(1 << 30)
+DiskPath = Annotated[str, matching(r"/dev/[\w./+:@~-]+", "a path in /dev, such as /dev/disk/by-id/wwn-0x5000c500a1b2c3d4")]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Ceph:
+    """A host of the Ceph cluster. It needs `disks`, or else `file_size`."""
+
+    key: ClassVar[str] = "ceph"
+
+    secret: Secret  # the ID of the cluster and all its keys are derived from it, so it can never change
+    address: Address  # IPv4 address for clients and other hosts; by default the hostname
+    network: Text = "data"
+    disks: tuple[DiskPath, ...] = ()  # each becomes an OSD
+    file_size: Size | None = None  # of an OSD in a file below /var/lib/ceph, for a host without a spare disk. It can grow
+    osd_memory: Size = _OSD_MEMORY  # of each OSD. More is faster; Ceph's own default is 4G
+
+    def __post_init__(self) -> None:
+        if self.address.version != _IPV4:
+            raise ValueError(f"address {self.address} is an IPv6 address. Use an IPv4 address")
+        if not (self.disks or self.file_size):
+            raise ValueError("set 'disks', or 'file_size' if the host does not have a spare disk")
+        if self.file_size is not None and self.file_size < SMALLEST_OSD:
+            raise ValueError(f"file_size must be at least {SMALLEST_OSD}. A smaller Ceph cannot recover when it is full")
+        if self.osd_memory < _LEAST_MEMORY:
+            raise ValueError(f"osd_memory must be at least {_LEAST_MEMORY}")
+
+    @staticmethod
+    def from_host(host: Host) -> Mapping[str, Any]:
+        """Use the hostname as the default of `address`, if it is an address."""
+        try:
+            return {"address": ip_address(without_zone(host.hostname or ""))}
+        except ValueError:
+            return {}
+
+    def addresses(self) -> Iterator[AddressClaim]:
+        yield AddressClaim("address", self.address, self.network)
+
+    @staticmethod
+    def check(mine: Mapping[str, "Ceph"], inventory: Inventory) -> Iterator[SettingsProblem]:
+        """Check that all hosts have the same secret, and that their number is odd."""
+        del inventory
+        names = list(mine)
+        for name in names[1:]:
+            if mine[name].secret != mine[names[0]].secret:
+                yield SettingsProblem(name, "secret", f"differs from {names[0]}. All hosts of Ceph need the same value.")
+        if names and len(names) % 2 == 0:
+            text = f"Ceph has {len(names)} hosts. Use an odd number: it stops unless more than half of them run."
+            yield SettingsProblem(names[-1], "address", text, warning=True)
+
+
+def ceph_hosts(inventory: Inventory) -> dict[str, Ceph]:
+    """Return the settings of Ceph's hosts, in declared order.
+
+    Raises:
+        UsageError: The inventory has none.
+    """
+    names = CEPH.resolve(inventory)
+    if not names:
+        raise UsageError(
+            "The inventory does not have a host of the role ceph. Add one, with `ceph: disks` or `ceph: file_size`."
+        )
+    return {name: settings_of(inventory.hosts[name], Ceph) for name in names}
+
+
+def count_copies(inventory: Inventory) -> int:
+    """Return how many copies Ceph keeps: one on each host, and three at most."""
+    return min(len(ceph_hosts(inventory)), _MOST_COPIES)

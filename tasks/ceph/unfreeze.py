@@ -1,0 +1,78 @@
+"""`ceph.unfreeze`: let a full Ceph use a part of its reserve."""
+
+from __future__ import annotations
+
+import math
+
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
+from nornir_stack.tasks.ceph.parts.health import MORE_SPACE, NO_ANSWER, answering_state, is_full
+from nornir_stack.tasks.ceph.parts.osd_plan import format_gib
+from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
+from nornir_stack.tasks.ceph.settings import CEPH, count_copies
+
+_STEP_PERCENT = 3
+_HIGHEST_PERCENT = 95  # at 97 % an OSD drops all requests (osd_failsafe_full_ratio), and at 100 % it cannot start
+_NOTICE_SECONDS = 60.0
+
+
+@chain("ceph.unfreeze", hosts=CEPH)
+def unfreeze(run: Run) -> None:
+    """Let a full Ceph accept writes again, so that frozen instances continue and you can delete something.
+
+    A full Ceph blocks deletions too. The chain gives it 3 % of its space from the reserve. Make room soon afterwards, and then run
+    `ceph.deploy`, which restores the reserve. If you know which instance fills Ceph, stop it first.
+    """
+    copies = count_copies(run.inventory)
+    states = run.read(cluster_state, CEPH, name="space")
+    state = answering_state(states)
+    if state is None:
+        raise RefusedError(NO_ANSWER, run="ceph.deploy")
+    if not is_full(state):
+        run.conclude("Ceph is not full, and accepts writes.")
+        return
+
+    limit = next_limit(state)
+    host = hosts(next(name for name, answer in states.items() if answer.health))
+    accepts_writes = Check(cluster_state, full_problems, host, timeout=_NOTICE_SECONDS)
+    run.stage("use the reserve", [bind(set_full_ratio, limit=limit)], host, after=accepts_writes)
+    room = (limit - state.fullest) * state.total / copies
+    run.warn([f"Ceph is full again after about {format_gib(room)}. {MORE_SPACE}"])
+    run.conclude("Ceph accepts writes again, so frozen instances continue.")
+
+
+def next_limit(state: CephState) -> float:
+    """Return the share of an OSD at which Ceph stops the next time.
+
+    Raises:
+        RefusedError: A higher limit would not help, or the reserve is used up.
+    """
+    if "OSD_FULL" not in state.checks:
+        raise RefusedError(
+            "A pool has reached its quota, but Ceph has space. `ceph health detail` names the pool. Raise its quota."
+        )
+    used = math.ceil(max(state.fullest, state.full_ratio) * 100 - 1e-6)
+    if used >= _HIGHEST_PERCENT:
+        raise RefusedError(
+            f"Ceph is {used} % full, so its reserve is used up. Add a disk to 'ceph: disks', or raise 'ceph: file_size'.",
+            run="ceph.deploy",
+        )
+    return min(used + _STEP_PERCENT, _HIGHEST_PERCENT) / 100
+
+
+def set_full_ratio(task: Task, *, limit: float) -> Result[None]:
+    """Set the share of an OSD at which Ceph stops all writes."""
+    node = Node(task)
+    description = f"let Ceph fill {limit * 100:.0f} % of each OSD"
+    node.change(*CEPH_COMMAND, "osd", "set-full-ratio", str(limit), description=description, idempotent=True)
+    return node.result()
+
+
+def full_problems(states: Survey[CephState]) -> list[str]:
+    """Check that Ceph accepts writes."""
+    state = answering_state(states)
+    if state is None:
+        return [NO_ANSWER]
+    return ["Ceph is full again. Stop the instance that fills it, and run ceph.unfreeze again."] if is_full(state) else []

@@ -1,0 +1,40 @@
+"""Ceph: its health and its space. Only on hosts that have a monitor."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from nornir_stack.tasks.ceph.parts.health import cluster_problems, cluster_warnings
+from nornir_stack.tasks.ceph.parts.state import READ_STATE, CephState, parse_state
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+
+_HAS_MONITOR = """\
+set -- /var/lib/ceph/mon/ceph-*
+[ -d "$1" ] && [ -r /etc/ceph/ceph.client.admin.keyring ] || exit
+"""
+
+
+def ceph_problems(state: CephState | None, context: Context) -> Iterator[HealthProblem]:
+    """Report what `ceph.status` reports about the cluster, and the OSDs of this host that do not serve."""
+    del context
+    if state is None:
+        return
+    stopped = [f"osd.{number} is {status}. Run ceph.deploy." for number, status in state.own_osds.items() if status != "active"]
+    yield from (HealthProblem("severe", "ceph", text) for text in (*cluster_problems(state), *stopped))
+    yield from (HealthProblem("warning", "ceph", text) for text in cluster_warnings(state))
+
+
+def ceph_gauges(state: CephState | None) -> Iterator[Gauge]:
+    """Give Prometheus the space of the cluster."""
+    if state and state.total:
+        yield Gauge("ceph_used_ratio", "Used share of the fullest OSD", state.fullest)
+        yield Gauge("ceph_full_ratio", "Share of an OSD at which Ceph stops all writes", state.full_ratio)
+
+
+CEPH = HealthCheck(
+    name="ceph",
+    script=_HAS_MONITOR + READ_STATE,
+    parse=lambda sections: parse_state(sections["ceph"]) if sections["ceph"] else None,
+    find_problems=ceph_problems,
+    gauges=ceph_gauges,
+)

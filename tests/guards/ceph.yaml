@@ -1,0 +1,25 @@
+dangerous:
+  tasks/ceph/deploy.py:
+    danger: Decides in which order disks are taken and data are copied.
+    tests: [tests/unit/ceph/test_deploy.py, tests/unit/ceph/test_status.py]
+  tasks/ceph/unfreeze.py:
+    danger: Uses up the reserve, without which a full Ceph cannot recover.
+    tests: [tests/unit/ceph/test_status.py]
+  tasks/ceph/parts/monitors.py:
+    danger: Bootstraps a cluster.
+    tests: [tests/unit/ceph/test_deploy.py]
+  tasks/ceph/parts/osd_plan.py:
+    danger: Decides which disks are wiped.
+    tests: [tests/unit/ceph/test_deploy.py]
+  tasks/ceph/parts/osds.py:
+    danger: Wipes disks, and stops an OSD.
+    tests: [tests/unit/ceph/test_deploy.py]
+  tasks/ceph/pools.py:
+    danger: Raises the number of copies, which blocks writes if too few exist.
+    tests: [tests/unit/ceph/test_deploy.py]
+  tasks/ceph/parts/options.py:
+    danger: Lowers the limit at which Ceph stops all writes.
+    tests: [tests/unit/ceph/test_deploy.py, tests/unit/ceph/test_status.py]
+  tasks/ceph/parts/clients.py:
+    danger: Overwrites the cluster in ceph.conf, and the keys of users.
+    tests: [tests/unit/ceph/test_deploy.py]

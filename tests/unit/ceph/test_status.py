@@ -1,0 +1,66 @@
+"""`ceph.status` says what the state means for instances, and `ceph.unfreeze` uses the reserve only in steps."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack.alerts import report_lines
+from nornir_stack.reports.headline import find_failures
+from nornir_stack.tasks import ceph
+from tests.unit.ceph.test_deploy import FILE, deployed
+
+if TYPE_CHECKING:
+    from tests.unit.scripted import Script
+
+
+@pytest.mark.parametrize(
+    ("fullest", "exit_code", "answer"),
+    [
+        (0.69, 0, "Ceph works: 69.0 GiB of 85.0 GiB are used. It has one copy"),
+        (0.71, 3, "Ceph works"),
+        (0.81, 1, "Storage at risk"),
+        (0.86, 1, "Storage down: Ceph is full"),
+    ],
+)
+def test_ceph_fills(scripted: Script, fullest: float, exit_code: int, answer: str) -> None:
+    model = deployed(scripted, c1=FILE)
+    model.fullest = fullest
+    report = model.site.run(ceph.status(), dry_run=True)
+    assert (report.exit_code, report.answer[: len(answer)]) == (exit_code, answer)
+    assert len(report_lines(report)) == bool(exit_code)
+    assert report.is_outage == ("ceph.unfreeze" in [failure.remedy for failure in find_failures(report)])
+
+
+@pytest.mark.parametrize(("names", "answer"), [(["c1"], "Storage down"), (["c1", "c2", "c3"], "Storage degraded")])
+def test_a_stopped_osd_that_the_monitors_have_not_noticed(scripted: Script, names: list[str], answer: str) -> None:
+    model = deployed(scripted, **dict.fromkeys(names, FILE))
+    del model.pools["own"]
+    model.hosts["c1"].units.running_units -= {f"ceph-osd@{number}.service" for number in model.hosts["c1"].osds}
+    report = model.site.run(ceph.status(), dry_run=True)
+    assert (report.answer.partition(":")[0], report.down) == (answer, ("c1",))
+
+
+def test_the_reserve_is_used_in_steps_and_returns_when_there_is_room(scripted: Script) -> None:
+    model = deployed(scripted, c1=FILE)
+    assert model.site.run(ceph.unfreeze()).changed == ()
+    for model.fullest, limit in ((0.868, 0.9), (0.93, 0.95)):
+        assert model.site.run(ceph.unfreeze()).answer.startswith("Ceph accepts writes again")
+        assert model.site.run(ceph.unfreeze()).changed == model.site.run(ceph.deploy()).changed == ()
+        assert model.limits["full"] == limit
+    model.fullest = 0.955
+    assert "reserve is used up" in model.site.refusal(ceph.unfreeze())
+
+    model.fullest = 0.5
+    assert "may use its reserve" in report_lines(model.site.run(ceph.status()))[0]
+    assert model.site.run(ceph.deploy()).exit_code == 0
+    assert model.limits["full"] == 0.85
+
+
+def test_unfreeze_refuses_what_it_cannot_solve(scripted: Script) -> None:
+    model = deployed(scripted, c1=FILE)
+    model.checks["POOL_FULL"] = "HEALTH_WARN"
+    assert "quota" in model.site.refusal(ceph.unfreeze())
+    model.hosts["c1"].units.running_units.clear()
+    assert "do not answer" in model.site.refusal(ceph.unfreeze())
