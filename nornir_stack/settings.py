@@ -8,11 +8,12 @@
 
     settings_of(task.host, GaleraSettings).buffer_pool_size
 
-A settings class may have five more methods:
+A settings class may have six more methods:
 
 - `from_host(host) -> Mapping`: values from the host itself, for keys that are not in the data.
 - `login_addresses(self) -> tuple[str, str]`: the hostname of a host that has none, and where this machine's SSH connects to.
 - `addresses(self) -> Iterable[AddressClaim]`: the addresses that the host uses. The field `network` has the name of their network.
+- `names(self) -> Mapping[str, str]`: DNS names with their addresses, for /etc/hosts of all hosts and for the connection `openstack`.
 - `check(mine, inventory) -> Iterable[SettingsProblem]`, a static method: problems that show only in the settings of all hosts.
 - `jump_routes(mine, inventory) -> Iterable[Route]`, a static method: networks that this machine reaches only through a host.
 
@@ -24,6 +25,7 @@ Import the types of the fields outside of `if TYPE_CHECKING`, since they are eva
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -116,6 +118,12 @@ Text = Annotated[str, StringConstraints(min_length=1), _LINE]
 # A blank, a quote, `$`, `;`, `=`, `%` or `#` has a meaning in some of these files: shells, exports(5), haproxy.cfg, systemd units,
 # Galera's provider options.
 AbsolutePath = Annotated[str, matching(r"/[\w./+:@~-]*", "an absolute path (letters, digits and _ . / + : @ ~ -)")]
+# Of a file on this machine.
+LocalPath = Annotated[
+    str,
+    matching(r"~?/[\w./+:@~-]*", "an absolute path, or one that begins with ~/ (letters, digits and _ . / + : @ ~ -)"),
+    AfterValidator(os.path.expanduser),
+]
 PathPattern = Annotated[str, matching(r"/[\w./+:@~*?\[\]-]*", "an absolute path, also with the wildcards * ? [ ]")]
 # IFNAMSIZ of the kernel is 16, including the NUL byte.
 Domain = Annotated[str, matching(r"[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?", "a domain, such as example.net")]

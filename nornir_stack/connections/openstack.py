@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from nornir_stack.connections import get_connection, open_jump_shell
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.plugins import Login, Plugin
+from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.errors import (
     ApiError,
     AuthenticationError,
@@ -28,7 +29,7 @@ from nornir_stack.secret import Secret
 
 if TYPE_CHECKING:
     import socket
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping
 
     from nornir.core.configuration import Config
     from nornir.core.inventory import Host
@@ -57,7 +58,8 @@ _EXTRA = (
 def get_openstack(host: Host, config: Config) -> OpenStackConnection:
     """Return the connection to the cloud that a host with `connection: openstack` represents."""
     open_shell = partial(open_jump_shell, host=host, config=config)
-    return cast("OpenStackConnection", get_connection(host, "openstack", config, open_shell=open_shell))
+    names = host.defaults.names if isinstance(host.defaults, RoutedDefaults) else {}
+    return cast("OpenStackConnection", get_connection(host, "openstack", config, open_shell=open_shell, names=names))
 
 
 class OpenStackConnection:
@@ -69,11 +71,13 @@ class OpenStackConnection:
         clouds_file: str = "",
         password: str | Secret | None = None,
         open_shell: Callable[[str], ShellConnection | None] | None = None,
+        names: Mapping[str, str] | None = None,
     ) -> None:
         self.name = cloud
         self._thread = threading.local()  # what the current call may do: `can_change` and `deadline`
-        self._arguments = (cloud, clouds_file, password, open_shell)
-        self._link = _connect(*self._arguments, self._check_request)
+        self._arguments = (cloud, clouds_file, password)
+        self._route = partial(use_routes, open_shell=open_shell, names=names or {})
+        self._link = _connect(*self._arguments, self._route, self._check_request)
 
     def read(self, function: Callable[[Any], T], *, timeout: float | None = None) -> T:
         """Return what `function` returns. Raise RefusedError before it sends a request that changes something.
@@ -108,7 +112,7 @@ class OpenStackConnection:
     def renew(self) -> None:
         """Log in again at the next request. openstacksdk finds the services in the catalog that came with the login."""
         self.close()
-        self._link = _connect(*self._arguments, self._check_request)
+        self._link = _connect(*self._arguments, self._route, self._check_request)
 
     def close(self) -> None:
         """Close the connection."""
@@ -159,7 +163,7 @@ def _connect(
     cloud: str,
     clouds_file: str,
     password: str | Secret | None,
-    open_shell: Callable[[str], ShellConnection | None] | None,
+    route: Callable[[PoolManager], None],
     check_request: Callable[[str, str, object], float],
 ) -> Connection:
     try:
@@ -179,8 +183,7 @@ def _connect(
 
         def send(self, *args: Any, **kwargs: Any) -> Any:
             with closing(TCPKeepAliveAdapter()) as adapter:  # a response that is not read yet keeps its connection
-                if open_shell:
-                    use_jump_hosts(adapter.poolmanager, open_shell)
+                route(adapter.poolmanager)
                 return adapter.send(*args, **kwargs)
 
     class CheckedSession(Session):
@@ -211,19 +214,30 @@ def _connect(
         raise UsageError(f"Cloud '{cloud}': {_first_line(error)}") from None
 
 
-def use_jump_hosts(manager: PoolManager, open_shell: Callable[[str], ShellConnection | None]) -> None:
-    """Let urllib3 connect through the jump host of an address, if it has one.
+def use_routes(
+    manager: PoolManager, open_shell: Callable[[str], ShellConnection | None] | None, names: Mapping[str, str]
+) -> None:
+    """Let urllib3 resolve the names of the inventory, and connect through the jump host of an address if it has one.
 
     Args:
         manager: The connections of one adapter.
         open_shell: Returns the shell of the jump host for an address, or None.
+        names: DNS name to address. This machine need not resolve them.
     """
 
     def pool_class(base: type[HTTPConnectionPool]) -> type[HTTPConnectionPool]:
         class JumpConnection(base.ConnectionCls):  # type: ignore[name-defined,misc]
+            host: str
+
             def _new_conn(self) -> socket.socket:
-                shell = open_shell(self.host)
-                return shell.open_socket((self.host, self.port)) if shell else super()._new_conn()
+                name, address = self.host, names.get(self.host, self.host)
+                if open_shell and (shell := open_shell(address)):
+                    return shell.open_socket((address, self.port))
+                self.host = address
+                try:
+                    return cast("socket.socket", super()._new_conn())
+                finally:
+                    self.host = name  # for the header `Host`, and for the certificate
 
         return type(base.__name__, (base,), {"ConnectionCls": JumpConnection})
 
@@ -257,6 +271,7 @@ class OpenStackPlugin(Plugin[OpenStackConnection]):
         clouds_file: str = "",
         password: str | Secret | None = None,
         open_shell: Callable[[str], ShellConnection | None] | None = None,
+        names: Mapping[str, str] | None = None,
     ) -> OpenStackConnection:
         """Read clouds.yaml. The first request logs in.
 
@@ -267,9 +282,10 @@ class OpenStackPlugin(Plugin[OpenStackConnection]):
                 ./clouds.yaml, ~/.config/openstack and /etc/openstack.
             password: The password. By default, the one in clouds.yaml.
             open_shell: Returns the shell of the jump host for an address, or None if it has none.
+            names: DNS names with their addresses. They win over those of this machine.
         """
         del login
-        return OpenStackConnection(cloud, clouds_file, password, open_shell)
+        return OpenStackConnection(cloud, clouds_file, password, open_shell, names)
 
 
 class OpenStackClient(Client["OpenStackConnection"]):

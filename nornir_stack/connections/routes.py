@@ -24,6 +24,7 @@ class RoutedDefaults(Defaults):
 
     routes: tuple[Route, ...] = ()
     hosts: Mapping[str, Host]
+    names: Mapping[str, str] = {}
 
 
 def find_jump_host(address: str | None, defaults: Defaults) -> Host | None:

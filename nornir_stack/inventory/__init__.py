@@ -2,7 +2,7 @@
 
 from nornir_stack.inventory.loader import LoadedInventory, load
 from nornir_stack.inventory.networks import Network, Pool, networks_of, read_networks, reserved_addresses
-from nornir_stack.inventory.roles import addresses_of, service_address
+from nornir_stack.inventory.roles import addresses_of, declared_names, service_address
 from nornir_stack.inventory.show import HostRow, host_rows
 from nornir_stack.inventory.yaml_source import Problem
 
@@ -13,6 +13,7 @@ __all__ = [
     "Pool",
     "Problem",
     "addresses_of",
+    "declared_names",
     "host_rows",
     "load",
     "networks_of",

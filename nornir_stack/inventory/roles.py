@@ -99,6 +99,16 @@ def addresses_of(host: Host) -> set[IPv4Address | IPv6Address]:
         return found
 
 
+def declared_names(inventory: Inventory) -> dict[str, str]:
+    """Map the DNS names that settings give to addresses, such as the name of a virtual IP, to these addresses."""
+    names: dict[str, str] = {}
+    for host in inventory.hosts.values():
+        for _, cls in classes_of(host, _installed_roles()):
+            if hasattr(cls, "names"):
+                names |= cls.names(settings_of(host, cls))
+    return names
+
+
 @cache
 def _installed_roles() -> Roles:
     """List the settings classes only once, since each host needs them."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.connections import login_parameters
 from nornir_stack.connections.routes import RoutedDefaults, choose_jump_host
+from nornir_stack.inventory.roles import declared_names
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -37,6 +38,7 @@ def add_routes(problems: ProblemList, settings: SettingsByHost) -> None:
         problems.add_at(problems.sources.hosts, (first,), text, first)
         return
     inventory.defaults.routes, inventory.defaults.hosts = routes, inventory.hosts
+    inventory.defaults.names = declared_names(inventory)
 
 
 def _jumps(inventory: Inventory, routes: Sequence[Route]) -> Iterator[tuple[str, str]]:

@@ -19,7 +19,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import (
 )
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessions, parse_states, query_socket, read_socket
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, virtual_address
+from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, public_address, virtual_address
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.packages import packages
@@ -68,6 +68,7 @@ def haproxy(task: Task) -> Result[str]:
         allow_nonlocal_bind(task)
     else:
         virtual_address(task)
+    public_address(task)
     node.write_file(STATE_FILE, NO_STATE, ignore_pending=True)
     written = node.write_file(CONFIG, text, ignore_pending=True)
     if info is None and state.running:

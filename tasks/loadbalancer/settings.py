@@ -10,7 +10,8 @@ from pydantic import Field, Strict
 
 from nornir_stack import Secret, role, settings_of
 from nornir_stack.inventory import read_networks
-from nornir_stack.settings import Address, AddressClaim, Port, SettingsProblem, Text, matching, without_zone
+from nornir_stack.settings import Address, AddressClaim, Device, Port, SettingsProblem, Text, matching, without_zone
+from nornir_stack.tasks.system.settings import HOST_NAME
 from nornir_stack.text import did_you_mean
 
 LOADBALANCER = role("loadbalancer")
@@ -20,6 +21,7 @@ Weight = Annotated[int, Strict(), Field(ge=0, le=256)]
 SocketPath = Annotated[
     str, matching(r"/[\w./+@~-]{1,96}", "the absolute path of a socket (up to 97 letters, digits and _ . / + @ ~ -)")
 ]
+DnsName = Annotated[str, matching(HOST_NAME, "a DNS name, such as cloud.example.net")]
 RouterId = Annotated[int, Strict(), Field(ge=1, le=255)]
 
 
@@ -61,10 +63,34 @@ class Keepalived:
 
 
 @dataclass(frozen=True, kw_only=True)
+class PublicAddress:
+    """A second virtual IP, at which the users of a cloud reach HTTPS.
+
+    Attributes:
+        name: Its DNS name, in the public URLs and in the certificate.
+        interface: The NIC towards the users, if the host has no address in their network. It needs `gateway`.
+        gateway: The router on that NIC. Only answers from the virtual IP go there.
+    """
+
+    address: Address
+    name: DnsName
+    interface: Device | None = None
+    gateway: Address | None = None
+
+    def __post_init__(self) -> None:
+        if (self.interface is None) != (self.gateway is None):
+            raise ValueError("interface and gateway: set both, or none")
+        if any(address and address.version != 4 for address in (self.address, self.gateway)):  # noqa: PLR2004  IP version 4
+            raise ValueError("address and gateway must be IPv4 addresses")
+
+
+@dataclass(frozen=True, kw_only=True)
 class LoadBalancer:
     """A load balancer: one virtual IP in a declared network, and its listeners by name.
 
     Attributes:
+        name: A DNS name of the virtual IP. All hosts get it in /etc/hosts.
+        public: On the controller of a cloud, this puts all services behind the two virtual IPs.
         address: The load balancer's own address in the network. The default is its hostname. Only keepalived needs it.
         keepalived: Set this if several load balancers share the virtual IP.
     """
@@ -72,6 +98,8 @@ class LoadBalancer:
     key: ClassVar[str] = "loadbalancer"
 
     virtual_address: Address
+    name: DnsName | None = None
+    public: PublicAddress | None = None
     network: Text = "data"
     address: Address | None = None
     keepalived: Keepalived | None = None
@@ -81,6 +109,10 @@ class LoadBalancer:
     def __post_init__(self) -> None:
         if not self.listeners:
             raise ValueError("listeners is empty: declare at least one")
+        if self.public and self.name in {None, self.public.name}:
+            raise ValueError("name: with 'public', the internal virtual IP needs a name too, and another one")
+        if self.public and self.keepalived:
+            raise ValueError("public: load balancers cannot share a public virtual IP yet. Remove 'public' or 'keepalived'")
         taken: dict[int, str] = {}
         for name, listener in self.listeners.items():
             if listener.port in taken:
@@ -99,6 +131,15 @@ class LoadBalancer:
         yield AddressClaim("virtual_address", self.virtual_address, self.network, shared=True)
         if self.keepalived and self.address:
             yield AddressClaim("address", self.address, self.network)
+        if self.public:
+            yield AddressClaim("public.address", self.public.address, shared=True)
+
+    def names(self) -> dict[str, str]:
+        """Map the names of the virtual IPs to their addresses."""
+        names = {self.name: str(self.virtual_address)} if self.name else {}
+        if self.public:
+            names[self.public.name] = str(self.public.address)
+        return names
 
     @staticmethod
     def check(mine: Mapping[str, "LoadBalancer"], inventory: Inventory) -> Iterator[SettingsProblem]:

@@ -13,7 +13,9 @@ from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.sysctl import sysctl
 
 UNIT = "nornir-stack-virtual-address.service"
-_FILE = f"/etc/systemd/system/{UNIT}"
+_UNITS = "/etc/systemd/system"
+PUBLIC_UNIT = "nornir-stack-public-address.service"
+_PUBLIC_TABLE = 4443  # any routing table that others are unlikely to use
 _PROBE = read_script("virtual_ip.sh")
 
 
@@ -34,28 +36,50 @@ def virtual_address(task: Task) -> Result[str]:
     check_supported(task.host.name, task.nornir.inventory)
     node = Node(task)
     remove_keepalived(node)
-    facts = set(node.read(sh(_PROBE, str(address), label=f"find the host with {address}"), ignore_pending=True).lines)
-    check_address_free(node.name, str(address), facts)
-    text = render_template("virtual-address.service", {"address": address})
-    before = node.read_file(_FILE, ignore_pending=True)
+    _add_address(node, str(address), UNIT, render_template("virtual-address.service", {"address": address}))
+    return node.result(str(address))
+
+
+def public_address(task: Task) -> Result[None]:
+    """Set up the public virtual IP as `virtual_address` does, or remove it if the inventory does not declare one."""
+    node = Node(task)
+    public = settings_of(task.host, LoadBalancer).public
+    if public:
+        text = render_template("public-address.service", {**vars(public), "table": _PUBLIC_TABLE})
+        _add_address(node, str(public.address), PUBLIC_UNIT, text)
+    else:
+        _remove_address(node, PUBLIC_UNIT)
+    return node.result()
+
+
+def _add_address(node: Node, address: str, unit: str, text: str) -> None:
+    """Write and start the unit that adds an address. `text` is the content of its file."""
+    facts = set(node.read(sh(_PROBE, address, label=f"find the host with {address}"), ignore_pending=True).lines)
+    check_address_free(node.name, address, facts)
+    path = f"{_UNITS}/{unit}"
+    before = node.read_file(path, ignore_pending=True)
     if before is not None and before != text:
         # Stop the unit before its file changes. Afterwards systemd does not know the old address.
-        node.change("systemctl", "stop", UNIT, idempotent=True)
-    if node.write_file(_FILE, text, ignore_pending=True):
+        node.change("systemctl", "stop", unit, idempotent=True)
+    if node.write_file(path, text, ignore_pending=True):
         node.change("systemctl", "daemon-reload", idempotent=True)
     elif "present" not in facts:
-        node.change("systemctl", "restart", UNIT, description=f"add {address} again", idempotent=True)
-    node.run_task(service, unit=UNIT, state="started", enabled=True)
-    return node.result(str(address))
+        node.change("systemctl", "restart", unit, description=f"add {address} again", idempotent=True)
+    node.run_task(service, unit=unit, state="started", enabled=True)
+
+
+def _remove_address(node: Node, unit: str) -> None:
+    path = f"{_UNITS}/{unit}"
+    if node.read_file(path, ignore_pending=True) is not None:
+        node.change("systemctl", "disable", "--now", unit, idempotent=True)
+        node.remove_file(path)
+        node.change("systemctl", "daemon-reload", idempotent=True)
 
 
 def allow_nonlocal_bind(task: Task) -> Result[None]:
     """Let HAProxy listen on a shared virtual IP before this host has it."""
     node = Node(task)
-    if node.read_file(_FILE, ignore_pending=True) is not None:
-        node.change("systemctl", "disable", "--now", UNIT, idempotent=True)
-        node.remove_file(_FILE)
-        node.change("systemctl", "daemon-reload", idempotent=True)
+    _remove_address(node, UNIT)
     node.run_task(sysctl, values={"net.ipv4.ip_nonlocal_bind": 1}, label="virtual-address")
     return node.result()
 

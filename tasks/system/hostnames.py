@@ -11,6 +11,7 @@ from nornir.core.inventory import Host
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, settings_of
+from nornir_stack.inventory import declared_names
 from nornir_stack.settings import without_zone
 from nornir_stack.tasks.system.settings import HOST_NAME, System
 from nornir_stack.text import format_diff
@@ -54,11 +55,13 @@ def hosts_file(task: Task, *, entries: Mapping[str, Sequence[str]] | None = None
     one of the names a different address.
 
     Args:
-        entries: Address to names. By default all hosts of the inventory, and `system: extra_hosts`.
+        entries: Address to names. By default all hosts of the inventory, its virtual IPs that have a name, and `system: extra_hosts`.
     """
     node = Node(task)
     hosts = task.nornir.inventory.hosts.values()
-    extra_hosts = settings_of(task.host, System).extra_hosts
+    extra_hosts = {str(address): list(names) for address, names in settings_of(task.host, System).extra_hosts.items()}
+    for name, address in declared_names(task.nornir.inventory).items():
+        extra_hosts.setdefault(address, []).append(name)
     desired = check_entries(entries) if entries is not None else inventory_entries(hosts, extra_hosts)
     old: list[str] = []
 

@@ -57,6 +57,8 @@ loadbalancer:
   data:
     loadbalancer:
       virtual_address: 192.0.2.20 # clients connect to this address
+      #name: db.example.internal # all hosts get it in /etc/hosts
+      #public: null # only for the controller of a cloud: see `nornir-stack init --cloud`
       #network: data
       #keepalived: # several load balancers share the virtual IP
       #  virtual_router_id: 51 # unique in the network
