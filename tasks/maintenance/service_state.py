@@ -10,6 +10,7 @@ from typing import Literal, TypeAlias
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result
+from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
 from nornir_stack.tasks.openstack.services.registry import all_units
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import list_running
@@ -21,7 +22,7 @@ STATE_FILE = "/var/lib/nornir-stack/at-rest.json"
 _UNITS: Mapping[str, tuple[str, ...]] = {
     "web": ("apache2.service", "httpd.service"),
     "messages": ("rabbitmq-server.service", "memcached.service"),
-    "balancer": ("keepalived.service", "haproxy.service"),
+    "balancer": ("keepalived.service", "haproxy.service", PROXY_UNIT),
 }
 
 

@@ -12,11 +12,11 @@ from nornir.core.task import Task
 from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, sh
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
-from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.services.service import Database, Service
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import Topology, database_user, get_topology
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
 MARIADB_CONF = "/etc/mysql/mariadb.conf.d/90-openstack.cnf"
 _TIMEOUT = 30

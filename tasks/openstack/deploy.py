@@ -8,12 +8,16 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, initiator_name
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.databases import databases, local_database
+from nornir_stack.tasks.openstack.deployment.api_proxy import CONFIG as PROXY_CONFIG
+from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy
+from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
 from nornir_stack.tasks.openstack.deployment.https import (
     SITE,
     check_client,
@@ -23,6 +27,7 @@ from nornir_stack.tasks.openstack.deployment.https import (
 )
 from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, prepare_rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import register_services
 from nornir_stack.tasks.openstack.deployment.service import deploy_service
 from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
@@ -32,15 +37,17 @@ from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
+from nornir_stack.tasks.openstack.services import cinder, glance
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
 from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, get_layout
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE, Topology, get_topology
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, Topology, get_topology
 
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200
@@ -67,6 +74,9 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     Without hosts of the roles network and compute, the chain installs Keystone and Swift only. The databases are on the
     inventory's Galera cluster, behind its load balancer. Without a cluster they are on the controller. The hosts need Debian 13.
 
+    If the inventory has hosts of the role ceph, images, volumes and the disks of instances are in Ceph. If the controller is also a
+    load balancer with a public address, all clients use the two virtual IPs. An existing cloud cannot change either of these.
+
     Args:
         horizon: Install the dashboard too.
         timeout: Seconds until services answer and agents report, after their start.
@@ -84,20 +94,14 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     had_https = controllers[topology.controller]
     moved = moved_endpoints(inventory) if topology.https or had_https else ()
 
-    if topology.database_members:
-        run.include(_databases_in_cluster())
-    else:
-        run.stage("databases", [local_database, databases], CONTROLLER)
-    if nodes := ((NETWORK | COMPUTE | STORAGE) - CONTROLLER).resolve(inventory):
-        run.stage("node packages", [node_packages], hosts(*nodes), background=True)
-
+    _deploy_foundation(run, topology)
     keystone = bind(deploy_service, service="keystone")
     run.stage("keystone", [keystone], CONTROLLER, after=_apis_answer(("identity",), timeout))
     if topology.https:
         run.stage("https", [https_site], CONTROLLER)
     client_check = [check_client] if moved else []
     run.stage("register services", [*client_check, register_services], CLOUD)
-    if topology.runs_instances and topology.network_driver == "ovn":
+    if topology.runs_instances and topology.network_driver == "ovn" and not topology.virtual_ips:
         run.stage("ovn", [ovn_databases], CONTROLLER)
 
     _deploy_apis(run, topology, timeout)
@@ -124,22 +128,37 @@ def inspect_controller(task: Task) -> Result[bool]:
     """Show whether the controller has the HTTPS site of an earlier deployment.
 
     Raises:
-        RefusedError: The cloud has another network driver than the inventory.
+        RefusedError: The cloud has another network driver, another storage or another shape than the inventory.
     """
     node = Node(task)
     topology = get_topology(task.nornir.inventory)
     if topology.runs_instances:
         require_server_driver(node, topology.network_driver)
+    _require_same_shape(node, topology)
     return node.result(node.file_state(SITE) is not None)
+
+
+def _require_same_shape(node: Node, topology: Topology) -> None:
+    """Refuse to give an existing cloud Ceph or virtual IPs, or to take them away. It would lose its images, disks or queues."""
+    backends = get_values(node.read_file(glance.GLANCE_CONF) or "", "DEFAULT", "enabled_backends")
+    if topology.ceph and glance.FILE_BACKEND in backends:
+        raise RefusedError(f"{node.name}: this cloud has its data in files, and cannot move to Ceph. Remove the role ceph.")
+    if not topology.ceph and glance.CEPH_BACKEND in backends:
+        raise RefusedError(f"{node.name}: this cloud has its data in Ceph. Declare the hosts of the role ceph again.")
+    has_proxy = node.file_state(PROXY_CONFIG) is not None
+    if has_proxy and not topology.virtual_ips:
+        raise RefusedError(f"{node.name}: this cloud is behind virtual IPs. Declare 'loadbalancer: public' again.")
+    if topology.virtual_ips and not has_proxy and node.file_state("/etc/keystone/fernet-keys/0"):
+        raise RefusedError(f"{node.name}: this cloud was built without virtual IPs. Remove 'loadbalancer: public'.")
 
 
 def access_info(task: Task, *, horizon: bool) -> Result[AccessInfo]:
     """Show where to log in."""
     topology = get_topology(task.nornir.inventory)
-    dashboard = f"{'https' if topology.https else 'http'}://{topology.url_host}/horizon/" if horizon else "none"
+    dashboard = f"{'https' if topology.https else 'http'}://{topology.public_host}/horizon/" if horizon else "none"
     access = AccessInfo(dashboard, f"{topology.keystone_url}/v3")
     if topology.https:
-        access = replace(access, keystone=f"https://{topology.url_host}/identity/v3")
+        access = replace(access, keystone=f"https://{topology.public_host}/identity/v3")
     if topology.https is True:
         access = replace(access, authority=_TRUST.format(file=AUTHORITY, host=topology.controller))
     return Node(task).result(access)
@@ -169,6 +188,31 @@ def _databases_in_cluster(run: Run) -> None:
     run.stage("create databases", [databases], hosts(synced[0]))
 
 
+def _deploy_foundation(run: Run, topology: Topology) -> None:
+    """Create what the services need before their first start: databases, pools, and the clusters behind the virtual IPs."""
+    if topology.database_members:
+        run.include(_databases_in_cluster())
+    else:
+        run.stage("databases", [local_database, databases], CONTROLLER)
+    if topology.ceph:
+        run.stage("pools", [ceph_access], hosts(CLOUD_CEPH.resolve(run.inventory)[0]))
+    if nodes := ((NETWORK | COMPUTE | STORAGE) - CONTROLLER).resolve(run.inventory):
+        run.stage("node packages", [node_packages], hosts(*nodes), background=True)
+    if topology.virtual_ips:
+        _deploy_clusters(run, topology)
+
+
+def _deploy_clusters(run: Run, topology: Topology) -> None:
+    """Start HAProxy for the services, and RabbitMQ and OVN as clusters. The units of the services would start RabbitMQ alone."""
+    run.stage("HAProxy", [api_proxy], CONTROLLER)
+    run.stage("prepare rabbitmq", [prepare_rabbitmq], CONTROLLER)
+    run.include(RABBITMQ.form())
+    if topology.runs_instances and topology.network_driver == "ovn":
+        run.stage("prepare ovn", [prepare_ovn], CONTROLLER)
+        run.include(OVN.form())
+        run.stage("ovn", [open_ovn_databases], CONTROLLER)
+
+
 def _deploy_apis(run: Run, topology: Topology, timeout: float) -> None:
     """Install the controller's APIs apart from Keystone, and RabbitMQ for their messages."""
     apis = {service.name: service.catalog_entry.type for service in topology.services if service.catalog_entry}
@@ -192,13 +236,16 @@ def _deploy_object_storage(run: Run, layout: SwiftLayout, timeout: float) -> Non
 
 
 def _deploy_volumes(run: Run, topology: Topology, timeout: float) -> None:
-    """Install Cinder on the storage nodes that have a volume group."""
+    """Install Cinder on the storage nodes that have a volume group, and wait until all backends report. Ceph's is on the controller."""
     nodes = tuple(topology.volume_nodes)
-    if not nodes:
+    if topology.ceph:
+        problems = partial(volume_service_problems, nodes=(cinder.CEPH_BACKEND,), backend=cinder.CEPH_BACKEND)
+    elif nodes:
+        problems = partial(volume_service_problems, nodes=nodes)
+        run.stage("volumes", [volume_node], hosts(*nodes))
+    else:
         return
-    services_report = Check(cinder_status, partial(volume_service_problems, nodes=nodes), CLOUD, timeout=timeout)
-    run.stage("volumes", [volume_node], hosts(*nodes))
-    run.stage("volume services", [], CLOUD, after=services_report)
+    run.stage("volume services", [], CLOUD, after=Check(cinder_status, problems, CLOUD, timeout=timeout))
 
 
 def _deploy_network_and_compute(run: Run, topology: Topology, agents: tuple[tuple[str, str], ...], timeout: float) -> None:

@@ -10,17 +10,45 @@ from dataclasses import dataclass, field
 from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Secret, UsageError, role, settings_of
+from nornir_stack.tasks.ceph.parts.identity import derive_uuid
+from nornir_stack.tasks.ceph.settings import CEPH, count_copies
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS, CLOUD_DB
+from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
 from nornir_stack.tasks.openstack.services.nova import ConsoleProxy
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
-from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate, OpenStackSettings
+from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate, OpenStackSettings, SwiftSettings
 from nornir_stack.text import did_you_mean
 
 CONTROLLER, STORAGE = role("controller"), role("storage")
 NETWORK, COMPUTE = role("network"), role("compute")
-DATABASE_PORT = 3306
+CLOUD_CEPH = CEPH - INSTANCES
+DATABASE_PORT, RABBITMQ_PORT, MEMCACHED_PORT = 3306, 5672, 11211
+
+
+@dataclass(frozen=True, kw_only=True)
+class VirtualIps:
+    """The two addresses at which services and users reach a cloud, whichever controller answers."""
+
+    internal_address: str
+    internal_name: str
+    public_address: str
+    public_name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class CephStorage:
+    """The Ceph that has the images, the volumes and the disks of instances.
+
+    Attributes:
+        secrets: The UUID under which libvirt has the key of the user `nova`, and that of `cinder`.
+        copies: Of all data.
+        compute_nodes: Their number. Each reports the whole Ceph as its own disk.
+    """
+
+    secrets: Mapping[str, str]
+    copies: int
+    compute_nodes: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -45,6 +73,9 @@ class Topology:
         telemetry: The cloud has Gnocchi and Ceilometer.
         network_driver: `openvswitch` or `ovn`.
         balancer_driver: `ovn` or `fake`. None: the cloud does not have Octavia.
+        virtual_ips: None: clients connect to the controller itself, so the cloud cannot get a second one.
+        ceph: None: images and the disks of instances are files, and volumes are on the volume nodes.
+        has_swift: A storage node has devices for Swift.
     """
 
     controller: str
@@ -64,11 +95,33 @@ class Topology:
     balancer_driver: str | None = None
     dns_name: str | None = None
     https: HttpsCertificate | bool = False
+    virtual_ips: VirtualIps | None = None
+    ceph: CephStorage | None = None
+    has_swift: bool = False
 
     @property
-    def url_host(self) -> str:
-        """The name or address of the controller in URLs."""
-        return self.dns_name or self.address
+    def internal_host(self) -> str:
+        """The name or address in internal URLs."""
+        return self.virtual_ips.internal_name if self.virtual_ips else self.dns_name or self.address
+
+    @property
+    def public_host(self) -> str:
+        """The name or address in the URLs for users."""
+        return self.virtual_ips.public_name if self.virtual_ips else self.dns_name or self.address
+
+    @property
+    def service_host(self) -> str:
+        """Where services reach RabbitMQ, Glance and the console proxy. Unlike `dns_name`, it needs no name server."""
+        return self.virtual_ips.internal_name if self.virtual_ips else self.address
+
+    @property
+    def memcached(self) -> str:
+        """Host and port of memcached. With a cache for each controller, a revoked token would stay valid on the others."""
+        return f"{self.service_host if self.virtual_ips else '127.0.0.1'}:{MEMCACHED_PORT}"
+
+    @property
+    def has_volumes(self) -> bool:
+        return bool(self.volume_nodes or self.ceph)
 
     @property
     def services(self) -> tuple[Service, ...]:
@@ -87,17 +140,16 @@ class Topology:
 
     @property
     def keystone_url(self) -> str:
-        return f"http://{self.url_host}:5000"
+        return f"http://{self.internal_host}:5000"
 
     @property
     def transport_url(self) -> Secret:
         """The URL of RabbitMQ with its password."""
-        return Secret(literal=f"rabbit://openstack:{self.password('messages').reveal()}@{self.address}:5672/")
+        return Secret(literal=f"rabbit://openstack:{self.password('messages').reveal()}@{self.service_host}:{RABBITMQ_PORT}/")
 
     def password(self, purpose: str) -> Secret:
         """Return the password for a purpose, such as `database nova`. The same purpose always gives the same password."""
-        digest = hmac.new(self.secret.reveal().encode(), purpose.encode(), hashlib.sha256).hexdigest()
-        return Secret(literal=digest[:32])
+        return derive_password(self.secret, purpose)
 
     def database_url(self, database: str) -> Secret:
         """Return the URL of a database for oslo.db.
@@ -108,6 +160,20 @@ class Topology:
         user = database_user(database)
         password = self.password(f"database {user}").reveal()
         return Secret(literal=f"mysql+pymysql://{user}:{password}@{host}:{port}/{database}")
+
+
+def derive_password(secret: Secret, purpose: str) -> Secret:
+    """Return the password for a purpose from the secret of a cloud."""
+    digest = hmac.new(secret.reveal().encode(), purpose.encode(), hashlib.sha256).hexdigest()
+    return Secret(literal=digest[:32])
+
+
+def cloud_password(inventory: Inventory, purpose: str) -> Secret:
+    """Return what `Topology.password` does, also for several controllers. Raise UsageError without `openstack: secret`."""
+    secret = controller_settings(inventory).secret
+    if secret is None:
+        raise UsageError("openstack.secret is missing. Add it to the inventory.")
+    return derive_password(secret, purpose)
 
 
 def database_user(database: str) -> str:
@@ -132,6 +198,13 @@ def get_topology(inventory: Inventory) -> Topology:
     address = address_of(host)
     members = CLOUD_DB.resolve(inventory)
     storage = {name: settings_of(inventory.hosts[name], CinderSettings) for name in STORAGE.resolve(inventory)}
+    volume_nodes = {name: settings for name, settings in storage.items() if settings.volume_group}
+    ceph = _ceph_storage(inventory)
+    if ceph and volume_nodes:
+        raise UsageError(f"{next(iter(volume_nodes))}: the cloud has its volumes in Ceph. Remove cinder.volume_group.")
+    virtual_ips = get_virtual_ips(host)
+    if virtual_ips:
+        _check_behind_virtual_ips(host.name, own, members)
     return Topology(
         controller=host.name,
         address=address,
@@ -144,13 +217,48 @@ def get_topology(inventory: Inventory) -> Topology:
         compute_driver=own.compute_driver,
         runs_instances=bool((NETWORK | COMPUTE).resolve(inventory)),
         console=console_proxy(host),
-        volume_nodes={name: settings for name, settings in storage.items() if settings.volume_group},
+        volume_nodes=volume_nodes,
         telemetry=own.telemetry,
         network_driver=own.network_driver,
         balancer_driver=own.balancer_driver,
         dns_name=own.dns_name,
         https=own.https,
+        virtual_ips=virtual_ips,
+        ceph=ceph,
+        has_swift=any(settings_of(inventory.hosts[name], SwiftSettings).devices for name in storage),
     )
+
+
+def get_virtual_ips(controller: Host) -> VirtualIps | None:
+    """Return the virtual IPs of a controller that is also a load balancer with a public address."""
+    if not controller.has_parent_group("loadbalancer"):
+        return None
+    balancer = settings_of(controller, LoadBalancer)
+    if balancer.public is None:
+        return None
+    return VirtualIps(
+        internal_address=str(balancer.virtual_address),
+        internal_name=str(balancer.name),
+        public_address=str(balancer.public.address),
+        public_name=balancer.public.name,
+    )
+
+
+def _check_behind_virtual_ips(controller: str, own: OpenStackSettings, members: tuple[str, ...]) -> None:
+    if not own.https:
+        raise UsageError(f"{controller}: the public virtual IP has only HTTPS. Set openstack.https.")
+    if own.dns_name:
+        raise UsageError(f"{controller}: the virtual IPs have the names of the cloud. Remove openstack.dns_name.")
+    if not members:
+        raise UsageError(f"{controller}: a cloud behind virtual IPs has its databases in Galera. Give this host the role db.")
+
+
+def _ceph_storage(inventory: Inventory) -> CephStorage | None:
+    compute_nodes = COMPUTE.resolve(inventory)
+    if not (compute_nodes and CLOUD_CEPH.resolve(inventory)):
+        return None
+    secrets = {user: derive_uuid(inventory, f"libvirt {user}") for user in ("nova", "cinder")}
+    return CephStorage(secrets=secrets, copies=count_copies(inventory), compute_nodes=len(compute_nodes))
 
 
 def controller_settings(inventory: Inventory) -> OpenStackSettings:
@@ -174,8 +282,14 @@ def address_of(host: Host) -> str:
 def console_proxy(host: Host) -> ConsoleProxy:
     """Return the SPICE proxy on this controller."""
     own = settings_of(host, OpenStackSettings)
+    virtual_ips = get_virtual_ips(host)
     return ConsoleProxy(
-        address_of(host), own.console_certificate, own.console_key, own.keymap, own.dns_name, behind_https=bool(own.https)
+        address_of(host),
+        certificate=own.console_certificate,
+        key=own.console_key,
+        keymap=own.keymap,
+        dns_name=virtual_ips.public_name if virtual_ips else own.dns_name,
+        behind_https=bool(own.https),
     )
 
 
@@ -196,4 +310,4 @@ def _listener_address(inventory: Inventory, name: str) -> tuple[str, int]:
             f"openstack.listener: {name!r} of {balancers[0]} is {listener.mode}. OpenStack does not handle the conflicts of"
             " several writers. Set its mode to single-writer, or name a listener with this mode."
         )
-    return str(balancer.virtual_address), listener.port
+    return balancer.name or str(balancer.virtual_address), listener.port

@@ -3,33 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
-from functools import partial
 from pathlib import Path
-from typing import Any
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, Survey, bind, chain, settings_of
+from nornir_stack.tasks.ceph.deploy import check_hosts as check_ceph_hosts
+from nornir_stack.tasks.ceph.deploy import deploy as deploy_ceph
+from nornir_stack.tasks.ceph.parts.osd_plan import list_disks_to_wipe
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, INSTANCES, cloud_settings, read_cloud, skipped_cloud_blockers
-from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.hardware import check_hardware, read_hardware
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import download_image
-from nornir_stack.tasks.openstack.nova.instance_api import read_instance
 from nornir_stack.tasks.openstack.nova.instances import deploy_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.swift.rings import get_layout
-from nornir_stack.tasks.openstack.swift.s3 import deploy_s3, find_s3_url
+from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE
+from nornir_stack.tasks.site.access import describe_access, read_access, write_access_files
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
@@ -38,26 +37,20 @@ from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.tasks.vm.uplinks import deploy_uplinks
 
 
-@dataclass(frozen=True)
-class CloudAccess(AccessInfo):
-    """Where to log in, the addresses of the instances, and what to do next."""
-
-    s3: str = "none"
-    instances: Mapping[str, str] = field(default_factory=dict)
-    next: str = "add hosts with the role instance to hosts.yaml, and run nova.deploy_instances"
-
-
 @chain(
     "site.deploy_cloud",
-    hosts=((HYPERVISORS | OPENSTACK_HOSTS) - VMS) | CLOUD,
+    hosts=((HYPERVISORS | OPENSTACK_HOSTS | CLOUD_CEPH) - VMS) | CLOUD,
     needs=[DeviceClient, LibvirtClient, OpenStackClient],
 )
-def deploy_cloud(run: Run) -> None:
+def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     """Deploy a cloud, from the hypervisors to an instance with a floating IP.
 
-    The chain runs `vm.deploy`, `vm.deploy_uplinks`, `galera.deploy`, `loadbalancer.deploy`, `openstack.deploy`,
+    The chain runs `vm.deploy`, `vm.deploy_uplinks`, `ceph.deploy`, `galera.deploy`, `loadbalancer.deploy`, `openstack.deploy`,
     `swift.deploy_s3`, `neutron.deploy_networks`, `neutron.deploy_projects` and `nova.deploy_instances`, each if the inventory declares
     something for it. You can run each of them alone. After a failure, run the chain again: it continues where it ended.
+
+    Args:
+        confirm: The token that a refusal printed. Necessary if a new disk of Ceph is not empty: all its data are deleted.
     """
     # The VMs may not exist yet. `openstack.deploy` checks them later.
     systems = run.read(read_system, (HYPERVISORS | OPENSTACK_HOSTS) - VMS, name="systems")
@@ -72,24 +65,16 @@ def deploy_cloud(run: Run) -> None:
     nova = cloud_settings(inventory, NovaSettings)
     instances = declared_instances(inventory)
     has_swift = bool(get_layout(inventory).devices)
-    hypervisors = [inventory.hosts[name] for name in HYPERVISORS.resolve(inventory)]
-    has_uplinks = any(settings_of(host, UplinkSettings).networks for host in hypervisors)
     run.refuse(skipped_cloud_blockers(inventory))
     run.refuse(suite_blockers(inventory))
     run.refuse(image_file_blockers(nova))
+    if CLOUD_CEPH.resolve(inventory) and not (CLOUD_CEPH & VMS).resolve(inventory):
+        list_disks_to_wipe(check_ceph_hosts(run), confirm)
 
     downloads = [bind(download_image, image=name) for name, image in nova.images.items() if image.source]
     if downloads:
         run.stage("images", downloads, CLOUD)
-    if hypervisors:
-        run.include(deploy_vms())
-        run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs")))
-    if has_uplinks:
-        run.include(deploy_uplinks())
-    run.stage("names", [hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE)
-    if CLOUD_DB.resolve(inventory):
-        run.include(deploy_galera())
-        run.include(deploy_loadbalancer())
+    _deploy_foundation(run, confirm)
     run.include(deploy_openstack())
     if has_swift:
         run.include(deploy_s3())
@@ -99,7 +84,26 @@ def deploy_cloud(run: Run) -> None:
         run.include(deploy_projects())
     if instances:
         run.include(deploy_instances())
-    run.stage("access", [show_access], CLOUD)
+    run.stage("access", [write_access_files], CLOUD)
+    for access in run.read(read_access, CLOUD, name="result").values():
+        run.conclude(describe_access(access))
+
+
+def _deploy_foundation(run: Run, confirm: str) -> None:
+    """Deploy what OpenStack runs on: VMs, uplinks, Ceph, and the database cluster with its load balancer."""
+    hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
+    has_uplinks = any(settings_of(host, UplinkSettings).networks for host in hypervisors)
+    if hypervisors:
+        run.include(deploy_vms())
+        run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs")))
+    if has_uplinks:
+        run.include(deploy_uplinks())
+    run.stage("names", [hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE)
+    if CLOUD_CEPH.resolve(run.inventory):
+        run.include(deploy_ceph(confirm=confirm))
+    if CLOUD_DB.resolve(run.inventory):
+        run.include(deploy_galera())
+        run.include(deploy_loadbalancer())
 
 
 def read_hostname(task: Task) -> Result[str]:
@@ -149,23 +153,3 @@ def missing_vm_blockers(hypervisors: Survey[HostDomains]) -> list[str]:
     if not missing:
         return []
     return [f"{', '.join(missing)}: not ready for the services of the cloud. Run vm.deploy first."]
-
-
-def show_access(task: Task) -> Result[CloudAccess]:
-    """Show where to log in, and the addresses of the declared instances."""
-    node = Node(task)
-    inventory = task.nornir.inventory
-    declared = declared_instances(inventory)
-
-    def addresses(cloud: Any) -> dict[str, str]:
-        states = {name: read_instance(cloud, name, instance) for name, instance in declared.items()}
-        return {name: state.floating_ip or state.address for name, state in states.items()}
-
-    found = read_cloud(node, "the addresses of the instances", addresses) if declared else {}
-    access = CloudAccess(**vars(access_info(task, horizon=True).value), instances=found)
-    if get_layout(inventory).devices:
-        access = replace(access, s3=read_cloud(node, "the URL of S3", partial(find_s3_url, interface="public")))
-    if first := next(iter(INSTANCES.resolve(inventory)), None):
-        more = f"For more instances, copy {first} in hosts.yaml and run nova.deploy_instances"
-        access = replace(access, next=f"nornir-stack exec uptime --limit {first}. {more}")
-    return node.result(access)

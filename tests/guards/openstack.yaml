@@ -24,10 +24,6 @@ dangerous:
     danger: Overwrites options, and restarts services.
     tests:
       - tests/unit/openstack/config/test_apply_guards.py
-  tasks/openstack/config/restart_if_stale.py:
-    danger: Restarts a service.
-    tests:
-      - tests/unit/openstack/config/test_apply_guards.py
   tasks/openstack/config/host_name.py:
     danger: Could rename services, which would lose their instances, ports and volumes.
     tests:
@@ -151,6 +147,7 @@ dangerous:
   tasks/openstack/deploy.py:
     danger: Plans the bootstrap of a cloud, and the restart of its services.
     tests:
+      - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_deploy.py
   tasks/openstack/gnocchi/archive_policies.py:
     danger: Shortens the time for which Gnocchi stores points.
@@ -176,5 +173,16 @@ dangerous:
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
       - tests/unit/openstack/test_systems.py
+  tasks/openstack/deployment/api_proxy.py:
+    danger: Restarts the HAProxy of the services.
+    tests: [tests/unit/openstack/test_cloud_shape.py]
+  tasks/openstack/deployment/rabbitmq_cluster.py:
+    danger: Bootstraps and restarts RabbitMQ.
+    tests: [tests/unit/openstack/test_cloud_shape.py]
+  tasks/openstack/neutron/ovn_cluster.py:
+    danger: Bootstraps and restarts OVN's databases.
+    tests: [tests/unit/openstack/test_cloud_shape.py]
 harmless:
+  tasks/openstack/deployment/ceph_access.py: Only creates pools, and users with derived keys.
+  tasks/site/access.py: Writes two files without secrets on this machine, and keeps the old ones.
   tasks/openstack/horizon/sessions.py: Only installs and starts memcached, and writes its own file of settings.

@@ -17,6 +17,9 @@ dangerous:
   tasks/system/firewall.py:
     danger: Deletes rules, overwrites the files of the firewall, and reloads firewalld.
     tests: [tests/unit/system/test_firewall_guards.py]
+  tasks/system/restart_if_stale.py:
+    danger: Restarts a service.
+    tests: [tests/unit/openstack/config/test_apply_guards.py]
   tasks/system/hostnames.py:
     danger: Replaces the name of a host, and lines of /etc/hosts.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_hostnames.py]

@@ -70,7 +70,7 @@ def test_existing_hosts_get_only_the_declared_parts(scripted: Script, monkeypatc
     site = new_site(scripted, monkeypatch, {})
     report = site.run(deploy_cloud())
     assert (report.ok, site.changes) == (True, SERVICES)
-    assert [stage.name for stage in report.stages[3:]] == ["names", "deploy_openstack/deploy_openstack", "access"]
+    assert [stage.name for stage in report.stages[3:]] == ["names", "deploy_openstack/deploy_openstack", "access", "result"]
 
 
 @pytest.mark.parametrize(("declared", "changes"), [((), SERVICES), (("vm1",), [])])

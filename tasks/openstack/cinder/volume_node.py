@@ -11,12 +11,12 @@ from nornir_stack import Node, RefusedError, Result, Survey, settings_of
 from nornir_stack.tasks.openstack.cloud import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
-from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
 ServiceState = Literal["up", "down", "starting"]
 CinderServices = tuple[tuple[str, str, ServiceState], ...]  # host, program and state
@@ -87,7 +87,9 @@ def _state_of(service: Any, ready: Collection[str]) -> ServiceState:
     return "up" if service.binary != VOLUME or service.host in ready else "starting"
 
 
-def volume_service_problems(survey: Survey[CinderServices], *, nodes: Sequence[str]) -> list[str]:
+def volume_service_problems(
+    survey: Survey[CinderServices], *, nodes: Sequence[str], backend: str = cinder.BACKEND
+) -> list[str]:
     """Return a problem if no scheduler is running, and for each of these hosts whose volume service is not ready."""
     problems = survey.missing_problems()
     for services in survey.values():
@@ -95,7 +97,7 @@ def volume_service_problems(survey: Survey[CinderServices], *, nodes: Sequence[s
         if not any(binary == SCHEDULER and state == "up" for _, binary, state in services):
             problems.append(f"No {SCHEDULER} is running. Read its log on the controller: /var/log/cinder/{SCHEDULER}.log")
         for node in nodes:
-            state = states.get((f"{node}@{cinder.BACKEND}", VOLUME))
+            state = states.get((f"{node}@{backend}", VOLUME))
             if state != "up":
                 problems.append(f"{node}: {VOLUME} {_PROBLEMS[state]}. Read /var/log/cinder/{VOLUME}.log there.")
     return problems

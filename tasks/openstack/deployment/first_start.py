@@ -6,11 +6,15 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from nornir_stack import Node, Secret, command, read_script, sh
+from nornir_stack.tasks.ceph.parts.clients import install_client
 from nornir_stack.tasks.openstack.databases import query_as_service
+from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 
+_MEMCACHED_CONF = "/etc/memcached.conf"
 _KEY_FOLDERS = {"fernet": "fernet-keys", "credential": "credential-keys"}
 _BOOTSTRAP = read_script("bootstrap_keystone.sh")
 # The bootstrap creates these last. A second bootstrap would overwrite them, and create the user admin again if it was renamed.
@@ -27,7 +31,12 @@ for step in client.resources_update_operations:
 
 
 def _prepare_keystone(node: Node, topology: Topology) -> None:
-    node.run_task(service, unit="memcached.service", state="started", enabled=True)
+    if topology.virtual_ips:
+        listen = f"-l {topology.address}"
+        node.edit_lines(_MEMCACHED_CONF, lambda lines: lines if listen in lines else [*lines, listen], ignore_pending=True)
+        node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
+    else:
+        node.run_task(service, unit="memcached.service", state="started", enabled=True)
     for kind, folder in _KEY_FOLDERS.items():
         if node.file_state(f"/etc/keystone/{folder}/0", ignore_pending=True) is None:
             node.change("keystone-manage", f"{kind}_setup", "--keystone-user=keystone", "--keystone-group=keystone")
@@ -39,6 +48,18 @@ def _prepare_keystone(node: Node, topology: Topology) -> None:
             stdin=Secret(literal=f"{topology.admin_password.reveal()}\n"),
         )
         node.change(script, description="keystone-manage bootstrap", idempotent=True)
+
+
+def _prepare_glance(node: Node, topology: Topology) -> None:
+    if topology.ceph:
+        node.make_directory(LOCATION_POLICY.rpartition("/")[0])
+        node.write_file(LOCATION_POLICY, LOCATION_RULES, ignore_pending=True)
+        install_client(node, "glance")
+
+
+def _prepare_cinder(node: Node, topology: Topology) -> None:
+    if topology.ceph:
+        install_client(node, "cinder")
 
 
 def _prepare_octavia(node: Node, topology: Topology) -> None:
@@ -85,6 +106,8 @@ def missing_resource_types(wanted: Sequence[str], existing: Iterable[tuple[Any, 
 
 PREPARE: dict[str, Callable[[Node, Topology], None]] = {
     "keystone": _prepare_keystone,
+    "glance": _prepare_glance,
+    "cinder": _prepare_cinder,
     "octavia": _prepare_octavia,
     "ceilometer": _prepare_ceilometer,
 }

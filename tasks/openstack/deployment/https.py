@@ -16,18 +16,17 @@ from nornir.core.task import Task
 
 from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Secret, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD, read_cloud
-from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.openstack.deployment.register import service_entries
+from nornir_stack.tasks.openstack.deployment.register import service_entries, swift_host
 from nornir_stack.tasks.openstack.horizon.deploy import remove_default_site
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, catalog, endpoint
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.services.nova import CONSOLE_PATH, CONSOLE_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
-from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.authority import certificate_names, derive_authority, read_secret_file, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import restart_unit
 from nornir_stack.tasks.system.templates import render
 
@@ -70,14 +69,18 @@ def render_site(inventory: Inventory, certificate: str, key: str) -> str:
     """Return Apache's configuration. `certificate` and `key` are paths on the controller."""
     topology = get_topology(inventory)
     entries = [service.catalog_entry for service in topology.services if service.catalog_entry]
+    # Behind virtual IPs, HAProxy has the ports of HTTPS on the public one, and chooses the controller of each service.
+    backend = topology.service_host if topology.virtual_ips else "127.0.0.1"
+    objects = swift_host(inventory)
     values = {
-        "host": topology.url_host,
+        "host": topology.public_host,
+        "listen": f"{topology.address}:" if topology.virtual_ips else "",
         "certificate": certificate,
         "key": key,
-        "services": {entry.https_path: f"http://127.0.0.1:{entry.port}" for entry in entries},
+        "services": {entry.https_path: f"http://{backend}:{entry.port}" for entry in entries},
         "console_path": CONSOLE_PATH,
-        "console": f"http://{topology.address}:{CONSOLE_PORT}" if topology.runs_instances else "",
-        "objects": next((f"http://{address}:{OBJECT_STORE.port}" for _, address, _ in get_layout(inventory).devices), ""),
+        "console": f"http://{topology.service_host}:{CONSOLE_PORT}" if topology.runs_instances else "",
+        "objects": f"http://{objects}:{OBJECT_STORE.port}" if objects else "",
         "objects_port": OBJECT_STORE.https_port,
     }
     return render(_TEMPLATE.name, _TEMPLATE.read_text(), values)
@@ -85,18 +88,24 @@ def render_site(inventory: Inventory, certificate: str, key: str) -> str:
 
 def _certificate_files(node: Node, topology: Topology) -> tuple[str, str]:
     """Return the paths of the certificate and of its key. Create or renew the library's own certificate."""
-    names = dict.fromkeys((topology.url_host, topology.address))
+    address = topology.virtual_ips.public_address if topology.virtual_ips else topology.address
+    names = dict.fromkeys((topology.public_host, address))
     if isinstance(topology.https, HttpsCertificate):
         files = topology.https.certificate, topology.https.key
         text, private = node.read_file(files[0]), read_secret_file(node, files[1])
-        if problem := certificate_problem(text, private, topology.url_host):
+        if problem := certificate_problem(text, private, topology.public_host):
             raise RefusedError(f"{node.name}: {files[0]} {problem}.")
         return files
-    authority = derive_authority(topology.password("https authority"))
+    authority = https_authority(topology)
     write_host_certificate(
         node, authority, *names, ca=AUTHORITY, path=_LIBRARY_CERTIFICATE, owner="root:root", for_browsers=True
     )
     return _LIBRARY_CERTIFICATE, _LIBRARY_CERTIFICATE
+
+
+def https_authority(topology: Topology) -> Secret:
+    """Return the key and the certificate of the CA that signs the library's certificate for HTTPS."""
+    return derive_authority(topology.password("https authority"))
 
 
 def certificate_problem(text: str | None, key: Secret | None, host: str) -> str:
@@ -134,7 +143,7 @@ def check_client(task: Task) -> Result[None]:
 def _client_problem(cloud: Any, *, topology: Topology) -> str:
     from keystoneauth1.exceptions.connection import SSLError  # noqa: PLC0415  an extra
 
-    site = f"https://{topology.url_host}"
+    site = f"https://{topology.public_host}"
     login = cloud.config.config["auth"].get("auth_url", "").startswith(f"{site}/")
     if not topology.https:
         remedy = f"In clouds.yaml, set auth_url to {topology.keystone_url}/v3."

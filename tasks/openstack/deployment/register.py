@@ -53,16 +53,23 @@ class KeystoneState:
     endpoints: frozenset[tuple[str, str]]
 
 
-def service_entries(inventory: Inventory) -> tuple[ServiceEntry, ...]:
-    """Return the entries of the cloud's services.
+def swift_host(inventory: Inventory) -> str:
+    """Return where clients reach Swift: the internal virtual IP, or the proxy of the first storage node. Empty without Swift."""
+    proxies = [address for _, address, _ in get_layout(inventory).devices]
+    virtual_ips = get_topology(inventory).virtual_ips
+    if proxies and virtual_ips:
+        return virtual_ips.internal_name
+    return proxies[0] if proxies else ""
 
-    Swift has a proxy on each storage node. The endpoint is the proxy of the first node.
-    """
+
+def service_entries(inventory: Inventory) -> tuple[ServiceEntry, ...]:
+    """Return the entries of the cloud's services."""
     topology = get_topology(inventory)
-    addresses = [(service, topology.url_host) for service in topology.services]
-    addresses += [(SWIFT, address) for _, address, _ in get_layout(inventory).devices[:1]]
+    addresses = [(service, topology.internal_host) for service in topology.services]
+    if proxy := swift_host(inventory):
+        addresses.append((SWIFT, proxy))
     return tuple(
-        ServiceEntry(service.name, entry.type, entry.url.format(address), entry.https_url(topology.url_host))
+        ServiceEntry(service.name, entry.type, entry.url.format(address), entry.https_url(topology.public_host))
         if (entry := service.catalog_entry)
         else ServiceEntry(service.name)
         for service, address in addresses

@@ -7,15 +7,17 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, UsageError
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
-from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.databases import migrate
+from nornir_stack.tasks.openstack.deployment.api_proxy import START_OPTIONS
 from nornir_stack.tasks.openstack.deployment.first_start import PREPARE
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_CLIENTS, write_client_certificate
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.systems import require_debian_13
-from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.text import did_you_mean
 
 
@@ -54,6 +56,15 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     if service in PREPARE:
         PREPARE[service](node, topology)
     files = [*configuration, *wanted.own_files, *([wanted.uwsgi] if wanted.uwsgi else [])]
+    if topology.virtual_ips:
+        files += _cluster_files(node, topology, service)
     for unit in (*wanted.units, *wanted.driver_units(topology)):
         node.run_task(restart_if_stale, unit=f"{unit}.service", files=files)
     return node.result()
+
+
+def _cluster_files(node: Node, topology: Topology, service: str) -> list[str]:
+    """Return the further files that a service behind virtual IPs reads at its start. Write its certificate for OVN."""
+    if topology.network_driver == "ovn" and service in OVN_CLIENTS:
+        return [START_OPTIONS, write_client_certificate(node, service)]
+    return [START_OPTIONS]

@@ -7,11 +7,11 @@ import json
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
 _APACHE = "/etc/apache2"
 # python3-cryptography works only in the first interpreter of a process (PyO3). Otherwise Horizon answers HTTP 500.
@@ -22,10 +22,13 @@ _SETTINGS = "/etc/openstack-dashboard/local_settings.d/_0100_nornir_stack.py"
 
 def dashboard_settings(topology: Topology) -> str:
     """Return Python code that Horizon runs after local_settings.py. Host names that are allowed there stay allowed."""
-    hosts = json.dumps([*filter(None, [topology.dns_name]), topology.address, topology.controller, "localhost"])
+    names = [topology.public_host, topology.address, topology.controller, "localhost"]
+    if topology.virtual_ips:
+        names.append(topology.virtual_ips.public_address)
+    hosts = json.dumps(list(dict.fromkeys(names)))
     secure = bool(topology.https)
     return (
-        f"OPENSTACK_HOST = {json.dumps(topology.address)}\n"
+        f"OPENSTACK_HOST = {json.dumps(topology.service_host)}\n"
         f"OPENSTACK_KEYSTONE_URL = {json.dumps(f'{topology.keystone_url}/v3')}\n"
         f'ALLOWED_HOSTS = [*globals().get("ALLOWED_HOSTS", []), *{hosts}]\n'
         'OPENSTACK_ENDPOINT_TYPE = "internalURL"\n'
@@ -41,7 +44,7 @@ def deploy_horizon(task: Task) -> Result[None]:
     packages(task, present=("openstack-dashboard-apache",))
     node.write_file(_SETTINGS, dashboard_settings(topology), ignore_pending=True)
     node.write_file(_WSGI, _WSGI_OPTION, ignore_pending=True)
-    share_sessions(node)
+    share_sessions(node, topology.memcached)
     remove_default_site(node)
     node.run_task(restart_if_stale, unit="apache2.service", files=[_SETTINGS, SESSIONS, _WSGI])
     return node.result()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 from nornir_stack import Node
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
@@ -9,17 +11,22 @@ from nornir_stack.tasks.system.services import service
 _FOLDER = "/etc/openstack-dashboard/local_settings.d"
 SESSIONS = f"{_FOLDER}/_0101_nornir_stack_sessions.py"
 _BACKEND = "django.core.cache.backends.memcached.PyMemcacheCache"
-_TEXT = f'CACHES = {{"default": {{"BACKEND": "{_BACKEND}", "LOCATION": "127.0.0.1:11211"}}}}\n'
 
 
-def share_sessions(node: Node) -> bool:
-    """Store sessions in the host's memcached, and return whether Horizon's settings changed.
+def share_sessions(node: Node, memcached: str = "") -> bool:
+    """Store sessions in memcached, and return whether Horizon's settings changed.
 
     Debian's package stores each session in the memory of one process, and the other processes ask the user to log in again. The
     packages of Ubuntu and Red Hat use memcached by default.
+
+    Args:
+        memcached: Its host and port. By default, those of an earlier call, or else the memcached of this host.
     """
     if "locmem" not in (node.read_file(f"{_FOLDER}/_0006_debian_cache.py", ignore_pending=True) or ""):
         return False
     node.run_task(packages, present=("memcached", "python3-pymemcache"))
     node.run_task(service, unit="memcached.service", state="started", enabled=True)
-    return node.write_file(SESSIONS, _TEXT, ignore_pending=True)
+    if not memcached and node.file_state(SESSIONS, ignore_pending=True):
+        return False
+    cache = {"default": {"BACKEND": _BACKEND, "LOCATION": memcached or "127.0.0.1:11211"}}
+    return node.write_file(SESSIONS, f"CACHES = {json.dumps(cache)}\n", ignore_pending=True)

@@ -13,12 +13,12 @@ from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run
 from nornir_stack.remote_files.ini import edit_ini, get_values
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.config.settings import Sections, Value
 from nornir_stack.tasks.openstack.config.values import format_values, interpolate
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings, LdapDomain, TestUser
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service_status
 from nornir_stack.text import did_you_mean
 

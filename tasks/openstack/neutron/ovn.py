@@ -11,15 +11,15 @@ from collections.abc import Mapping
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, sh
-from nornir_stack.tasks.openstack.services.neutron import NORTHBOUND_PORT, OVN_HOST, SOUTHBOUND_PORT
-from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
+from nornir_stack.tasks.openstack.services.neutron import NORTHBOUND_PORT, OVN_FOLDER, OVN_HOST, SOUTHBOUND_PORT
+from nornir_stack.tasks.openstack.topology import address_of, cloud_password, get_topology
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_diff, parse_pairs, url_host
 
-_AUTHORITY = "/etc/nornir-stack/ovn/ca.pem"
-_CERTIFICATE = "/etc/nornir-stack/ovn/host.pem"  # with its key
+AUTHORITY = f"{OVN_FOLDER}/ca.pem"
+CERTIFICATE = f"{OVN_FOLDER}/host.pem"  # with its key
 _TIMEOUT = "--timeout=60"
 # ovsdb-tool reads the database of Open vSwitch from its file, so it also answers while Open vSwitch is stopped.
 _QUERY = json.dumps(
@@ -43,10 +43,10 @@ def ovn_databases(task: Task) -> Result[None]:
     packages(task, present=("ovn-central",))
     node.run_task(service, unit="ovn-central.service", state="started", enabled=True)
     node.read(sh(_WAIT, label="wait for OVN's databases"))
-    _use_certificate(node, topology, "ovn-sbctl")
+    _use_certificate(node, "ovn-sbctl")
     address = url_host(topology.address)
-    _listen(node, "ovn-nbctl", "connection", f"ptcp:{NORTHBOUND_PORT}:127.0.0.1")
-    _listen(node, "ovn-sbctl", "connection", f"ptcp:{SOUTHBOUND_PORT}:127.0.0.1", f"pssl:{SOUTHBOUND_PORT}:{address}")
+    listen(node, "ovn-nbctl", "connection", f"ptcp:{NORTHBOUND_PORT}:127.0.0.1")
+    listen(node, "ovn-sbctl", "connection", f"ptcp:{SOUTHBOUND_PORT}:127.0.0.1", f"pssl:{SOUTHBOUND_PORT}:{address}")
     return node.result()
 
 
@@ -60,7 +60,7 @@ def require_own_chassis(node: Node, controller: str) -> None:
     switches, certificates = (table["rows"] for table in json.loads(answer)) if answer else ([], [])
     remote = dict(pair for row in switches for pair in row["external_ids"][1]).get("ovn-remote")
     certificate = next((row["certificate"] for row in certificates), None)
-    if remote and (remote, certificate) != (_remote(controller), _CERTIFICATE):
+    if remote and (remote, certificate) != (_remote(controller), CERTIFICATE):
         raise RefusedError(
             f"{node.name}: this host belongs to the OVN installation at '{remote}'. Its instances and routers would lose their"
             " networks. Move them away, then run on the host: ovs-vsctl del-ssl -- remove Open_vSwitch . external_ids ovn-remote"
@@ -73,7 +73,7 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     node, topology = Node(task), get_topology(task.nornir.inventory)
     # Each start of Open vSwitch takes the name from this file. OVN refuses a known address under a new name.
     node.write_file("/etc/openvswitch/system-id.conf", f"{node.name}\n", ignore_pending=True)
-    _use_certificate(node, topology, "ovs-vsctl")
+    _use_certificate(node, "ovs-vsctl")
     wanted = {
         "system-id": node.name,
         "hostname": node.name,  # Neutron binds a port to the chassis with the name that Nova uses.
@@ -88,7 +88,7 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
         wanted["ovn-cms-options"] = ",".join(dict.fromkeys(filter(None, (*options, _GATEWAY))))
     set_external_ids(node, wanted)
     if task.host.has_parent_group("compute"):
-        _listen(node, "ovs-vsctl", "manager", "ptcp:6640:127.0.0.1")  # Nova adds the ports of instances there.
+        listen(node, "ovs-vsctl", "manager", "ptcp:6640:127.0.0.1")  # Nova adds the ports of instances there.
     node.run_task(service, unit=f"{OVN_HOST}.service", state="started", enabled=True)
     return node.result()
 
@@ -124,25 +124,28 @@ def _remote(controller: str) -> str:
 
 def _require_own_certificate(node: Node, program: str, certificate: str | None) -> None:
     """Refuse to replace a certificate of others. A database has only one for all its connections."""
-    if certificate and certificate != _CERTIFICATE:
+    if certificate and certificate != CERTIFICATE:
         raise RefusedError(
             f"{node.name}: {program} shows the certificate '{certificate}'. The cloud would replace it, and cut the connections"
             f" that use it. If you no longer need them, run on the host: {program} del-ssl"
         )
 
 
-def _use_certificate(node: Node, topology: Topology, program: str) -> None:
+def write_chassis_certificate(node: Node) -> None:
+    """Write the certificate of this host for the southbound database, and that of its CA."""
+    authority = derive_authority(cloud_password(node.task.nornir.inventory, "ovn authority"))
+    write_host_certificate(node, authority, node.name, ca=AUTHORITY, path=CERTIFICATE, owner="root:root")
+
+
+def _use_certificate(node: Node, program: str) -> None:
     certificate = parse_pairs(node.read(program, _TIMEOUT, "get-ssl").stdout, ": ").get("Certificate")
     _require_own_certificate(node, program, certificate)
-    authority = derive_authority(topology.password("ovn authority"))
-    write_host_certificate(node, authority, node.name, ca=_AUTHORITY, path=_CERTIFICATE, owner="root:root")
+    write_chassis_certificate(node)
     if not certificate:
-        node.change(
-            program, _TIMEOUT, "set-ssl", _CERTIFICATE, _CERTIFICATE, _AUTHORITY, idempotent=True, keeps_connection=True
-        )
+        node.change(program, _TIMEOUT, "set-ssl", CERTIFICATE, CERTIFICATE, AUTHORITY, idempotent=True, keeps_connection=True)
 
 
-def _listen(node: Node, program: str, table: str, *targets: str) -> None:
+def listen(node: Node, program: str, table: str, *targets: str) -> None:
     """Let a database listen at further addresses. `set-connection` and `set-manager` would remove the others."""
     root, column = {
         "ovn-nbctl": ("NB_Global", "connections"),

@@ -9,16 +9,18 @@ from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
+from nornir_stack.tasks.ceph.parts.clients import install_client
+from nornir_stack.tasks.ceph.parts.identity import derive_key
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
-from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.databases import query_as_service
 from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
 from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.systems import require_debian_13
-from nornir_stack.tasks.openstack.topology import address_of, get_topology
+from nornir_stack.tasks.openstack.topology import CephStorage, address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import reserved_memory
@@ -34,6 +36,9 @@ _DISCOVERED = (0, 2)
 _OWNERS = read_script("read_vm_owners.sh")
 _VISIBLE = read_script("visible_folders.sh")
 _REGISTER = read_script("register_compute.sh")
+# libvirt does not show a private secret.
+_HAS_KEY = '[ "$(cat "/etc/libvirt/secrets/$1.base64" 2>/dev/null)" = "$(cat)" ]'
+_SET_KEY = read_script("set_libvirt_secret.sh")
 _REPORT_SECONDS, _PAUSE = 60.0, 1.0
 
 
@@ -86,6 +91,8 @@ def compute_node(task: Task) -> Result[None]:
     _edit_files(node, with_host_name(node, configuration))
     if topology.compute_driver != "fake":
         node.run_task(service, unit="libvirtd.service", state="started", enabled=True)
+        if topology.ceph:
+            _give_access_to_ceph(node, topology.ceph)
         if task.host.has_parent_group("hypervisor"):
             _hide_pools(node)
         _register_next_to_vms(node)
@@ -96,6 +103,17 @@ def compute_node(task: Task) -> Result[None]:
         _edit_files(node, configuration)
         node.run_task(restart_if_stale, unit=f"{ceilometer.COMPUTE_AGENT}.service", files=list(configuration))
     return node.result()
+
+
+def _give_access_to_ceph(node: Node, ceph: CephStorage) -> None:
+    """Give Nova its key, and libvirt the keys for disks and for volumes. Without Cinder's, an instance with a volume cannot reboot."""
+    node.run_task(packages, present=("python3-rbd", "qemu-block-extra"))
+    install_client(node, "nova")
+    for user, uuid in ceph.secrets.items():
+        key = derive_key(node.task.nornir.inventory, f"client.{user}")
+        has_key = sh(_HAS_KEY, uuid, stdin=key, label=f"compare the key of {user} in libvirt")
+        if not node.read(has_key, exit_codes=None, ignore_pending=True).ok:
+            node.change(sh(_SET_KEY, uuid, user, stdin=key), description=f"give libvirt the key of {user}", idempotent=True)
 
 
 def _hide_pools(node: Node) -> None:

@@ -17,11 +17,13 @@ from nornir_stack import DryRunUnknownError, Node, NornirStackError, OpenStackCl
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_image
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
 from nornir_stack.text import did_you_mean
 
 _CHUNK = 1 << 20
 _SILENT_SECONDS = 30.0
 _QCOW2 = b"QFI\xfb"  # the first bytes (QEMU's docs/interop/qcow2.txt)
+_IMPORT_SECONDS = 3600.0
 # openstacksdk sets this property of each image that it uploads.
 _SHA256 = "owner_specified.openstack.sha256"
 # An image in these states does not have all its content (Glance's manual, "Image statuses").
@@ -126,10 +128,35 @@ def image(task: Task, *, image: str) -> Result[str]:
     image_id = _usable_image(cloud, image, declared.file, checksum, may_differ=may_differ)
     if not image_id:
         check_format(declared.file, declared.format)
-        _upload(cloud, image, declared.file, checksum, {"disk_format": declared.format, **declared.properties, **boot})
+        properties = {"disk_format": declared.format, **declared.properties, **boot}
+        # Ceph clones only raw images, and would copy another one for each instance. Glance converts an image that it imports.
+        if declared.format != "raw" and CLOUD_CEPH.resolve(task.nornir.inventory):
+            _wait_for_import(node, image, _upload(cloud, image, declared.file, checksum, {**properties, "use_import": True}))
+        else:
+            _upload(cloud, image, declared.file, checksum, properties)
     elif declared.properties:
         _set_properties(cloud, image, image_id, declared.properties)
     return node.result(lambda: cloud.read(f"image {image}", lambda c: _find_image(c, image)[0]))
+
+
+def _wait_for_import(node: Node, name: str, image_id: str) -> None:
+    """Wait until Glance has converted an image. Raise NornirStackError if that fails."""
+    if node.dry_run:
+        return
+
+    def read_image() -> dict[str, Any]:
+        return dict(
+            OpenStackClient(node).read(f"image {name}", lambda c: c.image.get(f"/images/{image_id}", raise_exc=True).json())
+        )
+
+    def has_ended(found: dict[str, Any]) -> bool:
+        return found["status"] == "active" or bool(found.get("os_glance_failed_import"))
+
+    if node.wait_until(f"Glance has converted {name}", read_image, has_ended, timeout=_IMPORT_SECONDS)["status"] != "active":
+        raise NornirStackError(
+            f"Glance could not convert the image {name}. Read /var/log/glance/glance-api.log on the controller. Then run"
+            f" `openstack image delete {image_id}`, and this command again."
+        )
 
 
 def _boot_file(cloud: OpenStackClient, name: str, path: str) -> str:

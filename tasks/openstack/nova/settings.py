@@ -10,9 +10,9 @@ from nornir.core.inventory import Inventory
 from nornir_stack import InventoryError, settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.settings import (
-    AbsolutePath,
     Address,
     AddressClaim,
+    LocalPath,
     NonNegativeInt,
     PositiveInt,
     Route,
@@ -36,12 +36,12 @@ BOOT_VOLUME = "disk"
 class GlanceImage:
     """An image that is uploaded from a file of this machine. Images never change: use a new name for new content."""
 
-    file: AbsolutePath
+    file: LocalPath
     source: HttpUrl | None = None  # downloaded to `file`, if that is missing
     format: Literal["qcow2", "raw"] = "qcow2"
     sha256: Sha256 | None = None  # checked before the upload
-    kernel: AbsolutePath | None = None  # for images without a boot loader
-    initrd: AbsolutePath | None = None
+    kernel: LocalPath | None = None  # for images without a boot loader
+    initrd: LocalPath | None = None
     kernel_cmdline: Text | None = None
     properties: Mapping[Text, Text] = field(default_factory=dict)  # Glance's, such as hw_vif_model
 

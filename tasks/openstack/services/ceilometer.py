@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.openstack.services.common_options import AUTHORITY, keystone_login, workers
+from nornir_stack.tasks.openstack.services.common_options import AUTHORITY, keystone_login, messaging, workers
 from nornir_stack.tasks.openstack.services.service import Files, RestartRule, Service
 
 if TYPE_CHECKING:
@@ -34,6 +34,7 @@ def ceilometer_configuration(topology: Topology) -> Files:
                 # Its client for Keystone ignores the interface, and uses the public endpoint (ceilometer/keystone_client.py).
                 "cafile": AUTHORITY if topology.https is True else None,
             },
+            **messaging(topology),
             "notification": workers(topology, "workers"),
         }
     }

@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, ONE_THREAD, authtoken, keystone_login
+from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
+from nornir_stack.tasks.openstack.services import glance
+from nornir_stack.tasks.openstack.services.common_options import (
+    BEHIND_PROXY,
+    CEPH_SHARE,
+    ONE_THREAD,
+    authtoken,
+    keystone_login,
+    merge_sections,
+    messaging,
+)
 from nornir_stack.tasks.openstack.services.service import (
     CatalogEntry,
     Database,
@@ -24,6 +34,8 @@ if TYPE_CHECKING:
 CINDER_CONF = "/etc/cinder/cinder.conf"
 VOLUME_PACKAGES = ("cinder-volume", "lvm2", "tgt")
 BACKEND = "lvm"
+CEPH_BACKEND = "ceph"  # also its host, so that the volumes do not belong to one controller
+_POOL = "volumes"
 _DRIVERS = {
     "lvm": "cinder.volume.drivers.lvm.LVMVolumeDriver",
     "fake": "cinder.tests.fake_driver.FakeLoggingVolumeDriver",
@@ -36,7 +48,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
             "my_ip": address,
             "transport_url": topology.transport_url,
             "auth_strategy": "keystone",
-            "glance_api_servers": f"http://{topology.address}:9292",
+            "glance_api_servers": f"http://{topology.service_host}:9292",
         },
         "database": {"connection": topology.database_url("cinder")},
         # Only a service may detach a volume from an instance (CVE-2023-2088).
@@ -48,6 +60,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
         "service_user": {**keystone_login(topology, "cinder"), "send_service_user_token": True, "region_name": None},
         "nova": {**keystone_login(topology, "nova"), "interface": "internal"},
         **BEHIND_PROXY,
+        **messaging(topology),
     }
 
 
@@ -55,7 +68,39 @@ def _configuration(topology: Topology) -> Files:
     if own := topology.volume_nodes.get(topology.controller):
         # cinder-volume reads the same file, which must not change after the other services started.
         return volume_configuration(topology, topology.address, own)
-    return {CINDER_CONF: _common(topology, topology.address)}
+    sections = _common(topology, topology.address)
+    if topology.ceph:
+        sections = merge_sections(sections, _in_ceph(topology.ceph.secrets["cinder"]))
+    return {CINDER_CONF: sections}
+
+
+def _in_ceph(secret: str) -> dict[str, Section]:
+    """Return the options for volumes in Ceph, and for their backups in Swift. `secret` is the UUID of the key in libvirt."""
+    return {
+        "DEFAULT": {
+            "enabled_backends": CEPH_BACKEND,
+            "backup_driver": "cinder.backup.drivers.swift.SwiftBackupDriver",
+            "swift_catalog_info": "object-store:swift:internalURL",
+        },
+        CEPH_BACKEND: {
+            "volume_driver": "cinder.volume.drivers.rbd.RBDDriver",
+            "volume_backend_name": CEPH_BACKEND,
+            "backend_host": CEPH_BACKEND,
+            "rbd_pool": _POOL,
+            "rbd_user": "cinder",
+            "rbd_ceph_conf": CEPH_CONF,
+            "rbd_secret_uuid": secret,
+            # Cinder's default is 20 times the space. A full Ceph freezes all instances.
+            "max_over_subscription_ratio": "1.0",
+            "reserved_percentage": 100 - CEPH_SHARE,
+        },
+    }
+
+
+def _ceph_programs(topology: Topology) -> tuple[str, ...]:
+    if not topology.ceph:
+        return ()
+    return ("cinder-volume", "cinder-backup") if topology.has_swift else ("cinder-volume",)
 
 
 def volume_configuration(topology: Topology, address: str, own: CinderSettings) -> Files:
@@ -85,10 +130,13 @@ CINDER = Service(
             ("openstack-cinder-api", "openstack-cinder-scheduler", "openstack-cinder-volume", "openstack-cinder-backup"),
         ),
     ),
-    needed=lambda topology: bool(topology.volume_nodes),
+    needed=lambda topology: topology.has_volumes,
     packages=("cinder-api", "cinder-scheduler"),
     units=("cinder-api", "cinder-scheduler"),
+    driver_packages=_ceph_programs,
+    driver_units=_ceph_programs,
     configuration=_configuration,
+    ceph_pools={_POOL: "profile rbd", glance.POOL: "profile rbd-read-only"},
     uwsgi="/etc/cinder/cinder-api-uwsgi.ini",
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("volumev3", "http://{}:8776/v3/%(project_id)s"),

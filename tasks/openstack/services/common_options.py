@@ -11,13 +11,15 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.config.settings import Value
     from nornir_stack.tasks.openstack.topology import Topology
 
-MEMCACHED = "127.0.0.1:11211"
 # For services that eventlet patches. Its greenlets wait for each other across uWSGI's threads. After a while calls end in
 # MessagingTimeout (Nova) or never (Neutron, seen with 8 threads: each further request hung in eventlet's hub).
 ONE_THREAD = 1
 AUTHORITY = "/etc/nornir-stack/https/ca.pem"  # the cloud's own CA, on the controller
 # Links in answers then have the address that the client knows, also behind HTTPS (oslo.middleware, HTTPProxyToWSGI).
 BEHIND_PROXY: dict[str, Section] = {"oslo_middleware": {"enable_proxy_headers_parsing": True}}
+# Percent of Ceph's usable space that Cinder may promise, and as many for the disks of instances. Neither knows what the other has
+# promised. The rest is for images.
+CEPH_SHARE = 45
 
 
 def keystone_login(topology: Topology, user: str) -> dict[str, Value]:
@@ -39,8 +41,14 @@ def authtoken(topology: Topology, user: str) -> dict[str, Value]:
     return {
         **keystone_login(topology, user),
         "www_authenticate_uri": topology.keystone_url,
-        "memcached_servers": MEMCACHED,
+        "memcached_servers": topology.memcached,
     }
+
+
+def messaging(topology: Topology) -> dict[str, Section]:
+    """Return the section that makes a service use quorum queues, if the cloud may grow. Classic queues cannot be replicated."""
+    quorum: Section = {"rabbit_quorum_queue": True, "rabbit_transient_quorum_queue": True}
+    return {"oslo_messaging_rabbit": quorum} if topology.virtual_ips else {}
 
 
 def notifications(topology: Topology) -> dict[str, Section]:

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, authtoken, notifications, workers
+from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
+from nornir_stack.tasks.openstack.services.common_options import (
+    BEHIND_PROXY,
+    authtoken,
+    merge_sections,
+    messaging,
+    notifications,
+    workers,
+)
 from nornir_stack.tasks.openstack.services.service import (
     CatalogEntry,
     Database,
@@ -13,42 +21,68 @@ from nornir_stack.tasks.openstack.services.service import (
     Purge,
     PurgeCommand,
     RestartRule,
+    Section,
     Service,
 )
 
 if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.topology import Topology
 
+GLANCE_CONF = "/etc/glance/glance-api.conf"
+POOL = "images"
+FILE_BACKEND, CEPH_BACKEND = "files:file", "ceph:rbd"
+# With `show_multiple_locations`, a member could give an own image the location of another project's private image, and download
+# that. Only Nova needs to set locations, and it sends the token of a service.
+LOCATION_POLICY = "/etc/glance/policy.d/50-nornir-stack-locations.yaml"
+LOCATION_RULES = "set_image_location: service_roles:service\nadd_image_location: service_roles:service\n"
+_IN_FILES: dict[str, Section] = {
+    "DEFAULT": {"enabled_backends": FILE_BACKEND},
+    "glance_store": {"default_backend": "files"},
+    "files": {"filesystem_store_datadir": "/var/lib/glance/images"},
+}
+_IN_CEPH: dict[str, Section] = {
+    # Nova and Cinder clone an image only if they see its location. Snapshots of instances need the second option.
+    "DEFAULT": {"enabled_backends": CEPH_BACKEND, "show_image_direct_url": True, "show_multiple_locations": True},
+    "glance_store": {"default_backend": "ceph"},
+    "ceph": {
+        "rbd_store_pool": POOL,
+        "rbd_store_user": "glance",
+        "rbd_store_ceph_conf": CEPH_CONF,
+        "rbd_thin_provisioning": True,
+    },
+    # Ceph clones only raw images. Glance converts an image that is imported, and Debian's service reads these options only here.
+    "image_import_opts": {"image_import_plugins": "[image_conversion]"},
+    "image_conversion": {"output_format": "raw"},
+    "os_glance_staging_store": {"filesystem_store_datadir": "/var/lib/glance/staging"},
+    "os_glance_tasks_store": {"filesystem_store_datadir": "/var/lib/glance/tasks"},
+}
+
 
 def _configuration(topology: Topology) -> Files:
-    return {
-        "/etc/glance/glance-api.conf": {
-            "DEFAULT": {
-                "enabled_backends": "files:file",
-                **({"transport_url": topology.transport_url} if topology.telemetry else {}),
-                **workers(topology, "workers"),
-            },
-            **notifications(topology),
-            **BEHIND_PROXY,
-            "database": {"connection": topology.database_url("glance")},
-            "keystone_authtoken": authtoken(topology, "glance"),
-            "paste_deploy": {"flavor": "keystone"},
-            "glance_store": {"default_backend": "files"},
-            "files": {"filesystem_store_datadir": "/var/lib/glance/images"},
-        }
+    sections: dict[str, Section] = {
+        "DEFAULT": {
+            **({"transport_url": topology.transport_url} if topology.telemetry else {}),
+            **({"bind_host": topology.address} if topology.virtual_ips else {}),
+            **workers(topology, "workers"),
+        },
+        **messaging(topology),
+        **notifications(topology),
+        **BEHIND_PROXY,
+        "database": {"connection": topology.database_url("glance")},
+        "keystone_authtoken": authtoken(topology, "glance"),
+        "paste_deploy": {"flavor": "keystone"},
     }
+    return {GLANCE_CONF: merge_sections(_IN_CEPH if topology.ceph else _IN_FILES, sections)}
 
 
 GLANCE = Service(
     name="glance",
-    restart_rules=(
-        RestartRule(
-            ("/etc/glance/glance-api.conf", "/etc/glance/glance-api-paste.ini"), ("glance-api",), ("openstack-glance-api",)
-        ),
-    ),
+    restart_rules=(RestartRule((GLANCE_CONF, "/etc/glance/glance-api-paste.ini"), ("glance-api",), ("openstack-glance-api",)),),
     needed=lambda topology: topology.runs_instances,
     packages=("glance-api",),
     units=("glance-api",),
+    driver_packages=lambda topology: ("python3-rbd", "qemu-utils") if topology.ceph else (),
+    ceph_pools={POOL: "profile rbd"},
     configuration=_configuration,
     uwsgi="/etc/glance/glance-api-uwsgi.ini",
     catalog_entry=CatalogEntry("image", "http://{}:9292"),

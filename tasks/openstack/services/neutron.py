@@ -12,6 +12,8 @@ from nornir_stack.tasks.openstack.services.common_options import (
     ONE_THREAD,
     authtoken,
     keystone_login,
+    merge_sections,
+    messaging,
     notifications,
     workers,
 )
@@ -26,6 +28,7 @@ from nornir_stack.tasks.openstack.services.service import (
 )
 
 if TYPE_CHECKING:
+    from nornir_stack.tasks.openstack.config.settings import Value
     from nornir_stack.tasks.openstack.topology import Topology
 
 NEUTRON_CONF, ML2_CONF = "/etc/neutron/neutron.conf", "/etc/neutron/plugins/ml2/ml2_conf.ini"
@@ -39,10 +42,8 @@ AGENT_FILES = {
 OVN_HOST, OVN_CONTROLLER = "ovn-host", "ovn-controller"  # a package with its unit, and the program that the unit starts
 OVN_WORKER = "neutron-ovn-maintenance-worker"
 NORTHBOUND_PORT, SOUTHBOUND_PORT = 6641, 6642  # of OVN's databases
-OVN_CONNECTIONS: Section = {
-    "ovn_nb_connection": f"tcp:127.0.0.1:{NORTHBOUND_PORT}",
-    "ovn_sb_connection": f"tcp:127.0.0.1:{SOUTHBOUND_PORT}",
-}
+OVN_FOLDER = "/etc/nornir-stack/ovn"
+OVN_AUTHORITIES = f"{OVN_FOLDER}/authorities.pem"  # on a controller: the CA of the controllers, and that of the chassis
 # By network driver. The switch agent controls Open vSwitch on each network and compute node.
 SWITCH_AGENT = {"openvswitch": OVS_AGENT, "ovn": OVN_CONTROLLER}
 COMPUTE_PACKAGES = {"openvswitch": (OVS_AGENT, "openvswitch-switch"), "ovn": (OVN_HOST, "openvswitch-switch")}
@@ -81,9 +82,25 @@ _ML2: dict[str, dict[str, Section]] = {
             "extension_drivers": "port_security",
         },
         "ml2_type_geneve": {"vni_ranges": "1:1000", "max_header_size": 38},  # Neutron refuses a smaller header with OVN.
-        "ovn": OVN_CONNECTIONS,
     },
 }
+
+
+def ovn_certificate(user: str) -> str:
+    """Return the path of the certificate, with its key, by which a Unix user of a controller reaches OVN's databases."""
+    return f"{OVN_FOLDER}/{user}.pem"
+
+
+def ovn_connections(topology: Topology, user: str) -> dict[str, Section]:
+    """Return the section by which a service on the controller reaches OVN's databases. A cluster of them needs TLS."""
+    options: dict[str, Value] = {}
+    for database, port in (("nb", NORTHBOUND_PORT), ("sb", SOUTHBOUND_PORT)):
+        options[f"ovn_{database}_connection"] = f"tcp:127.0.0.1:{port}"
+        if topology.virtual_ips:
+            options[f"ovn_{database}_connection"] = f"ssl:{topology.address}:{port}"
+            options[f"ovn_{database}_private_key"] = options[f"ovn_{database}_certificate"] = ovn_certificate(user)
+            options[f"ovn_{database}_ca_cert"] = OVN_AUTHORITIES
+    return {"ovn": options}
 
 
 def _driver_programs(topology: Topology) -> tuple[str, ...]:
@@ -91,9 +108,10 @@ def _driver_programs(topology: Topology) -> tuple[str, ...]:
 
 
 def _configuration(topology: Topology) -> Files:
+    databases = ovn_connections(topology, "neutron") if topology.network_driver == "ovn" else {}
     return {
         # This file comes first: the driver is final when neutron.conf has the database (`server_driver`).
-        ML2_CONF: _ML2[topology.network_driver],
+        ML2_CONF: merge_sections(_ML2[topology.network_driver], databases),
         NEUTRON_CONF: {
             "DEFAULT": {
                 "core_plugin": "ml2",
@@ -109,6 +127,7 @@ def _configuration(topology: Topology) -> Files:
             "keystone_authtoken": authtoken(topology, "neutron"),
             "nova": {**keystone_login(topology, "nova"), "endpoint_type": "internal"},
             **BEHIND_PROXY,
+            **messaging(topology),
             **notifications(topology),
             **_PRIVSEP,
         },
@@ -133,7 +152,11 @@ def agent_configuration(topology: Topology, address: str, *, kernel: bool, netwo
         }
     }
     if not controller:
-        files[NEUTRON_CONF] = {"DEFAULT": {"core_plugin": "ml2", "transport_url": topology.transport_url}, **_PRIVSEP}
+        files[NEUTRON_CONF] = {
+            "DEFAULT": {"core_plugin": "ml2", "transport_url": topology.transport_url},
+            **messaging(topology),
+            **_PRIVSEP,
+        }
     if network:
         files[AGENT_FILES[L3_AGENT]] = {"DEFAULT": {"interface_driver": "openvswitch"}}
         files[AGENT_FILES[DHCP_AGENT]] = {

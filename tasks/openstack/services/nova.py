@@ -5,12 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
+from nornir_stack.tasks.ceph.settings import FULL
+from nornir_stack.tasks.openstack.services import glance
 from nornir_stack.tasks.openstack.services.common_options import (
     BEHIND_PROXY,
+    CEPH_SHARE,
     ONE_THREAD,
     authtoken,
     keystone_login,
     merge_sections,
+    messaging,
     notifications,
     workers,
 )
@@ -28,9 +33,10 @@ from nornir_stack.tasks.openstack.services.service import (
 
 if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.config.settings import Value
-    from nornir_stack.tasks.openstack.topology import Topology
+    from nornir_stack.tasks.openstack.topology import CephStorage, Topology
 
 NOVA_CONF = "/etc/nova/nova.conf"
+_POOL = "vms"
 RESUME = "resume_guests_state_on_host_boot"
 CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
 CONSOLE_PATH = "console"  # of the proxy behind Apache
@@ -100,12 +106,13 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
         "DEFAULT": {"my_ip": address, "transport_url": topology.transport_url},
         "api": {"auth_strategy": "keystone"},
         "keystone_authtoken": authtoken(topology, "nova"),
-        "glance": {"api_servers": f"http://{topology.address}:9292"},
+        "glance": {"api_servers": f"http://{topology.service_host}:9292"},
         "placement": keystone_login(topology, "placement"),
         "neutron": keystone_login(topology, "neutron"),
         "service_user": {**keystone_login(topology, "nova"), "send_service_user_token": True, "region_name": None},
-        **({"cinder": volumes} if topology.volume_nodes else {}),
+        **({"cinder": volumes} if topology.has_volumes else {}),
         **console_options(topology.console, address),
+        **messaging(topology),
         **notifications(topology),
     }
 
@@ -141,11 +148,29 @@ def compute_configuration(topology: Topology, address: str, *, reserved_memory: 
             "virt_type": topology.compute_driver,
             "cpu_mode": "none" if topology.compute_driver == "qemu" else None,
         }
+    if topology.ceph and topology.compute_driver != "fake":
+        compute = merge_sections(compute, _disks_in_ceph(topology.ceph))
     if resume:
         compute["DEFAULT"] = {**compute["DEFAULT"], RESUME: True}
     if reserved_memory:
         compute["DEFAULT"] = {**compute["DEFAULT"], "reserved_host_memory_mb": reserved_memory >> 20}
     return {NOVA_CONF: _common(topology, address), "/etc/nova/nova-compute.conf": compute}
+
+
+def _disks_in_ceph(ceph: CephStorage) -> dict[str, Section]:
+    # Each compute node reports the raw space of the whole Ceph to Placement, with its reserve and all copies.
+    ratio = CEPH_SHARE / 100 * FULL / ceph.copies / ceph.compute_nodes
+    return {
+        "DEFAULT": {"disk_allocation_ratio": f"{ratio:.4f}"},
+        "libvirt": {
+            "images_type": "rbd",
+            "images_rbd_pool": _POOL,
+            "images_rbd_ceph_conf": CEPH_CONF,
+            "rbd_user": "nova",
+            "rbd_secret_uuid": ceph.secrets["nova"],
+            "hw_disk_discard": "unmap",  # an instance can give space back
+        },
+    }
 
 
 NOVA = Service(
@@ -178,6 +203,7 @@ NOVA = Service(
     packages=("nova-api", "nova-conductor", "nova-scheduler", "nova-consoleproxy"),
     units=("nova-api", "nova-conductor", "nova-scheduler", "nova-spicehtml5proxy"),
     configuration=_configuration,
+    ceph_pools={_POOL: "profile rbd", glance.POOL: "profile rbd"},  # a snapshot of an instance becomes an image
     uwsgi="/etc/nova/nova-api-uwsgi.ini",
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("compute", "http://{}:8774/v2.1"),

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, authtoken, keystone_login, workers
-from nornir_stack.tasks.openstack.services.neutron import OVN_CONNECTIONS
+from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, authtoken, keystone_login, messaging, workers
+from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.services.service import (
     CatalogEntry,
     Database,
@@ -37,6 +37,7 @@ def _configuration(topology: Topology) -> Files:
             "keystone_authtoken": authtoken(topology, "octavia"),
             "service_auth": keystone_login(topology, "octavia"),
             **BEHIND_PROXY,
+            **messaging(topology),
             **(_ovn_driver(topology) if topology.balancer_driver == "ovn" else _fake_driver(topology)),
         }
     }
@@ -47,8 +48,8 @@ def _ovn_driver(topology: Topology) -> dict[str, Section]:
         "api_settings": {"enabled_provider_drivers": "ovn:OVN", "default_provider_driver": "ovn"},
         "driver_agent": {"enabled_provider_agents": "ovn"},
         # The provider ignores the interface, and would use the public endpoint (ovn_octavia_provider/common/clients.py).
-        "neutron": {**keystone_login(topology, "octavia"), "endpoint_override": f"http://{topology.url_host}:9696"},
-        "ovn": OVN_CONNECTIONS,
+        "neutron": {**keystone_login(topology, "octavia"), "endpoint_override": f"http://{topology.internal_host}:9696"},
+        **ovn_connections(topology, "octavia"),
     }
 
 

@@ -132,6 +132,7 @@ class Service:
         driver_units: Returns the units of these packages.
         configuration: Returns the options that the controller's files must have. Other options stay as they are.
         own_files: Path to content of files that the packages do not have, or that are replaced as a whole.
+        ceph_pools: The pools of Ceph that the service uses, each with the profile of its user there.
         uwsgi: The uWSGI file of the API.
         threads: Threads of each uWSGI process.
         catalog_entry: The entry in Keystone's catalog.
@@ -149,6 +150,7 @@ class Service:
     driver_units: Callable[[Topology], tuple[str, ...]] = lambda _: ()
     configuration: Callable[[Topology], Files] | None = None
     own_files: Mapping[str, str] = field(default_factory=dict)
+    ceph_pools: Mapping[str, str] = field(default_factory=dict)
     uwsgi: str = ""
     threads: int = 8
     catalog_entry: CatalogEntry | None = None

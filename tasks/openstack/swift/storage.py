@@ -8,7 +8,6 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.config.settings import Value
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.settings import SwiftSettings
@@ -18,6 +17,7 @@ from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_r
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 
 _MOUNTED_DEVICES = read_script("list_devices.sh")

@@ -8,7 +8,13 @@ from typing import Any
 from nornir_stack.tasks.openstack.horizon.deploy import dashboard_settings
 
 TOPOLOGY: Any = SimpleNamespace(
-    address="10.0.0.11", dns_name=None, controller="ctl1", keystone_url="http://10.0.0.11:5000", https=False
+    address="10.0.0.11",
+    public_host="10.0.0.11",
+    service_host="10.0.0.11",
+    virtual_ips=None,
+    controller="ctl1",
+    keystone_url="http://10.0.0.11:5000",
+    https=False,
 )
 
 

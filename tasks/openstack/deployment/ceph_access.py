@@ -1,0 +1,24 @@
+"""The pools and the users that the services have in Ceph."""
+
+from __future__ import annotations
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result
+from nornir_stack.tasks.ceph.parts.clients import ceph_user
+from nornir_stack.tasks.ceph.pools import pool
+from nornir_stack.tasks.openstack.topology import get_topology
+
+
+def ceph_access(task: Task) -> Result[None]:
+    """Create the pools of Glance, Cinder and Nova, and a user for each that reaches only its pools. Run this on Ceph's first host."""
+    node = Node(task)
+    services = [service for service in get_topology(task.nornir.inventory).services if service.ceph_pools]
+    for name in dict.fromkeys(name for service in services for name in service.ceph_pools):
+        node.run_task(pool, pool=name)
+    for service in services:
+        pools = ", ".join(f"{profile} pool={name}" for name, profile in service.ceph_pools.items())
+        node.run_task(
+            ceph_user, entity=f"client.{service.name}", caps={"mon": "profile rbd", "mgr": "profile rbd", "osd": pools}
+        )
+    return node.result()

@@ -1,0 +1,138 @@
+"""OVN's two databases as Raft clusters of the controllers, and ovn-northd.
+
+Members and clients use TLS. A chassis has a certificate of another CA than a controller, which only the southbound database accepts.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, read_script, sh
+from nornir_stack.tasks.openstack.neutron.ovn import AUTHORITY, CERTIFICATE, listen, write_chassis_certificate
+from nornir_stack.tasks.openstack.services.neutron import (
+    NORTHBOUND_PORT,
+    OVN_AUTHORITIES,
+    OVN_FOLDER,
+    SOUTHBOUND_PORT,
+    ovn_certificate,
+)
+from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password
+from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
+from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.services import service
+
+OVN_CLIENTS = ("neutron", "octavia")
+_CONTROLLER_AUTHORITY = f"{OVN_FOLDER}/controller-ca.pem"
+_OPTIONS = "/etc/default/ovn-central"
+_HEADER = "# Written by nornir_stack (openstack.deploy)."
+_UNITS = ("ovn-ovsdb-server-nb.service", "ovn-ovsdb-server-sb.service", "ovn-northd.service")
+_READ = read_script("read_ovn_cluster.sh")
+_MEMBER = re.compile(r"^ +\w+ \(\w+ at ssl:([\d.]+):\d+\)", re.MULTILINE)
+
+
+def write_client_certificate(node: Node, user: str) -> str:
+    """Write the certificate by which a Unix user of this controller reaches the databases. Return its path."""
+    authority = derive_authority(cloud_password(node.task.nornir.inventory, "ovn controller authority"))
+    path = ovn_certificate(user)
+    write_host_certificate(node, authority, node.name, ca=_CONTROLLER_AUTHORITY, path=path, owner=f"root:{user}")
+    return path
+
+
+def prepare_ovn(task: Task) -> Result[None]:
+    """Install OVN's databases with their certificates. Start them only if they have been members already.
+
+    Raises:
+        RefusedError: The host has databases of others. Our options would convert them.
+    """
+    node = Node(task)
+    has_data = node.file_state("/var/lib/ovn/ovnnb_db.db") is not None
+    if has_data and _HEADER not in (node.read_file(_OPTIONS) or ""):
+        raise RefusedError(f"{node.name}: /var/lib/ovn has the databases of another OVN. Use another host, or remove that OVN.")
+    packages(task, present=("ovn-central",), no_start=True)
+    write_chassis_certificate(node)
+    write_client_certificate(node, "root")
+    authorities = [node.read_file(path, ignore_pending=True) or "" for path in (_CONTROLLER_AUTHORITY, AUTHORITY)]
+    node.write_file(OVN_AUTHORITIES, "".join(authorities), ignore_pending=True)
+    if has_data:
+        _start(node, seed="")
+    return node.result()
+
+
+def format_options(address: str, addresses: list[str], seed: str) -> str:
+    """Return /etc/default/ovn-central for the controller at `address`. A new member joins the one at the address `seed`."""
+    own = ovn_certificate("root")
+    # Files, not the table SSL: a new member needs its certificate before it has the database.
+    files = {"nb-db": (own, _CONTROLLER_AUTHORITY), "sb-db": (CERTIFICATE, OVN_AUTHORITIES), "northd": (own, OVN_AUTHORITIES)}
+    options = []
+    for program, (certificate, authority) in files.items():
+        options += [f"--ovn-{program}-ssl-{kind}={certificate}" for kind in ("key", "cert")]
+        options.append(f"--ovn-{program}-ssl-ca-cert={authority}")
+    for database, port in (("nb", NORTHBOUND_PORT), ("sb", SOUTHBOUND_PORT)):
+        options += [f"--db-{database}-cluster-local-addr={address}", f"--db-{database}-cluster-local-proto=ssl"]
+        if seed:
+            options += [f"--db-{database}-cluster-remote-addr={seed}", f"--db-{database}-cluster-remote-proto=ssl"]
+        options.append(f"--ovn-northd-{database}-db={','.join(f'ssl:{member}:{port}' for member in addresses)}")
+    return f'{_HEADER}\nOVN_CTL_OPTS="{" ".join(options)}"\n'
+
+
+def _start(node: Node, *, seed: str) -> None:
+    """Write the options and start the programs. A member that has joined keeps its seed, so that it does not restart for that."""
+    addresses = list(_controllers(node.task.nornir.inventory))
+    earlier = re.search(r"--db-nb-cluster-remote-addr=(\S+)", node.read_file(_OPTIONS, ignore_pending=True) or "")
+    text = format_options(address_of(node.host), addresses, seed or (earlier[1] if earlier else ""))
+    node.check_replaceable(_OPTIONS, text, header=_HEADER)
+    node.write_file(_OPTIONS, text, ignore_pending=True)
+    node.run_task(restart_if_stale, unit="ovn-central.service", files=[_OPTIONS])  # the other units are parts of it
+    for unit in _UNITS:
+        node.run_task(service, unit=unit, state="started")
+
+
+def _controllers(inventory: Inventory) -> dict[str, str]:
+    """Map the address of each controller to its name."""
+    return {address_of(inventory.hosts[name]): name for name in CONTROLLER.resolve(inventory)}
+
+
+def ovn_state(task: Task) -> Result[MemberState]:
+    """Show whether this host has OVN's databases, and which members both of them have."""
+    node = Node(task)
+    text = node.read(sh(_READ, label="read the clusters of OVN"), ignore_pending=True).stdout
+    return node.result(parse_ovn(text, _controllers(task.nornir.inventory)))
+
+
+def parse_ovn(text: str, names: Mapping[str, str]) -> MemberState:
+    """Parse the output of read_ovn_cluster.sh. `names` maps addresses to hosts."""
+    data, northbound, southbound = text.split("==\n")
+    healthy = all("Status: cluster member" in status and "Leader: unknown" not in status for status in (northbound, southbound))
+    addresses = set(_MEMBER.findall(northbound)) & set(_MEMBER.findall(southbound))
+    members = [names.get(address, address) for address in sorted(addresses)]
+    return MemberState(has_data=data.strip() == "data", healthy=healthy, members=members)
+
+
+def bootstrap_ovn(task: Task) -> Result[None]:
+    """Create both databases as clusters of this host."""
+    node = Node(task)
+    _start(node, seed="")
+    return node.result()
+
+
+def join_ovn(task: Task, *, seed: str) -> Result[None]:
+    """Let both databases of this host join the clusters of `seed`."""
+    node = Node(task)
+    _start(node, seed=address_of(task.nornir.inventory.hosts[seed]))
+    return node.result()
+
+
+def open_ovn_databases(task: Task) -> Result[None]:
+    """Let both databases accept clients with a certificate. All members share this setting, so it cannot name an address."""
+    node = Node(task)
+    listen(node, "ovn-nbctl", "connection", f"pssl:{NORTHBOUND_PORT}")
+    listen(node, "ovn-sbctl", "connection", f"pssl:{SOUTHBOUND_PORT}")
+    return node.result()
+
+
+OVN = Cluster("ovn", CONTROLLER, observe=ovn_state, bootstrap=bootstrap_ovn, join=join_ovn)

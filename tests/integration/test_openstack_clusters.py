@@ -1,0 +1,94 @@
+"""The clusters of a cloud begin with one member and grow to three, without the services that use them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import Chain, Stage
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks import galera, system
+from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, prepare_rabbitmq
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
+from nornir_stack.tasks.openstack.topology import CONTROLLER
+from tests.integration.cloud_lab import address, enter, well
+from tests.integration.cloud_site import SETTINGS
+from tests.integration.conftest import nornir
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir.core import Nornir
+
+    from nornir_stack.lab import Lab
+
+HOSTS = ("c1", "c2", "c3")
+DATA = {"defaults": {"openstack": SETTINGS, "galera": {"cluster_name": "one", "buffer_pool_size": "64M"}}}
+CLUSTERS = Chain(
+    "clusters",
+    Stage("prepare", [system.hosts_file, prepare_rabbitmq, prepare_ovn], CONTROLLER),
+    RABBITMQ.form(),
+    OVN.form(),
+)
+DECLARE_QUEUE = """rabbitmqctl -q eval 'rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"q">>), true, false,
+    [{<<"x-queue-type">>, longstr, <<"quorum">>}], none, <<"test">>), ok.' </dev/null"""
+NORTHBOUND = 'ovn-nbctl --timeout=20 --db="$1" -p "$2" -c "$2" -C /etc/nornir-stack/ovn/authorities.pem $3 || echo refused'
+
+
+@pytest.fixture(scope="module")
+def lab(boot: Callable[..., Lab]) -> Lab:
+    return boot(*HOSTS, image="cloud")
+
+
+def site(lab: Lab, *names: str) -> Nornir:
+    return nornir(lab, {"controller": list(names), "db": list(names)}, DATA)
+
+
+def ask_northbound(lab: Lab, host: str, words: str, certificate: str = "root") -> str:
+    members = ",".join(f"ssl:{address(lab, name)}:6641" for name in HOSTS)
+    return enter(lab, host, NORTHBOUND, members, f"/etc/nornir-stack/ovn/{certificate}.pem", words)
+
+
+def has_rows(lab: Lab, host: str) -> bool:
+    return lab.enter(host, "mariadb", "-Ne", "INSERT IGNORE kept.t VALUES (2); SELECT MIN(id) FROM kept.t").stdout == "1\n"
+
+
+def test_one_member_returns_by_itself(lab: Lab) -> None:
+    """Galera restores its last view after a power cut, but not after a clean shutdown."""
+    nr = site(lab, "c1")
+    well(galera.deploy().run(nr))
+    well(CLUSTERS.run(nr))
+    assert not nr.run(open_ovn_databases).failed
+    enter(lab, "c1", "mariadb -e 'CREATE DATABASE kept; CREATE TABLE kept.t (id INT PRIMARY KEY); INSERT kept.t VALUES (1)'")
+    enter(lab, "c1", DECLARE_QUEUE)
+    assert ask_northbound(lab, "c1", "ls-add kept") == ""
+    assert ask_northbound(lab, "c1", "ls-list", certificate="host") == "refused\n"  # that of a chassis
+
+    for end in (lab.stop, lab.kill):
+        end("c1")
+        lab.start("c1")
+        wait_for(lambda: has_rows(lab, "c1"), 120, "a commit")
+    nr = site(lab, "c1")
+    assert well(galera.deploy().run(nr)).changed == ()
+    assert well(CLUSTERS.run(nr)).changed == ()
+
+
+def test_a_second_member_ends_the_bootstrap(lab: Lab) -> None:
+    """The first member could otherwise start a second cluster."""
+    well(galera.add_member(member="c2").run(site(lab, "c1", "c2")))
+    assert has_rows(lab, "c2")
+    assert lab.enter("c1", "test", "-e", LONE_BOOTSTRAP).returncode == 1
+    enter(lab, "c1", "systemctl restart mariadb")
+    assert enter(lab, "c1", """mariadb -Ne "SHOW STATUS LIKE 'wsrep_cluster_size'" """).split()[1] == "2"
+
+
+def test_three_members_survive_the_first(lab: Lab) -> None:
+    nr = nornir(lab, {"controller": list(HOSTS)}, DATA)
+    well(CLUSTERS.run(nr))
+    assert well(CLUSTERS.run(nr)).changed == ()
+    lab.kill("c1")
+    wait_for(lambda: ask_northbound(lab, "c2", "--may-exist ls-add later") == "", 120, "a write to OVN")
+    assert "(kept)" in ask_northbound(lab, "c3", "ls-list")
+    wait_for(lambda: "leader" in lab.enter("c2", "rabbitmq-queues", "quorum_status", "q").stdout, 120, "a leader of the queue")

@@ -1,0 +1,165 @@
+"""A cloud on Ceph behind virtual IPs, as `init --cloud` declares it. An existing cloud never changes its shape."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+import pytest
+
+import nornir_stack
+from nornir_stack import MemberState, UsageError, hosts
+from nornir_stack.cli.main import main
+from nornir_stack.tasks.openstack.deploy import inspect_controller
+from nornir_stack.tasks.openstack.deployment import api_proxy
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import prepare_rabbitmq
+from nornir_stack.tasks.openstack.deployment.register import service_entries
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, format_options, parse_ovn, prepare_ovn
+from nornir_stack.tasks.openstack.services import glance, nova
+from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.system.hostnames import hosts_file
+from tests.unit.installed_host import InstalledHost
+from tests.unit.maintenance.models import set_host_name
+from tests.unit.scripted import Reply, reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from nornir.core import Nornir
+
+    from tests.unit.scripted import Script
+
+CONTROLLER = "172.16.99.11"
+OWN_ADDRESS = {"my_ip", "bind_host", "html5proxy_host", "server_listen", "server_proxyclient_address"}
+
+
+@pytest.fixture
+def nr(tmp_path: Path) -> Nornir:
+    assert main(["init", str(tmp_path), "--cloud", "--name", "shop", "--address", "198.51.100.7"]) == 0
+    nr = nornir_stack.open(tmp_path / "inventory")
+    nr.inventory.defaults.data["openstack"] |= {"telemetry": True, "balancer_driver": "ovn"}
+    return nr
+
+
+def remove_role(nr: Nornir, host: str, role: str) -> None:
+    nr.inventory.hosts[host].groups.remove(nr.inventory.groups[role])
+
+
+def test_no_client_names_the_controller(nr: Nornir) -> None:
+    """Only the lists of OVN's members do. Each service that sends messages uses quorum queues."""
+    topology = get_topology(nr.inventory)
+    entries = [entry for entry in service_entries(nr.inventory) if entry.url]
+    assert {urlsplit(entry.url).hostname for entry in entries} == {"services.shop.internal"}
+    assert {urlsplit(entry.https_url).hostname for entry in entries} == {"shop.internal"}
+
+    files = [service.configuration(topology) for service in topology.services if service.configuration]
+    files.append(nova.compute_configuration(topology, "172.16.99.1"))
+    naming = set()
+    for sections in (sections for file in files for sections in file.values()):
+        assert ("transport_url" in sections.get("DEFAULT", {})) == ("oslo_messaging_rabbit" in sections)
+        values = [(option, value) for options in sections.values() for option, value in options.items()]
+        texts = [(option, value.reveal() if isinstance(value, nornir_stack.Secret) else str(value)) for option, value in values]
+        naming |= {option for option, text in texts if CONTROLLER in text or "127.0.0.1" in text or "control1" in text}
+    assert naming - OWN_ADDRESS == {"ovn_nb_connection", "ovn_sb_connection"}
+
+
+def test_the_public_virtual_ip_has_only_https(nr: Nornir) -> None:
+    topology = get_topology(nr.inventory)
+    assert topology.virtual_ips
+    listeners = api_proxy.list_listeners(nr.inventory, topology, topology.virtual_ips)
+    assert [listener.port for listener in listeners if listener.address == "172.24.4.2"] == [443, 8443]
+
+
+def test_all_hosts_get_the_names(nr: Nornir, scripted: Script) -> None:
+    site = scripted(nr)
+    assert site.run(hosts_file, on=hosts("host1")).ok
+    assert "172.16.99.10 services.shop.internal\n172.24.4.2 shop.internal\n" in site["host1"].files["/etc/hosts"]
+
+
+def test_start_options_of_others_stay() -> None:
+    first = api_proxy.with_own_address(["USE_SYSLOG=yes"], "10.0.0.1")
+    assert api_proxy.with_own_address(first, "10.0.0.2") == [line.replace("10.0.0.1", "10.0.0.2") for line in first]
+    assert first[0] == "USE_SYSLOG=yes"
+
+
+@pytest.mark.parametrize(
+    ("files", "role", "reason"),
+    [
+        ({glance.GLANCE_CONF: "[DEFAULT]\nenabled_backends = files:file\n"}, None, "cannot move to Ceph"),
+        ({glance.GLANCE_CONF: "[DEFAULT]\nenabled_backends = ceph:rbd\n"}, ("host1", "ceph"), "has its data in Ceph"),
+        ({"/etc/keystone/fernet-keys/0": "key"}, None, "was built without virtual IPs"),
+        ({api_proxy.CONFIG: ""}, ("control1", "loadbalancer"), "is behind virtual IPs"),
+    ],
+)
+def test_an_existing_cloud_keeps_its_shape(
+    nr: Nornir, scripted: Script, files: dict[str, str], role: tuple[str, str] | None, reason: str
+) -> None:
+    if role:
+        remove_role(nr, *role)
+    if role == ("control1", "loadbalancer"):
+        remove_role(nr, "control1", "db")
+    site = scripted(nr)
+    site["control1"].files |= files
+    assert reason in site.refusal(inspect_controller, on=hosts("control1"))
+
+
+@pytest.mark.parametrize(
+    ("data", "reason"),
+    [
+        ({"openstack": {"address": CONTROLLER, "https": False}}, "has only HTTPS"),
+        ({"openstack": {"address": CONTROLLER, "dns_name": "other.example"}}, "Remove openstack.dns_name"),
+        ({"cinder": {"volume_group": "volumes"}}, "has its volumes in Ceph"),
+    ],
+)
+def test_settings_that_do_not_fit_the_shape(nr: Nornir, data: dict[str, Any], reason: str) -> None:
+    nr.inventory.hosts["control1"].data |= data
+    with pytest.raises(UsageError, match=reason):
+        get_topology(nr.inventory)
+
+
+def test_a_rejected_configuration_of_haproxy_is_not_written(nr: Nornir, scripted: Script) -> None:
+    site = scripted(nr)
+    site["control1"].answer("haproxy -c", Reply(exit_code=1, err="[ALERT] (1) : config : wrong"))
+    assert "HAProxy rejects" in site.refusal(api_proxy.api_proxy, on=hosts("control1"))
+
+
+@pytest.mark.parametrize(
+    ("prepare", "data", "unit"),
+    [
+        (prepare_rabbitmq, "/var/lib/rabbitmq/mnesia/rabbit@control1/x", "rabbitmq-server.service"),
+        (prepare_ovn, "/var/lib/ovn/ovnnb_db.db", "ovn-central.service"),
+    ],
+)
+def test_only_a_former_member_starts_before_its_cluster_is_read(
+    nr: Nornir, scripted: Script, prepare: Callable[..., object], data: str, unit: str
+) -> None:
+    """An empty one would form a cluster of its own."""
+    site = scripted(nr)
+    host = InstalledHost(site["control1"])
+    set_host_name(site["control1"], "control1")
+    site["control1"].answer("read the start of")
+    site["control1"].files[data] = ""
+    assert "of another" in site.refusal(prepare, on=hosts("control1"))
+    del site["control1"].files[data]
+    assert reasons(site.run(prepare, on=hosts("control1"))) == ""
+    assert host.running_units == set()
+    site["control1"].files |= {data: "", "/etc/default/ovn-central": format_options(CONTROLLER, [CONTROLLER], "")}
+    assert reasons(site.run(prepare, on=hosts("control1"))) == ""
+    assert unit in host.running_units
+
+
+def test_options_and_names_of_others_stay(nr: Nornir, scripted: Script) -> None:
+    site = scripted(nr)
+    set_host_name(site["control1"], "other")
+    assert "calls itself other" in site.refusal(prepare_rabbitmq, on=hosts("control1"))
+    site["control1"].files["/etc/default/ovn-central"] = 'OVN_CTL_OPTS="--own"\n'
+    assert "these lines would be lost" in site.refusal(bootstrap_ovn, on=hosts("control1"))
+
+
+def test_a_standalone_ovn_is_not_a_member() -> None:
+    member = "Status: cluster member\nLeader: self\nServers:\n    5068 (5068 at ssl:10.0.0.1:6643) (self)\n"
+    assert parse_ovn(f"data\n==\n{member}==\n{member}", {"10.0.0.1": "c1"}) == MemberState(
+        has_data=True, healthy=True, members=["c1"]
+    )
+    assert parse_ovn("data\n==\n==\n", {}) == MemberState(has_data=True, healthy=False, members=[])
