@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import nornir_stack
 from nornir_stack.errors import Interrupted, NornirStackError
@@ -14,6 +15,13 @@ from nornir_stack.lab.keys import write_keys
 from nornir_stack.reports.progress import show_progress
 from nornir_stack.reports.terminal import print_report
 from nornir_stack.tasks.site import deploy_database
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir.core import Nornir
+
+    from nornir_stack import Chain, Report
 
 INVENTORY = "inventory"
 AS_ROOT = Path(__file__).with_name("as-root")
@@ -29,33 +37,50 @@ To cut the power of a host:  {sudo}.venv/bin/nornir-stack lab kill db2
 To remove the demo:          ./scripts/demo --down"""
 
 
-def run_lab_command(verb: str) -> int:
+def run_lab_command(verb: str, inventory: str) -> int:
     """Run `nornir-stack lab VERB` as root, and return its exit code."""
-    command = [str(AS_ROOT), sys.executable, "-m", "nornir_stack.cli.main", "lab", verb, "-i", INVENTORY]
+    command = [str(AS_ROOT), sys.executable, "-m", "nornir_stack.cli.main", "lab", verb, "-i", inventory]
     return subprocess.run(command, check=False).returncode
+
+
+def boot_lab(nr: Nornir, inventory: str) -> int:
+    """Boot the lab of an inventory, and return the exit code."""
+    write_keys(lab_of_inventory(nr.inventory))  # before root does, so that this user can read them
+    return run_lab_command("up", inventory)
+
+
+def show_run(chain: Chain, nr: Nornir) -> Report:
+    """Run a chain, and print its progress and its summary."""
+    with show_progress() as listener:
+        report = chain.run(nr, listeners=[listener])
+    print_report(report, stages=False)
+    return report
 
 
 def main(words: list[str]) -> int:
     """Run the demo and return its exit code."""
     if words == ["--down"]:
-        return run_lab_command("down")
+        return run_lab_command("down", INVENTORY)
     nr = nornir_stack.open(INVENTORY)
-    write_keys(lab_of_inventory(nr.inventory))  # before root does, so that this user can read them
-    if exit_code := run_lab_command("up"):
+    if exit_code := boot_lab(nr, INVENTORY):
         return exit_code
-    with nr, show_progress() as listener:
-        report = deploy_database().run(nr, listeners=[listener])
-    print_report(report, stages=False)
+    with nr:
+        report = show_run(deploy_database(), nr)
     if report.ok:
         print(NEXT_STEPS.format(sudo="sudo -E " if os.geteuid() else ""))
     return report.exit_code
 
 
-if __name__ == "__main__":
+def run_demo(demo: Callable[[list[str]], int]) -> int | str:
+    """Call the main function of a demo. Return its exit code, or the message of its error."""
     try:
-        sys.exit(main(sys.argv[1:]))
+        return demo(sys.argv[1:])
     except Interrupted as interrupted:
         print_report(interrupted.report, stages=False)
-        sys.exit(130)
+        return 130
     except NornirStackError as error:
-        sys.exit(f"demo: {error}")
+        return f"demo: {error}"
+
+
+if __name__ == "__main__":
+    sys.exit(run_demo(main))

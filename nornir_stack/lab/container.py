@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.lab import host_system
 from nornir_stack.lab.host_system import LabError, run, wait_for
 from nornir_stack.lab.keys import write_host_files
+from nornir_stack.lab.spec import OWN_SEGMENT
 
 if TYPE_CHECKING:
     from nornir_stack.lab.spec import HostSpec, LabSpec
@@ -270,7 +271,9 @@ class Container:
         for nic, segment in self.host.nics:
             outer = self._veth_name(nic)
             wait_for(partial(self._nic_exists, outer), 20, f"the NIC {nic} of {self.host.name} (console: {self.log})")
-            run("ip", "link", "set", outer, "master", self.spec.segments[segment], "up")
+            run("ip", "link", "set", outer, "master", self.spec.segments.get(segment, self.spec.bridge), "up")
+            if segment == OWN_SEGMENT:  # Open vSwitch in userspace would forward this machine's packets without their checksums
+                run("ethtool", "-K", outer, "tx", "off")
 
     def _nic_exists(self, outer: str) -> bool:
         if not self.running:

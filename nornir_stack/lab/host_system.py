@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 PACKAGES = {
     "mmdebstrap": "mmdebstrap",
     "systemd-nspawn": "systemd-container",
+    "ethtool": "ethtool",
     "ip": "iproute2",
     "apt-ftparchive": "apt-utils",
     "nft": "nftables",

@@ -52,9 +52,27 @@ MIRRORED_PACKAGES = (
 )
 # openstack.deploy needs these packages in addition to the image `cloud`. Debian 12 does not have them, and its image `cloud` only
 # serves to test the repair of older clouds.
-CLOUD_PACKAGES = ("neutron-periodic-workers", "qemu-system-modules-spice")
+CLOUD_PACKAGES = (
+    "busybox-static",  # with the kernel, for the small instance of the demo
+    "ceph-common",
+    "ceph-mgr",
+    "ceph-mon",
+    "ceph-osd",
+    "cinder-backup",
+    "ethtool",
+    "linux-image-cloud-amd64",
+    "neutron-ovn-maintenance-worker",
+    "neutron-periodic-workers",
+    "octavia-driver-agent",
+    "ovn-central",
+    "ovn-host",
+    "python3-ovn-octavia-provider",
+    "qemu-block-extra",
+    "qemu-system-modules-spice",
+)
 # Hosts with these roles have the image `cloud` by default. OpenStack's services take minutes to install.
 _CLOUD_ROLES = ("controller", "network", "compute", "storage")
+OWN_SEGMENT = "lab"
 _NAME = re.compile(r"[a-z][a-z0-9]{0,7}")
 _INTERFACE = re.compile(r"[a-zA-Z][a-zA-Z0-9_-]{0,14}")
 
@@ -70,6 +88,7 @@ class HostSpec:
         disk_mib: The size of an extra disk in MiB, or 0.
         suite: The Debian release. By default, that of the lab.
         nics: More NICs: the name in the host, and the segment. A segment is a switch in which this machine has no address.
+            The segment `lab` is the lab's own network.
     """
 
     name: str
@@ -128,7 +147,7 @@ class LabSpec:
     @property
     def segments(self) -> dict[str, str]:
         """The bridge of each segment."""
-        names = sorted({segment for host in self.hosts for _, segment in host.nics})
+        names = sorted({segment for host in self.hosts for _, segment in host.nics} - {OWN_SEGMENT})
         return {name: f"{self.bridge}.{number}" for number, name in enumerate(names, 1)}
 
     def suite_of(self, host: HostSpec) -> str:

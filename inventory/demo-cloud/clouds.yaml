@@ -1,0 +1,11 @@
+# How nornir-stack reaches the cloud. `site.deploy_cloud` writes a file for users: access/clouds.yaml.
+clouds:
+  demo:
+    region_name: RegionOne
+    interface: internal
+    auth:
+      auth_url: http://services.demo.internal:5000/v3
+      username: admin
+      project_name: admin
+      user_domain_name: Default
+      project_domain_name: Default

@@ -1,0 +1,320 @@
+"""The cloud of `scripts/demo --cloud`, and living with it. Each test continues where the last one ended."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+import pytest
+
+import nornir_stack
+from nornir_stack.connections.openstack import get_openstack
+from nornir_stack.lab import Lab, lab_of_inventory
+from nornir_stack.lab.host_system import wait_for
+from scripts.demo_cloud import FLOATING_IP, INVENTORY, ask_instance
+from tests import ROOT
+from tests.integration import security_updates
+from tests.integration.cloud_lab import enter
+from tests.integration.cluster_lab import measured
+from tests.integration.pages import run_command
+from tests.integration.shown_output import shown_blocks, unprinted_lines
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+CONTROLLER, PUBLIC_ADDRESS = "10.77.32.12", "10.77.32.20"
+PUBLIC_NAME, INTERNAL_NAME = "demo.internal", "services.demo.internal"
+FAILED, WARNED = 1, 3  # exit codes
+# Options that say where a service itself listens, and the list of OVN's members.
+OWN_ADDRESS = re.compile(
+    r"(my_ip|bind_host|bind_ip|html5proxy_host|server_listen|server_proxyclient_address|ovn_[ns]b_connection) *="
+)
+FOLDERS = "/etc/keystone /etc/glance /etc/placement /etc/nova /etc/neutron /etc/cinder /etc/swift/proxy-server.conf"
+
+
+@dataclass(frozen=True)
+class Demo:
+    """The demo of a user with an empty home directory."""
+
+    home: Path
+
+    @property
+    def lab(self) -> Lab:
+        return Lab(lab_of_inventory(nornir_stack.open(self.home / INVENTORY).inventory))
+
+    def start(self, *words: str) -> str:
+        command = [sys.executable, "-m", "scripts.demo_cloud", *words]
+        done = subprocess.run(command, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        assert done.returncode == 0, done.stdout
+        return done.stdout
+
+    def type(self, line: str, exit_code: int = 0) -> str:
+        """Run `nornir-stack` with these words."""
+        return run_command(self.home, f"{line} -i {INVENTORY}", exit_code)
+
+    def ask(self, request: Callable[[Any], Any]) -> Any:
+        """Call the APIs as admin."""
+        with nornir_stack.open(self.home / INVENTORY) as nr:
+            return get_openstack(nr.inventory.hosts["demo"], nr.config).change(request)
+
+
+@pytest.fixture(scope="module")
+def demo() -> Iterator[Demo]:
+    with TemporaryDirectory(prefix="nornir-stack-demo-", dir="/var/tmp") as folder, pytest.MonkeyPatch.context() as patch:
+        shutil.copytree(ROOT / INVENTORY, Path(folder, INVENTORY), ignore=shutil.ignore_patterns("access"))
+        patch.setenv("HOME", folder)
+        patch.setenv("PYTHONPATH", str(ROOT), prepend=os.pathsep)
+        patch.delenv("XDG_STATE_HOME")
+        patch.chdir(folder)
+        demo = Demo(Path(folder))
+        try:
+            yield demo
+        finally:
+            demo.start("--down")
+
+
+def find_instance(cloud: Any) -> Any:
+    return cloud.compute.find_server("hello")
+
+
+def as_owner(cloud: Any) -> Any:
+    """Return a connection of admin in the project of the instance."""
+    auth = cloud.session.auth
+    cloud.session.auth = type(auth)(
+        auth.auth_url,
+        username="admin",
+        password=Path("~/.local/state/nornir-stack/lab/stack/secrets/admin").expanduser().read_text("ascii").strip(),
+        user_domain_name="Default",
+        project_name="main",
+        project_domain_name="Default",
+    )
+    return cloud
+
+
+def test_the_demo(demo: Demo) -> None:
+    """The first run ends with an instance that has booted from Ceph, and the second one changes nothing."""
+    began = time.monotonic()
+    first = demo.start()
+    measured(f"the demo of a cloud: {time.monotonic() - began:.0f} s")
+    for block in shown_blocks()["tests/integration/test_demo_cloud.py"]:
+        assert unprinted_lines(block, first.replace(f"{demo.home}/", "")) == []
+    assert "/dev/vda / ext4" in ask_instance("cat /proc/mounts")
+    assert "parent: images/" in enter(demo.lab, "host1", 'rbd info "vms/$(rbd ls vms | grep _disk$)"')
+    assert "site.deploy_cloud: 0 changed" in demo.start()
+    assert "0 changes pending" in demo.type("check site.deploy_cloud")
+    for host in ("host1", "control1"):
+        memory = "cat /proc/[0-9]*/smaps_rollup 2>/dev/null | awk '/^Pss:/ { sum += $2 } END { print int(sum / 1024) }'"
+        measured(f"{host} uses {enter(demo.lab, host, memory).strip()} MiB")
+
+
+def test_no_client_names_the_controller(demo: Demo) -> None:
+    """The catalog, the settings of the services and Nova's cells name the virtual IPs, and so does the certificate."""
+    endpoints = demo.ask(lambda c: {(each.interface, urlsplit(each.url).hostname) for each in c.identity.endpoints()})
+    assert endpoints == {("public", PUBLIC_NAME), ("internal", INTERNAL_NAME), ("admin", INTERNAL_NAME)}
+    search = f"grep -rhsE '^[a-z_0-9]+ *=.*({CONTROLLER}|control1[:/])' {FOLDERS} /etc/openstack-dashboard; true"
+    for host in ("host1", "control1"):
+        assert [line for line in enter(demo.lab, host, search).splitlines() if not OWN_ADDRESS.match(line)] == []
+    cells = enter(demo.lab, "control1", "nova-manage cell_v2 list_cells")
+    assert (INTERNAL_NAME in cells, CONTROLLER in cells) == (True, False)
+    queues = enter(demo.lab, "control1", "rabbitmqctl -q --no-table-headers list_queues type </dev/null")
+    assert set(queues.split()) == {"quorum"}
+
+    trust = ssl.create_default_context(cafile=demo.home / INVENTORY / "access/ca.pem")
+    for port in (443, 8443):
+        with (
+            socket.create_connection((PUBLIC_ADDRESS, port), 60) as plain,
+            trust.wrap_socket(plain, server_hostname=PUBLIC_NAME) as tls,
+        ):
+            names = (tls.getpeercert() or {})["subjectAltName"]
+        assert names == (("DNS", PUBLIC_NAME), ("IP Address", PUBLIC_ADDRESS))
+    for port in (3306, 5000, 5672, 8774, 11211):
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection((PUBLIC_ADDRESS, port), 60)
+
+
+def run_openstack(demo: Demo, script: str) -> str:
+    """Run a script on a host that resolves the public name. It has the files for users, and `openstack` logs in as admin."""
+    folder = demo.home / INVENTORY / "access"
+    for file in folder.iterdir():
+        enter(demo.lab, "host1", 'mkdir -p "${1%/*}" && echo "$2" >"$1"', str(file), file.read_text())
+    password = (demo.lab.spec.state / "secrets/admin").read_text().strip()
+    login = f"set -e; export OS_CLIENT_CONFIG_FILE={folder}/clouds.yaml OS_CLOUD=demo; cd /root; "
+    return enter(demo.lab, "host1", f'{login} os() {{ openstack --os-password "{password}" "$@"; }}; {script}')
+
+
+def test_the_files_for_users_work(demo: Demo) -> None:
+    """The command `openstack`, the dashboard, the console and Swift answer at the public name."""
+    assert run_openstack(demo, "os server list --all -f value -c Name") == "hello\n"
+    objects = "os container create c >&2; os object create c /etc/hostname --name o >&2; os object save c o --file -"
+    assert run_openstack(demo, objects) == "host1\n"
+    fetch = f'curl -sfL --cacert {demo.home / INVENTORY}/access/ca.pem "$1"'
+    assert 'name="password"' in enter(demo.lab, "host1", fetch, f"https://{PUBLIC_NAME}/")
+    assert "s3api" in enter(demo.lab, "host1", fetch, f"https://{PUBLIC_NAME}:8443/info")
+    demo.type("check keystone.check_endpoints")
+    demo.type("check nova.deploy_console")
+
+
+def test_an_instance_writes_to_a_volume(demo: Demo) -> None:
+    """Ceph has the bytes, and so has a backup in Swift. Cinder refuses a volume for which Ceph has no room."""
+
+    def attach(cloud: Any) -> Any:
+        volume = as_owner(cloud).create_volume(5, name="data", timeout=300)
+        cloud.compute.create_volume_attachment(find_instance(cloud), volume)
+        return cloud.block_storage.wait_for_status(volume, "in-use", wait=300)
+
+    volume = demo.ask(attach)
+    wait_for(lambda: ask_instance("ls /dev/vdb") == "/dev/vdb", 120, "the volume in the instance")
+    assert (
+        ask_instance("echo on the volume | dd of=/dev/vdb conv=fsync && echo on the disk >/kept && sync && echo done") == "done"
+    )
+    assert enter(demo.lab, "host1", f"rbd export volumes/volume-{volume.id} - 2>/dev/null | head -n 1") == "on the volume\n"
+
+    def create_large(cloud: Any) -> str:
+        large = cloud.block_storage.create_volume(size=5)
+        wait_for(lambda: cloud.block_storage.get_volume(large).status != "creating", 120, "a decision of Cinder")
+        return str(cloud.block_storage.get_volume(large).status)
+
+    assert demo.ask(create_large) == "error"
+
+    def back_up(cloud: Any) -> Any:
+        backup = cloud.block_storage.create_backup(volume_id=cloud.create_volume(1, timeout=300).id)
+        return cloud.block_storage.wait_for_status(backup, "available", wait=600)
+
+    assert demo.ask(back_up).object_count > 0
+
+
+def test_a_member_cannot_read_a_private_image(demo: Demo) -> None:
+    """The member knows where the image lies in Ceph, and gives that location to an own image. Snapshots still work."""
+    script = """
+    echo private data >private && os image create --private --file private private -f value -c id
+    os project create other >&2; os user create --password other-password other >&2; os role add --project other --user other member
+    """
+    private = run_openstack(demo, script).strip()
+    location = demo.ask(lambda c: c.image.get(f"/images/{private}").json()["direct_url"])
+
+    def steal(cloud: Any) -> list[int]:
+        auth = cloud.session.auth
+        domains = {"user_domain_name": "Default", "project_domain_name": "Default"}
+        cloud.session.auth = type(auth)(
+            auth.auth_url, username="other", password="other-password", project_name="other", **domains
+        )
+        own = cloud.image.post("/images", json={"name": "own", "disk_format": "raw", "container_format": "bare"}).json()["id"]
+        change = [{"op": "add", "path": "/locations/-", "value": {"url": location, "metadata": {}}}]
+        headers = {"Content-Type": "application/openstack-images-v2.1-json-patch"}
+        answers = [
+            cloud.image.patch(f"/images/{own}", json=change, headers=headers),
+            cloud.image.post(f"/images/{own}/locations", json={"url": location}),
+            cloud.image.get(f"/images/{private}/file"),
+            cloud.image.get(f"/images/{own}/file"),
+        ]
+        return [answer.status_code for answer in answers]
+
+    assert demo.ask(steal) == [403, 403, 404, 204]
+    snapshot = demo.ask(lambda c: as_owner(c).compute.create_server_image(find_instance(c), "snapshot").id)
+    wait_for(lambda: demo.ask(lambda c: c.image.get_image(snapshot).status) == "active", 300, "the snapshot")
+
+
+def test_a_qcow2_image_becomes_raw(demo: Demo) -> None:
+    """Otherwise each instance would get a full copy."""
+    subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "disk.qcow2", "64M"], check=True)
+    hosts = demo.home / INVENTORY / "hosts.yaml"
+    hosts.write_text(
+        hosts.read_text().replace("      images:\n", f"      images:\n        other: {{file: {demo.home}/disk.qcow2}}\n")
+    )
+    demo.type("run nova.deploy_instances")
+    assert demo.ask(lambda c: c.image.find_image("other").disk_format) == "raw"
+    assert " 0 changed" in demo.type("run nova.deploy_instances")
+
+
+def test_load_balancers_and_telemetry(demo: Demo) -> None:
+    """Both can be added later. A client reaches the instance through Octavia, and Gnocchi gets the instance from Ceilometer."""
+    defaults, hosts = demo.home / INVENTORY / "defaults.yaml", demo.home / INVENTORY / "hosts.yaml"
+    defaults.write_text(
+        defaults.read_text().replace("    workers:", "    balancer_driver: ovn\n    telemetry: true\n    workers:")
+    )
+    balancer = "{project: main, port: 23, algorithm: SOURCE_IP_PORT, floating_ip_network: public, members: {10.1.0.11: 1}}"
+    hosts.write_text(f"{hosts.read_text()}    octavia:\n      load_balancers:\n        shell: {balancer}\n")
+    demo.type("run site.deploy_cloud")
+    demo.type("run octavia.deploy_load_balancers")
+    (address,) = demo.ask(lambda c: {each.floating_ip_address for each in c.network.ips()}) - {FLOATING_IP}
+    wait_for(lambda: ask_instance("echo balanced", address=address) == "balanced", 120, "an answer through the load balancer")
+
+    def list_measured(cloud: Any) -> list[str]:
+        gnocchi = {"service_type": "metric", "interface": "internal"}
+        return [each["display_name"] for each in cloud.session.get("/v1/resource/instance", endpoint_filter=gnocchi).json()]
+
+    wait_for(lambda: demo.ask(list_measured) == ["hello"], 400, "the instance in Gnocchi")
+
+
+def test_maintenance(demo: Demo) -> None:
+    """The controller is patched although its Galera member is alone. After a shutdown, all services start again."""
+    security_updates.make(demo.lab, "control1")
+    assert "Patched control1." in demo.type("run maintenance.patch nodes=control1")
+    demo.type("run maintenance.shutdown")
+    demo.type("run maintenance.startup")
+    wait_for(lambda: apis_answer(demo), 600, "the APIs")
+
+
+def apis_answer(demo: Demo) -> bool:
+    def read_states(cloud: Any) -> set[object]:
+        states = {service.state for service in (*cloud.compute.services(), *cloud.block_storage.services())}
+        return {*states, *(agent.is_alive for agent in cloud.network.agents()), bool(list(cloud.image.images()))}
+
+    try:
+        return bool(demo.ask(read_states) == {"up", True})
+    except nornir_stack.NornirStackError:
+        return False
+
+
+def test_all_returns_after_a_silent_power_cut(demo: Demo) -> None:
+    lab, began = demo.lab, time.monotonic()
+    lab.disconnect("host1", "control1")
+    lab.kill("host1", "control1")
+    lab.start("host1", "control1")
+    wait_for(
+        lambda: ask_instance("cat /kept; head -n 1 /dev/vdb") == "on the disk\non the volume", 900, "the data of the instance"
+    )
+    wait_for(lambda: apis_answer(demo), 600, "the APIs")
+    measured(f"from the power cut to the instance and the APIs: {time.monotonic() - began:.0f} s")
+    assert " 0 changed" in demo.type("run site.deploy_cloud")
+
+
+def test_an_instance_fills_ceph(demo: Demo) -> None:
+    """The schedule warns while the instance still writes. When Ceph is full, the advised command thaws the instance."""
+    lab = demo.lab
+    assert demo.type("schedule run status") == ""
+    # As snapshots would, this takes space that Cinder and Nova have promised.
+    enter(
+        lab, "host1", "rbd create vms/filler --size 20G && rbd bench vms/filler --io-type write --io-size 4M --io-total 13700M"
+    )
+    write = "yes | head -c 16777216 >/dev/block16; i={}; while [ $i -lt {} ]; do"
+    write += " dd if=/dev/block16 of=/dev/vdb bs=16M seek=$i conv=fsync || exit; i=$((i + 1)); done; echo written"
+    assert ask_instance(write.format(1, 50), timeout=600) == "written"
+    wait_for(lambda: "instances that write freeze" in demo.type("schedule run status"), 120, "a warning")
+
+    ask_instance(f"({write.format(50, 300)}) >/dev/result 2>&1 </dev/null & echo $! >/dev/writer")
+    wait_for(lambda: "OSD_FULL" in enter(lab, "host1", "ceph health detail"), 900, "a full Ceph")
+    ask_instance("kill $(cat /dev/writer)")
+    assert ask_instance("echo frozen >/probe; sync; echo thawed") == ""
+    message = demo.type("schedule run status")
+    assert message.startswith("Storage down: Ceph is full")
+    assert "run ceph.unfreeze" in message
+
+    demo.type("run ceph.unfreeze", WARNED)
+    assert ask_instance("sync; echo thawed", timeout=300) == "thawed"
+    enter(lab, "host1", "rbd rm --no-progress vms/filler")
+    wait_for(lambda: "NEARFULL" not in enter(lab, "host1", "ceph health detail"), 120, "room in Ceph")
+    demo.type("run ceph.deploy")
+    assert demo.type("schedule run status").startswith("Outage over")
