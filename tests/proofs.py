@@ -41,7 +41,7 @@ def unit(*names: str) -> tuple[str, ...]:
 
 CLUSTER = ("galera", "loadbalancer")
 CLOUD = ("openstack", "site")
-DOMAINS = (*CLUSTER, *CLOUD, "maintenance", "monitoring", "networking", "storage", "system", "vm", "web")
+DOMAINS = (*CLUSTER, *CLOUD, "ceph", "maintenance", "monitoring", "networking", "storage", "system", "vm", "web")
 DEBIAN_12 = ("--suite=bookworm",)
 ALL_CASES = ("--campaign",)
 # The two halves of a campaign are in one file, and each gets its own lab.
@@ -173,7 +173,10 @@ PROOFS = (
         on_hosts("vm_deploy", "vm_libvirt", "vm_deploy_uplinks", "vm_create_cloud_init", "cli_init"),
     ),
     Proof("vm-with-debian", ("vm",), on_hosts("vm_deploy_debian"), labs=1, data=("tests/vm",)),
+    Proof("ceph", ("ceph",), on_hosts("ceph_deploy"), labs=1),
     # Clouds
+    Proof("cloud-clusters", ("openstack", "galera"), on_hosts("openstack_clusters"), labs=1),
+    Proof("cloud-demo", (*CLOUD, *CLUSTER, "ceph"), on_hosts("demo_cloud"), labs=1, data=("inventory/demo-cloud",)),
     Proof(
         "cloud-repairs",
         ("openstack", "system"),
@@ -204,5 +207,12 @@ PROOFS = (
         labs=1,
         data=("tests/integration/cloud_database",),
     ),
-    Proof("cloud-one-machine", (*CLOUD, "vm", "storage"), on_hosts("site_deploy_cloud_one_machine"), labs=1),
+    Proof("cloud-one-machine", (*CLOUD, *CLUSTER, "ceph", "vm"), on_hosts("site_deploy_cloud_one_machine"), labs=1),
+    Proof(
+        "cloud-notebook",
+        (*CLOUD, "vm", "storage"),
+        on_hosts("site_deploy_cloud_notebook"),
+        labs=1,
+        data=("inventory/notebook-cloud",),
+    ),
 )

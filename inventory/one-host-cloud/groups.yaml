@@ -1,9 +1,12 @@
 # Roles. `nornir-stack inventory schema` and docs/reference/inventory-keys.md have the settings of each.
 hypervisor: {}
 compute: {}
+ceph: {}
 controller: {}
 network: {}
 storage: {}
+db: {}
+loadbalancer: {}
 cloud: {}
 
 vm:

@@ -1,59 +1,48 @@
-# A cloud on one machine with Debian 13. Three VMs run its services, and the machine itself runs the instances.
+# A cloud on one machine with Debian 13. A control VM runs its services. The machine itself runs the instances and Ceph.
 # `nornir-stack init DIR --cloud` writes this inventory with your values, and `nornir-stack run site.deploy_cloud` creates the cloud.
 
 host1: # the machine, under its own host name
   hostname: 192.168.10.1
-  groups: [hypervisor, compute]
+  groups: [hypervisor, compute, ceph]
   data:
     connection: local # nornir-stack runs on this machine, as root
     openstack:
-      address: 172.16.99.1 # at which the VMs reach it
+      address: 172.16.99.1 # at which the control VM reaches it
+    ceph: # images, volumes and the disks of instances
+      address: 172.16.99.1
+      file_size: 200G # in /var/lib/ceph. It can grow later
+      #disks: [/dev/disk/by-id/wwn-0x5000c500a1b2c3d4] # better than a file: set this instead of file_size
     hypervisor:
-      reserved: 2G # for the machine itself. Instances get what the VMs leave
+      reserved: 3G # for the machine itself and Ceph. Instances get what the control VM leaves
       networks: # libvirt's
         control: {mode: nat, bridge: br-control, address: 192.168.10.1}
         data: {bridge: br-data, address: 172.16.99.1}
         public: {mode: route, bridge: br-public, address: 203.0.113.9}
+        users: {mode: bridge, bridge: br-public, network: public} # a second way into that network, for the public virtual IP
       pools:
         default: {path: /var/lib/libvirt/images}
       images:
-        debian: {suite: trixie, packages: [lvm2, openvswitch-switch]}
+        debian: {suite: trixie, packages: [openvswitch-switch]}
     uplinks:
       networks:
         public: {mode: proxy_arp, interface: eno1, bridge: br-public} # `routed` if a router has a route to this machine
 
-controller1: # the APIs, the dashboard and the databases
+control1: # the APIs, the dashboard, the databases, the routers, and objects with S3
   hostname: 192.168.10.11
-  groups: [vm, controller]
+  groups: [vm, controller, network, storage, db, loadbalancer]
   data:
     openstack: {address: 172.16.99.11}
+    galera: {address: 172.16.99.11}
     vm:
-      memory: 6G
-      networks: {control: 192.168.10.11, data: 172.16.99.11}
-
-network1: # routers, DHCP and floating IPs
-  hostname: 192.168.10.12
-  groups: [vm, network]
-  data:
-    openstack: {address: 172.16.99.12}
-    vm:
-      memory: 2G
-      networks: {control: 192.168.10.12, data: 172.16.99.12, public: null} # its third NIC, eth2, has no address
-
-storage1: # volumes, and objects with S3
-  hostname: 192.168.10.13
-  groups: [vm, storage]
-  data:
-    openstack: {address: 172.16.99.13}
-    vm:
-      memory: 2G
-      disk: 200G # for objects
-      disks: {cinder: 200G} # for volumes
-      networks: {control: 192.168.10.13, data: 172.16.99.13}
-    storage:
-      volume_groups:
-        cinder-volumes: {devices: [/dev/disk/by-id/virtio-cinder]}
-    cinder: {volume_group: cinder-volumes}
+      memory: 10G
+      disk: 100G # also for objects and the backups of volumes. Its file grows as it fills
+      networks: {control: 192.168.10.11, data: 172.16.99.11, public: null, users: null} # eth2 and eth3 have no address
+    loadbalancer: # the names are in all URLs and in the certificate, so choose them before the first run
+      virtual_address: 172.16.99.10
+      name: services.cloud1.internal
+      public: {name: cloud1.internal, address: 203.0.113.10, interface: eth3, gateway: 203.0.113.9}
+      listeners:
+        writes: {port: 3306, mode: single-writer}
 
 cloud1: # the API of the cloud
   groups: [cloud]
@@ -73,7 +62,7 @@ cloud1: # the API of the cloud
           nic: eth2
           cidr: 203.0.113.8/29
           gateway: 203.0.113.9
-          allocation_pool: {start: 203.0.113.10, end: 203.0.113.12} # for routers. The other addresses are for your hosts
+          allocation_pool: {start: 203.0.113.11, end: 203.0.113.12} # for routers. The other addresses are for your hosts
       projects:
         main:
           cidr: 10.1.0.0/24

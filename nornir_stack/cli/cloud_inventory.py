@@ -29,27 +29,27 @@ _NAME_SERVER = "9.9.9.9"
 _PRIVATE = tuple(map(IPv4Network, ("192.168.10.0/24", "172.16.99.0/24", "10.1.0.0/24")))  # of VMs and instances
 # Groups and hosts of the templates
 TAKEN_NAMES = frozenset(
-    "hypervisor compute controller network storage cloud vm instance controller1 network1 storage1 instance1".split()  # noqa: SIM905
+    "hypervisor compute controller network storage ceph db loadbalancer cloud vm instance control1 instance1".split()  # noqa: SIM905
 )
-_MIN_ADDRESSES = 8  # network, gateway, router, broadcast, and some for instances
-_MIN_MEMORY = 12  # GiB: the VMs and the machine itself need 9
+_MIN_ADDRESSES = 8  # network, gateway, virtual IP, router, broadcast, and some for instances
+_MIN_MEMORY = 12  # GiB: the control VM needs 6, and the machine itself with Ceph 3
+_MIN_DISK = 30  # GiB: instances may use 38 % of it, and the first one needs 10
 # Option, question and default.
 QUESTIONS = {
     "name": ("Name of the cloud", ""),
     "address": ("Address of the machine, or nothing for this machine", ""),
-    "public_addresses": ("Public addresses for instances, such as 203.0.113.8/29, or nothing", ""),
+    "public_addresses": ("Public addresses for the dashboard and for instances, such as 203.0.113.8/29, or nothing", ""),
     "memory": ("Memory of the machine in GiB", "64"),
-    "disk": ("GiB for volumes, and as many for objects", "100"),
+    "disk": ("GiB for Ceph, which has images, volumes and instances", "100"),
 }
 
 
 @dataclass(frozen=True)
 class Sizes:
-    """The memory of the VMs, and the processes of each API."""
+    """The memory of the control VM, the part of it for the database, and the processes of each API."""
 
-    controller: str
-    network: str
-    storage: str
+    memory: str
+    buffer_pool: str
     workers: int
 
 
@@ -64,7 +64,7 @@ class CloudMachine:
         interface: The NIC with its public addresses. Empty: it has none for instances.
         public: The addresses of the provider network.
         memory: GiB.
-        disk: GiB for volumes, and as many for objects.
+        disk: GiB for Ceph.
     """
 
     name: str
@@ -77,10 +77,10 @@ class CloudMachine:
 
 
 def sizes_for(memory: int) -> Sizes:
-    """Return the sizes of the VMs on a machine with this memory in GiB. Instances get the rest."""
+    """Return the sizes of the control VM on a machine with this memory in GiB. Instances get the rest."""
     if memory < 32:  # noqa: PLR2004
-        return Sizes("5G", "1G", "1G", 1)
-    return Sizes("6G", "2G", "2G", 2) if memory < 128 else Sizes("12G", "4G", "8G", 4)  # noqa: PLR2004
+        return Sizes("6G", "256M", 1)
+    return Sizes("10G", "512M", 2) if memory < 128 else Sizes("20G", "2G", 4)  # noqa: PLR2004
 
 
 def ask(args: Namespace, folder: Path) -> CloudMachine:
@@ -115,6 +115,8 @@ def parse_answers(answers: Mapping[str, str]) -> CloudMachine:
         numbers[option] = int(text)
     if numbers["memory"] < _MIN_MEMORY:
         raise UsageError(f"--memory: a cloud on one machine needs {_MIN_MEMORY} GiB, found {numbers['memory']}")
+    if numbers["disk"] < _MIN_DISK:
+        raise UsageError(f"--disk: Ceph needs {_MIN_DISK} GiB, found {numbers['disk']}")
     name = next(iter(to_host_names([answers["name"]]).values()))
     host = "host1" if address else socket.gethostname()
     if host in TAKEN_NAMES:
@@ -170,7 +172,9 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
     values: dict[str, Any] = {
         **vars(machine),
         "gateway": addresses[0],
-        "first": addresses[1],
+        "virtual_ip": addresses[1],
+        "domain": f"{re.sub('[^a-z0-9]+', '-', machine.name.lower()).strip('-')[:63]}.internal",
+        "first": addresses[2],
         "last": addresses[-1],
         "pool_end": addresses[len(addresses) // 2],
         "sizes": sizes_for(machine.memory),
@@ -198,6 +202,7 @@ def print_next_steps(folder: Path, machine: CloudMachine) -> None:
         "",
         "Next steps:",
         f"  cd {folder}",
+        "  edit inventory/hosts.yaml      # the cloud's DNS name under `public`, and a spare disk under `ceph`",
         "  nornir-stack inventory check",
         "  nornir-stack run site.deploy_cloud",
     ]

@@ -182,10 +182,12 @@ examples:
     answers.add_argument("--name", help="the cloud's name (default: that of the folder)")
     answers.add_argument("--address", help="the machine's address for SSH (default: this machine)")
     answers.add_argument(
-        "--public-addresses", metavar="CIDR", help="for instances, such as 203.0.113.8/29 (default: private ones)"
+        "--public-addresses",
+        metavar="CIDR",
+        help="for the dashboard and for instances, such as 203.0.113.8/29 (default: private ones)",
     )
     answers.add_argument("--memory", metavar="GIB", help="memory of the machine (default: 64)")
-    answers.add_argument("--disk", metavar="GIB", help="space for volumes, and as much for objects (default: 100)")
+    answers.add_argument("--disk", metavar="GIB", help="space for Ceph, which has images, volumes and instances (default: 100)")
 
 
 def _run(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:

@@ -1,7 +1,8 @@
-"""The machine of `init --cloud` in the lab: an empty Debian 13 that emulates its VMs and instances.
+"""The machine of a cloud in the lab: an empty Debian 13 that emulates its VMs and instances.
 
-An emulated VM needs hours to install OpenStack. So two containers take the places of controller1 and storage1 after these VMs have
-answered by SSH. They get the name, the addresses and the keys from the VM's seed disk, and are connected to the machine's bridges.
+An emulated VM needs hours to install OpenStack. So a container takes the place of a VM after that has answered by SSH. It gets the
+name, the addresses and the keys from the VM's seed disk, and is connected to the machine's bridges. This machine is outside of the
+cloud: it reaches only the machine and the public addresses.
 """
 
 from __future__ import annotations
@@ -10,10 +11,13 @@ import shutil
 import subprocess
 import sys
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from nornir_stack.cli.cloud_inventory import IMAGE_URL
 from nornir_stack.lab.host_system import run
 from nornir_stack.lab.images import MIRROR_URL, bootstrap, cached_build
+from nornir_stack.results import Report
 from nornir_stack.tasks.vm.images import BASE_PACKAGES
 from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.vm_image import apt_sources
@@ -21,18 +25,15 @@ from tests import ROOT
 from tests.integration.cloud_lab import enter
 from tests.integration.test_site_deploy_cloud_real_instance import CLOUD_INIT, TAPS
 from tests.vm.image import write_disk
+from tests.vm.qemu import EMULATION_PARAMETERS, KERNEL_PARAMETERS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
     from pathlib import Path
 
     from nornir_stack.lab import Lab
 
-CONTAINERS = ("controller1", "storage1")
-NICS = {
-    "host1": {"to-control": "control", "to-data": "data"},
-    **{name: {"eth0": "control", "eth1": "data"} for name in CONTAINERS},
-}
+FOLDER = "root/my-cloud"
 IMAGE, IMAGE_SOURCE = "/srv/image", "http://127.0.0.1:8000/disk.qcow2"
 # Open vSwitch in userspace does not complete checksums, so the instance must.
 NO_OFFLOAD = "virtio_net.csum=0 virtio_net.gso=0"
@@ -54,9 +55,10 @@ printf '%s\n' 'security_driver = "none"' 'cgroup_controllers = [ ]' 'namespaces 
 # not complete checksums.
 _CONNECT = r"""
 set -e
-until ip link show br-control && ip address show br-data | grep -q 172.16.99.1/; do sleep 0.2; done
+until ip link show br-control && ip link show br-public && ip address show br-data | grep -q 172.16.99.1/; do sleep 0.2; done
 ip link set to-control master br-control up
 ip link set to-data master br-data up
+if ip link show to-public; then ip link set to-public master br-public up && ethtool -K to-public tx off; fi
 ip link add to-tunnel type veth peer name tunnel
 ip link set to-tunnel master br-data up
 ip link set tunnel arp off up
@@ -68,16 +70,70 @@ ip link set br-tunnel up
 echo 1 >/proc/sys/net/ipv4/conf/br-data/arp_ignore
 ip neigh flush all
 """
-# The image has the controller's packages too, and other units would start them.
 _TAKE_OVER = r"""
 set -e
 tar -x -f /root/files.tar -C / --no-same-owner
-for nic in 0 1; do sed -i "s/^PermanentMAC.*/Name=eth$nic/" /etc/systemd/network/10-nic$nic.network; done
+for nic in $(seq 0 "$1"); do sed -i "s/^PermanentMAC.*/Name=eth$nic/" /etc/systemd/network/10-nic$nic.network; done
 sed -i /^Gateway/d /etc/systemd/network/10-host0.network
 ip route del default
-[ "$(uname -n)" = controller1 ] || systemctl mask keystone mariadb rabbitmq-server
 systemctl restart systemd-networkd ssh
 """
+
+
+@dataclass(frozen=True)
+class User:
+    """A user who is logged in to the machine as root."""
+
+    lab: Lab
+
+    @property
+    def folder(self) -> Path:
+        """The folder that `init` wrote."""
+        return self.lab.container("host1").root / FOLDER
+
+    def public(self, number: int) -> str:
+        """Return one of the 16 public addresses. They are in the lab's network, and the machine answers for them by proxy ARP."""
+        return str(self.lab.spec.network[64 + number])
+
+    def type(self, line: str) -> int:
+        """Run a command line, and return its exit code."""
+        return subprocess.run([*self.lab.ssh_command("host1"), line], check=False, stdin=subprocess.DEVNULL).returncode
+
+    def run(self, words: str) -> Report:
+        self.type(f"cd /{FOLDER} && rm -f report.json && nornir-stack run {words} --json report.json")
+        return Report.from_json((self.folder / "report.json").read_text())
+
+    def edit(self, name: str, changes: dict[str, str]) -> None:
+        file = self.folder / "inventory" / f"{name}.yaml"
+        text = file.read_text()
+        for old, new in changes.items():
+            assert old in text, old
+            text = text.replace(old, new)
+        file.write_text(text)
+
+    def fit_to_lab(self) -> None:
+        """Give the inventory the lab's image, and what slow VMs need."""
+        kernel = f"root=/dev/vda rw {KERNEL_PARAMETERS} {EMULATION_PARAMETERS} no_timer_check {NO_OFFLOAD}"
+        files = (IMAGE_SOURCE, f"kernel: {IMAGE}/vmlinuz", f"initrd: {IMAGE}/initrd.img", f"kernel_cmdline: {kernel}")
+        self.edit("hosts", {IMAGE_URL: "\n          ".join(files), "9.9.9.9": self.public(1)})  # no request leaves the lab
+        self.edit("groups", {"        client_keys:": "        connect_timeout: 120\n        client_keys:"})
+        self.edit("groups", {"      hypervisor: host1": "      hypervisor: host1\n      cpus: 1"})
+
+    def ssh(self, login: str, script: str, *, jump: bool = False) -> str:
+        """Run a script by OpenSSH, which must know the host key. Return its output, or '' if it fails."""
+        options = [
+            f"UserKnownHostsFile={self.folder.parent}/.ssh/known_hosts",
+            "StrictHostKeyChecking=yes",
+            "ConnectTimeout=60",
+        ]
+        options += [f"ProxyCommand={' '.join(self.lab.ssh_command('host1'))} -W %h:%p"] if jump else []
+        ssh = ["ssh", "-F", "none", "-i", f"{self.folder}/secrets/id_ed25519", *(f"-o{one}" for one in options)]
+        done = subprocess.run([*ssh, login, script], check=False, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
+        return "" if done.returncode else done.stdout
+
+
+def answers_ping(target: str) -> bool:
+    return subprocess.run(["ping", "-q", "-c", "1", "-w", "30", target], check=False).returncode == 0
 
 
 def instance_image() -> Path:
@@ -128,16 +184,14 @@ def prepare_machine(lab: Lab) -> None:
     enter(lab, "host1", _INSTALL)
 
 
-def replace_vms(lab: Lab) -> None:
-    """Unplug controller1 and storage1, and connect their containers."""
+def replace_vm(lab: Lab, name: str, networks: Sequence[str]) -> None:
+    """Unplug a VM from its networks, and give its container its identity."""
     enter(lab, "host1", "apt-get install -y --no-install-recommends openvswitch-switch ethtool")
-    for name in CONTAINERS:
-        for mac in (mac_of(name, network) for network in ("control", "data")):
-            enter(lab, "host1", 'virsh domif-setlink "$1" "$2" down && virsh domif-setlink "$1" "$2" down --config', name, mac)
-        (seed,) = (lab.container("host1").root / "var/lib/libvirt/images").glob(f"{name}-seed*")
-        run("mcopy", "-i", str(seed), "::files.tar", str(lab.container(name).root / "root"))
-        enter(lab, name, _TAKE_OVER)
-    connect_containers(lab)
+    for mac in (mac_of(name, network) for network in networks):
+        enter(lab, "host1", 'virsh domif-setlink "$1" "$2" down && virsh domif-setlink "$1" "$2" down --config', name, mac)
+    (seed,) = (lab.container("host1").root / "var/lib/libvirt/images").glob(f"{name}-seed*")
+    run("mcopy", "-i", str(seed), "::files.tar", str(lab.container(name).root / "root"))
+    enter(lab, name, _TAKE_OVER, str(len(networks) - 1))
 
 
 def connect_containers(lab: Lab) -> None:

@@ -17,8 +17,7 @@ from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.nova.describe import list_cloud_hosts
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, remove_node
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
-from nornir_stack.tasks.openstack.services.neutron import OVN_HOST, OVN_WORKER
-from nornir_stack.tasks.openstack.services.octavia import OVN_PACKAGES
+from nornir_stack.tasks.openstack.services.neutron import OVN_HOST
 from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.cloud_lab import address, asked, cloud, enter, well
 from tests.integration.cloud_site import MASTER, PROJECTS, PUBLIC, SETTINGS
@@ -38,10 +37,6 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
 ROLES = {"controller": ["c1"], "network": ["n1"], "compute": ["n2"]}
-OFFERED = (
-    *("ovn-central", OVN_HOST, OVN_WORKER, *OVN_PACKAGES),
-    *("busybox-static", "linux-image-cloud-amd64", "ethtool"),
-)
 OVN = {**SETTINGS, "compute_driver": "qemu", "telemetry": False, "network_driver": "ovn", "balancer_driver": "ovn"}
 TUNNEL_ENDS = {"n1": "172.16.99.12", "n2": "172.16.99.13"}
 MEMBERS = {"m1": "10.1.0.11", "m2": "10.1.0.12", "m3": "10.1.0.13"}
@@ -67,7 +62,7 @@ CONNECT = 'for _ in $(seq "$3"); do nc -d -w 3 "$1" "$2" | grep . || { echo none
 def lab(boot: Callable[..., Lab]) -> Lab:
     """Boot the hosts. The controller does not run Open vSwitch, so it also serves as the client in the provider network."""
     nics = {"c1": {"ex1": "outside"}, "n1": {"ex1": "outside", "data1": "data"}, "n2": {"data1": "data"}}
-    lab = boot(*nics, image="cloud", nics=nics, offered=OFFERED)
+    lab = boot(*nics, image="cloud", nics=nics)
     enter(lab, "c1", f"dpkg -i /srv/mirror/ethtool_*.deb && {OUTSIDE}")
     for name, end in TUNNEL_ENDS.items():
         enter(lab, name, NODE, end)

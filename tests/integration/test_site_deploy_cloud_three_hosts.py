@@ -21,7 +21,6 @@ from tests import ROOT
 from tests.integration.cloud_lab import ADMIN, address, enter, mask_controller_services, well
 from tests.integration.cloud_site import MASTER
 from tests.integration.conda_forge import install_from_conda_forge
-from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -65,7 +64,7 @@ resource "openstack_compute_instance_v2" "shop" {
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    lab = boot("host1", "host2", "host3", image="cloud", nics={"host1": {"eno2": "outside"}}, offered=OFFERED)
+    lab = boot("host1", "host2", "host3", image="cloud", nics={"host1": {"eno2": "outside"}})
     mask_controller_services(lab, "host2", "host3")
     return lab
 

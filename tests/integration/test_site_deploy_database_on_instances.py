@@ -19,11 +19,9 @@ import pytest
 from nornir_stack.cli.main import main
 from nornir_stack.execution.history import list_runs, read_report
 from nornir_stack.lab.host_system import run, wait_for
-from nornir_stack.lab.spec import MIRRORED_PACKAGES
 from tests.integration.cloud_lab import ADMIN, address, enter, well, write_clouds
 from tests.integration.cloud_site import MASTER
 from tests.integration.cluster_lab import measured
-from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -65,7 +63,7 @@ def disable_offloads(lab: Lab) -> None:
 def lab(boot: Callable[..., Lab]) -> Lab:
     nics = {"c1": {"ex1": "outside", **{name: name for name in MEMBERS}}, **{name: {"eth0": name} for name in MEMBERS}}
     images = {"c1": "cloud", **dict.fromkeys(MEMBERS, "db")}
-    lab = boot(*nics, image=images, nics=nics, offered=(*MIRRORED_PACKAGES, *OFFERED))
+    lab = boot(*nics, image=images, nics=nics)
     outside = lab.spec.segments["outside"]
     run("ip", "address", "add", "10.77.199.1/24", "dev", outside)
     Path(f"/proc/sys/net/ipv4/conf/{outside}/arp_ignore").write_text("1")

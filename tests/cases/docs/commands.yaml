@@ -3,6 +3,9 @@
 # These tests run the command with their own names, addresses and paths.
 run_by:
   tests/integration/stories/test_demo.py::test_the_demo: [./scripts/demo]
+  tests/integration/test_demo_cloud.py::test_the_demo: [./scripts/demo --cloud]
+  tests/integration/test_ceph_deploy.py::test_one_host: [nornir-stack run ceph.deploy, nornir-stack run ceph.pool, nornir-stack check ceph.status]
+  tests/integration/test_ceph_deploy.py::test_the_advised_command_ends_a_freeze: [nornir-stack run ceph.unfreeze]
   tests/integration/test_cli_schedule.py::test_timers_run_the_jobs: [sudo nornir-stack schedule install]
   tests/integration/test_tutorial.py::test_commands_of_the_other_pages:
     - nornir-stack exec 'ip route replace default via
@@ -45,6 +48,5 @@ not_run:
     - sudo .venv/bin/python -m benchmarks.life
     - PYTHONPATH=. python benchmarks/far_site.py
   They differ from tested commands only in the Python packages that they install:
-    - scripts/environment openstack
     - ./scripts/install dask
   It needs a kernel with SELinux: [restorecon]

@@ -14,7 +14,6 @@ from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.cloud_lab import address, asked, cloud, endpoints, well
 from tests.integration.cloud_site import CINDER, PROJECTS, PUBLIC, SETTINGS
 from tests.integration.test_site_deploy_cloud_empty_host import ROLES
-from tests.integration.test_site_deploy_cloud_ovn import OFFERED
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -34,7 +33,7 @@ def settings_of_init(folder: Path) -> dict[str, Any]:
 
 def test_deploy_twice(boot: Callable[..., Lab], tmp_path: Path) -> None:
     """A client that trusts the CA gets the dashboard, and two instances with floating IPs. A second run changes nothing."""
-    lab = boot("c1", image="cloud", nics={"c1": {"ex1": "outside"}}, offered=OFFERED)
+    lab = boot("c1", image="cloud", nics={"c1": {"ex1": "outside"}})
     (tmp_path / "disk").write_text("a disk")
     instance = {"project": "test", "image": "tiny", "flavor": "tiny", "floating_ip_network": "public"}
     data = {

@@ -43,7 +43,7 @@ def test_the_example_is_what_the_command_writes() -> None:
     assert {path.name: path.read_text() for path in folder.iterdir()} == files
 
 
-@pytest.mark.parametrize("name", ["one-host-cloud", "three-host-cloud"])
+@pytest.mark.parametrize("name", ["demo-cloud", "notebook-cloud", "one-host-cloud", "three-host-cloud"])
 def test_the_examples_have_no_problems(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     """`nornir-stack inventory check` accepts them without a warning."""
     assert main(["inventory", "check", "-i", str(ROOT / "inventory" / name)]) == 0
@@ -135,7 +135,7 @@ def test_the_table_of_sizes(tmp_path: Path, memory: int) -> None:
     """The documentation has the sizes that the command writes, and the memory that Nova then offers to instances."""
     assert main(["init", str(tmp_path / "shop"), "--cloud", "--memory", str(memory)]) == 0
     inventory = load(tmp_path / "shop/inventory").inventory
-    vms = [inventory.hosts[name].data["vm"]["memory"] for name in ("controller1", "network1", "storage1")]
+    vm = inventory.hosts["control1"].data["vm"]["memory"]
     free = memory - (reserved_memory(inventory.hosts["host1"], inventory) >> 30)
-    row = f"| {memory}G | {' | '.join(vms)} | {free}G | {inventory.defaults.data['openstack']['workers']} |"
+    row = f"| {memory}G | {vm} | {free}G | {inventory.defaults.data['openstack']['workers']} |"
     assert row in (ROOT / "docs/how-to/own-cloud.md").read_text()

@@ -17,11 +17,11 @@ DARK = {**DESKTOP, "color_scheme": "dark"}
 
 
 @contextmanager
-def open_browser() -> Iterator[Any]:
+def open_browser(*options: str) -> Iterator[Any]:
     """Start Chromium without a window."""
     found = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
     assert found, "No browser is installed: apt install chromium"
     with sync_playwright() as running:
-        browser = running.chromium.launch(executable_path=found)
+        browser = running.chromium.launch(executable_path=found, args=options)
         yield browser
         browser.close()

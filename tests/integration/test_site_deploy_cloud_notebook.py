@@ -1,0 +1,141 @@
+"""The layout of the operators' notebook, by the command line of the machine itself. Later tests use what earlier ones created.
+
+Containers take the places of controller1 and storage1, as one_host.py explains.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+from contextlib import ExitStack
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack.cli.cloud_inventory import create_secrets
+from nornir_stack.lab.host_system import wait_for
+from tests import ROOT
+from tests.integration.cloud_lab import enter, mask_controller_services, well
+from tests.integration.cluster_lab import measured
+from tests.integration.one_host import (
+    FOLDER,
+    User,
+    answers_ping,
+    connect_containers,
+    debian_mirror,
+    prepare_machine,
+    replace_vm,
+)
+from tests.unit.reports.browser import DESKTOP, open_browser
+from tests.vm.qemu import free_port
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+    from nornir_stack.lab import Lab
+
+pytestmark = [
+    pytest.mark.cloud,
+    pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
+]
+CONTROLLER = "172.16.99.11"
+CONTAINERS = ("controller1", "storage1")
+NICS = {
+    "host1": {"to-control": "control", "to-data": "data"},
+    **{name: {"eth0": "control", "eth1": "data"} for name in CONTAINERS},
+}
+
+
+@pytest.fixture(scope="module")
+def user(boot: Callable[..., Lab]) -> Iterator[User]:
+    """Install nornir-stack on the machine, and copy the example with the addresses, keys and image of the lab."""
+    lab = boot(*NICS, image=dict.fromkeys(CONTAINERS, "cloud"), nics=NICS)
+    user = User(lab)
+    with debian_mirror(lab):
+        prepare_machine(lab)
+        public_key = create_secrets(user.folder / "secrets")
+        shutil.copytree(ROOT / "inventory/notebook-cloud", user.folder / "inventory")
+        for file in (user.folder / "inventory").iterdir():
+            text = file.read_text().replace("~/.config/notebook-cloud", f"/{FOLDER}/secrets")
+            text = text.replace("inventory/notebook-cloud", f"/{FOLDER}/inventory")
+            text = re.sub(r"ssh-ed25519 .*", public_key, text)
+            text = re.sub(r"203\.0\.113\.(\d+)", lambda found: user.public(int(found[1]) - 8), text)
+            file.write_text(text.replace("/29", "/28").replace("interface: eno1", "interface: host0"))
+        user.edit("defaults", {"workers: 2": "workers: 1"})
+        user.edit("hosts", {"memory: 6G": "memory: 5G", "memory: 2G": "memory: 1G"})
+        user.edit("hosts", {"openvswitch-switch]": "openvswitch-switch, ovn-host]"})  # saves the emulated network1 five minutes
+        user.fit_to_lab()
+        user.edit("defaults", {"    workers:": "    compute_driver: qemu\n    workers:"})
+        yield user
+
+
+def test_the_vms_answer(user: User) -> None:
+    """An empty Debian gets libvirt and three VMs. A VM has its whole disk, a name server, a way to Debian's mirror, and IPv6."""
+    user.edit("defaults", {"    main:": "    six: {cidr: 'fd00:6::/64'}\n    main:", "#search_domains": "search_domains"})
+    six = {"        data: {bridge": "        six: {address: 'fd00:6::1'}\n        data: {bridge"}
+    user.edit("hosts", {**six, "data: 172.16.99.13}": "data: 172.16.99.13, six: 'fd00:6::13'}"})
+    report = well(user.run("vm.deploy timeout=1200"))
+    measured(f"vm.deploy: {report.duration:.0f} s")
+    script = "df -BG --output=size / | tail -n 1; vgs --noheadings -o vg_name; /usr/lib/apt/apt-helper download-file"
+    script += " http://deb.debian.org/debian/dists/trixie/InRelease /tmp/release >&2"
+    script += " && ping -c 1 -w 30 fd00:6::1 >&2 && grep -q '^search example.net' /etc/resolv.conf"
+    size, group = user.ssh("root@192.168.10.13", script, jump=True).split()
+    assert (int(size.removesuffix("G")) > 90, group) == (True, "cinder-volumes")
+
+
+def test_an_instance_answers_on_its_floating_ip(user: User) -> None:
+    """The machine runs the instance next to its VMs. Nova keeps their memory free. The host key is known before the first login."""
+    mask_controller_services(user.lab, "storage1")
+    for name in CONTAINERS:
+        replace_vm(user.lab, name, ("control", "data"))
+    connect_containers(user.lab)
+    volumes = "    storage:\n      volume_groups:\n        cinder-volumes: {devices: [/dev/disk/by-id/virtio-cinder]}\n"
+    user.edit("hosts", {volumes: "", "volume_group: cinder-volumes": "volume_group: cinder-volumes, backend: fake"})
+    report = well(user.run("site.deploy_cloud"))
+    measured(f"site.deploy_cloud: {report.duration:.0f} s")
+    assert answers_ping(user.public(6))
+    assert user.ssh(f"debian@{user.public(6)}", "uname -n") == "instance1\n"
+    assert "reserved_host_memory_mb = 9216" in enter(user.lab, "host1", "cat /etc/nova/nova-compute.conf")
+
+
+def test_the_second_run_changes_nothing(user: User) -> None:
+    """The inventory and the cloud agree."""
+    assert well(user.run("site.deploy_cloud")).changed == ()
+    assert user.type(f"cd /{FOLDER} && nornir-stack inventory sync") == 0
+
+
+def test_horizon_the_console_and_swift_in_a_browser(user: User, tmp_path: Path) -> None:
+    """Through an SSH tunnel, admin logs in with the password in secrets/, and sees the instance and its screen."""
+    *ssh, host = user.lab.ssh_command("host1")
+    port = free_port()
+    with subprocess.Popen([*ssh, "-qN", "-D", f"127.0.0.1:{port}", host]) as tunnel, ExitStack() as stack:
+        stack.callback(tunnel.terminate)
+        wait_for(lambda: subprocess.run(["nc", "-z", "127.0.0.1", str(port)], check=False).returncode == 0, 30, "the tunnel")
+        proxy = {"server": f"socks5://127.0.0.1:{port}"}
+        page = stack.enter_context(open_browser()).new_page(**DESKTOP, proxy=proxy, ignore_https_errors=True)
+        page.set_default_timeout(120_000)
+        page.goto(f"https://{CONTROLLER}/horizon/auth/login/")
+        page.fill("#id_username", "admin")
+        page.fill("#id_password", (user.folder / "secrets/admin").read_text().strip())
+        page.click("#loginBtn")
+        # Horizon starts in any project of the user.
+        switch = page.locator("a[href*='/auth/switch/']", has_text="main").first.get_attribute("href")
+        page.goto(f"https://{CONTROLLER}{switch}")
+        page.goto(f"https://{CONTROLLER}/horizon/project/instances/")
+        page.get_by_role("link", name="instance1").click()
+        page.get_by_role("link", name="Console", exact=True).click()
+        page.frame_locator("#console_embed").locator("canvas").wait_for()
+        page.screenshot(path=tmp_path / "console.png")
+        assert page.goto(f"https://{CONTROLLER}:8443/info").json()["s3api"]
+
+
+def test_all_returns_after_a_power_cut(user: User) -> None:
+    """The VMs, the services and the instance start without a command, and are as declared."""
+    user.lab.kill(*NICS)
+    user.lab.start(*NICS)
+    connect_containers(user.lab)
+    wait_for(lambda: answers_ping(user.public(6)), 1200, "an answer of the instance")
+    wait_for(lambda: user.ssh(f"debian@{user.public(6)}", "uname -n") == "instance1\n", 600, "a login to the instance")
+    assert well(user.run("site.deploy_cloud")).changed == ()
