@@ -39,6 +39,8 @@ _VERSIONS = {"ip": (IPV4,), "ip6": (IPV6,), "inet": (IPV4, IPV6)}
 _FAMILIES = {IPV4: "ip", IPV6: "ip6"}
 # After these verdicts the packet does not reach the rules below.
 _REJECTING = {"drop", "reject", "return", "queue", "goto"}
+# The table of `vm.deploy_uplinks` only keeps instances away from their gateway, and must not get openings.
+_OTHER_TABLES = frozenset({"firewalld", "nornir_stack_external"})
 _IPTABLES_CHAINS = {("ip", "filter", "INPUT"), ("ip6", "filter", "INPUT")}
 
 _Json = Any  # the output of `nft -j`, libnftables-json(5)
@@ -49,7 +51,7 @@ def parse_chains(ruleset: str, *, has_iptables: bool, openings: Collection[Accep
     """Parse the chains on the input hook from the output of `nft -j list ruleset`.
 
     Args:
-        ruleset: The output. Firewalld's table is left out.
+        ruleset: The output. The tables of firewalld and of uplinks are left out.
         has_iptables: iptables runs on nftables here, so its chains are left out too.
         openings: Only rules that can match one of them count as rejecting. None: all rules count.
     """
@@ -63,7 +65,7 @@ def parse_chains(ruleset: str, *, has_iptables: bool, openings: Collection[Accep
     found = []
     for key, chain in chains.items():
         family, table, name = key
-        is_foreign = table == "firewalld" or (has_iptables and key in _IPTABLES_CHAINS)
+        is_foreign = table in _OTHER_TABLES or (has_iptables and key in _IPTABLES_CHAINS)
         if is_foreign or chain.get("hook") != "input" or family not in _VERSIONS:
             continue
         parsed = tuple(
