@@ -100,6 +100,8 @@ def test_an_instance_boots_from_ceph(user: User) -> None:
     """It answers at its floating IP, and its host key is known before the first login. Nova keeps the memory of the VM free."""
     replace_vm(user.lab, "control1", ("control", "data", "public", "users"))
     enter(user.lab, "control1", TUNNEL_END)
+    # `vm.deploy` would not find the NIC of a container. Neutron's step creates this bridge too.
+    user.edit("defaults", {"      bridge: br-ex\n": ""})
     connect_containers(user.lab)
     report = well(user.run("site.deploy_cloud"))
     measured(f"site.deploy_cloud: {report.duration:.0f} s")
@@ -115,6 +117,7 @@ def test_the_second_run_changes_nothing(user: User) -> None:
 
 
 def test_the_instance_writes_to_a_volume(user: User) -> None:
+    enter(user.lab, "host1", "apt-get install -y --no-install-recommends python3-openstackclient")
     openstack(user, "volume create --size 1 data")
     wait_for(lambda: openstack(user, "volume show data -f value -c status") == "available\n", 300, "the volume")
     openstack(user, "server add volume instance1 data")

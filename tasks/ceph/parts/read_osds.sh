@@ -2,7 +2,7 @@
 # Print the OSDs of this host, the clusters of cephadm, and the space below /var/lib/ceph.
 for folder in /var/lib/ceph/osd/ceph-*; do
     [ -d "$folder" ] || continue
-    place=file
+    place='file'
     if [ -L "$folder/block" ]; then place=$(readlink -m -- "$folder/block"); fi
     # The folder of an OSD of ceph-volume is empty while that OSD is not active.
     fsid=$(cat -- "$folder/ceph_fsid" 2>/dev/null) || fsid=unknown
