@@ -11,6 +11,7 @@ import pytest
 from nornir_stack.chain import Stage
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
+from nornir_stack.tasks.galera.deploy import restart_advice
 from nornir_stack.tasks.galera.planning.restart_order import (
     RestartStep,
     current_writers,
@@ -249,3 +250,13 @@ def test_another_release_is_refused() -> None:
     newer = changed(pending=("-mariadb-server 1:10.11.6", "+mariadb-server 1:11.8.9+ds"))
     (problem,) = release_problems(seen(db2=newer))
     assert "another release (11.8.9). Run galera.upgrade" in problem
+
+
+def test_a_deployment_names_the_members_that_need_a_restart() -> None:
+    members = {"db1": changed(), "db2": changed(configured=150)}
+    assert restart_advice(Survey(members, {}, DB)) == [
+        "The new configuration of db2 takes effect at the next start. Run galera.rolling_restart."
+    ]
+    assert restart_advice(Survey({"db1": changed()}, {}, DB)) == []
+    (alone,) = restart_advice(Survey({"db1": changed(configured=150)}, {}, ("db1",)))
+    assert alone.endswith("Run system.restart_service unit=mariadb --limit db1.")
