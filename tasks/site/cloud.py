@@ -17,6 +17,7 @@ from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
+from nornir_stack.tasks.openstack.deploy import inspect_controller
 from nornir_stack.tasks.openstack.hardware import check_hardware, read_hardware
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
@@ -27,7 +28,7 @@ from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.access import describe_access, read_access, write_access_files
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
@@ -62,6 +63,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     # Wrong settings raise here, before the first change.
     inventory = run.inventory
     neutron = cloud_settings(inventory, NeutronSettings)
+    get_topology(inventory)
     nova = cloud_settings(inventory, NovaSettings)
     instances = declared_instances(inventory)
     has_swift = bool(get_layout(inventory).devices)
@@ -98,6 +100,8 @@ def _deploy_foundation(run: Run, confirm: str) -> None:
         run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs")))
     if has_uplinks:
         run.include(deploy_uplinks())
+    # An existing cloud of another shape is refused before its controller gets a database cluster.
+    run.stage("controller", [inspect_controller], CONTROLLER)
     run.stage("names", [hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE)
     if CLOUD_CEPH.resolve(run.inventory):
         run.include(deploy_ceph(confirm=confirm))

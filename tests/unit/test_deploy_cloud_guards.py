@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Chain, Node, Stage, Status, hosts
+from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
 from nornir_stack.tasks.site import cloud as parts
 from nornir_stack.tasks.site.cloud import deploy_cloud
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
@@ -24,6 +25,7 @@ CHAINS = """deploy_vms deploy_uplinks deploy_galera deploy_loadbalancer deploy_o
 deploy_projects deploy_instances"""
 NEUTRON = {"provider_networks": {"public": PUBLIC}, "projects": {"shop": {"cidr": "10.1.0.0/24"}}}
 WEB = {"project": "shop", "image": "debian", "flavor": "small"}
+BALANCER = {"virtual_address": "10.0.0.100", "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
 SERVICES = ["ctl: hosts_file", "cloud1: deploy_openstack"]
 
 
@@ -65,12 +67,24 @@ def test_a_wrong_inventory_prevents_all_changes(
     assert reason in new_site(scripted, monkeypatch, {}, nova=nova).refusal(deploy_cloud())
 
 
+def test_a_cluster_without_load_balancer_prevents_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"], "db": ["st1"]})
+    assert "no load balancer" in site.refusal(deploy_cloud())
+
+
+def test_a_cloud_of_another_shape_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The inventory has lost the role ceph."""
+    site = new_site(scripted, monkeypatch, {})
+    site["ctl"].files[GLANCE_CONF] = "[DEFAULT]\nenabled_backends = ceph:rbd\n"
+    assert "has its data in Ceph" in site.refusal(deploy_cloud())
+
+
 def test_existing_hosts_get_only_the_declared_parts(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """No database cluster is bootstrapped, and no VM is created."""
     site = new_site(scripted, monkeypatch, {})
     report = site.run(deploy_cloud())
     assert (report.ok, site.changes) == (True, SERVICES)
-    assert [stage.name for stage in report.stages[3:]] == ["names", "deploy_openstack/deploy_openstack", "access", "result"]
+    assert [stage.name for stage in report.stages[4:]] == ["names", "deploy_openstack/deploy_openstack", "access", "result"]
 
 
 @pytest.mark.parametrize(("declared", "changes"), [((), SERVICES), (("vm1",), [])])
@@ -108,7 +122,7 @@ def test_images_are_downloaded_first(
     ("roles", "settings", "chains"),
     [
         ({"storage": ["st1"]}, {}, "openstack s3"),
-        ({"db": ["st1"]}, {}, "galera loadbalancer openstack"),
+        ({"db": ["st1"], "loadbalancer": ["st1"]}, {"loadbalancer": BALANCER}, "galera loadbalancer openstack"),
         ({}, {"neutron": {"provider_networks": {"public": PUBLIC}}}, "openstack networks"),
         ({}, {"neutron": NEUTRON, "nova": {"instances": {"web": WEB}}}, "openstack networks projects instances"),
     ],
