@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from nornir_stack.commands import Command, command, sh
-from nornir_stack.connections.shell.protocol import INLINE_STDIN, Reply, nonce
+from nornir_stack.connections.shell.protocol import INLINE_STDIN, Reply
 from tests.unit.shells import KINDS, shell_by
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.shell.connection import ShellConnection
 
-MARK = nonce()
+MARK = "0123456789abcdef9876543210abcdef"
 LIVE = settings(max_examples=40, deadline=None, suppress_health_check=list(HealthCheck), derandomize=False)
 
 
@@ -29,7 +29,9 @@ def shell(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 # bytes that resemble the marks of the protocol, between random bytes
 near_marks = st.sampled_from([b"", b"\n", b"b1\n", b"e0 0\n", MARK[:-1].encode(), MARK[5:].encode(), MARK.encode()[:1] * 40])
-any_bytes = st.lists(st.one_of(st.binary(max_size=200), near_marks), max_size=6).map(b"".join)
+joined_bytes = st.lists(st.one_of(st.binary(max_size=200), near_marks), max_size=6).map(b"".join)
+# Two pieces can form the whole mark. A real output cannot contain it, because each command has a new, random one.
+any_bytes = joined_bytes.filter(lambda joined: MARK.encode() not in joined)
 
 
 @settings(max_examples=60, deadline=None)
