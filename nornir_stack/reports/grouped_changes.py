@@ -113,14 +113,14 @@ def plan_lines(report: Report) -> list[Text]:
     """Return what a dry run would change. New files are only named, and a long plan only counts some plain changes."""
     steps = group_changes(report, diffs=True)
     for most in _PLAIN_CHANGES_OF_A_STEP:
-        diffs: list[list[str]] = []
+        diffs: list[SharedChange] = []
         lines = [line for step in steps for line in _step_lines(step, most, diffs)]
         if len(lines) <= _MOST_PLAN_LINES:
             break
     return lines
 
 
-def _step_lines(step: Step, most: int, diffs: list[list[str]]) -> list[Text]:
+def _step_lines(step: Step, most: int, diffs: list[SharedChange]) -> list[Text]:
     """Return the lines of a step. `diffs` collects those that the plan has shown, so that it does not repeat one."""
     lines = [Text(reason, "cyan") for reason in step.reasons]
     for hosts, group in groupby(step.changes, lambda change: change.hosts):
@@ -136,14 +136,22 @@ def _step_lines(step: Step, most: int, diffs: list[list[str]]) -> list[Text]:
     return lines
 
 
-def _change_lines(change: SharedChange, diffs: list[list[str]]) -> list[Text]:
+def _change_lines(change: SharedChange, diffs: list[SharedChange]) -> list[Text]:
     description, *diff = change.shown
     line = Text(f"  {description}", "red" if change.is_destructive else "yellow")
-    general = [_general(text, change.hosts[0]) for text in change.shown]
-    if diff and general in diffs:
+    if diff and any(_is_same_diff(change, earlier) for earlier in diffs):
         return [line.append(" (the same diff as above)", "dim")]
-    diffs.append(general)
+    diffs.append(change)
     return [line, *(Text("      ") + color_diff(text) for text in _shorten(diff))]
+
+
+def _is_same_diff(one: SharedChange, other: SharedChange) -> bool:
+    """Whether two diffs differ only in the name of their own host."""
+    ours, theirs = one.shown[1:], other.shown[1:]
+    if len(ours) != len(theirs):
+        return False
+    pairs = zip(ours, theirs, strict=True)
+    return all(our == their or _general(our, one.hosts[0]) == _general(their, other.hosts[0]) for our, their in pairs)
 
 
 def _changes_of(task: TaskReport) -> Iterator[tuple[str, list[str]]]:

@@ -128,6 +128,16 @@ def test_a_plan_has_each_diff_once(site: Site) -> None:
     assert printed(site.run(Chain("c", *stages), dry_run=True))[-3].endswith(" (the same diff as above)")
 
 
+def test_a_diff_that_lists_all_hosts_is_shown_once(site: Site) -> None:
+    """As in /etc/hosts, each host finds its own name among the others. A diff with another line is shown."""
+    for name in ("a1", "a2", "a3"):
+        site[name].files["/etc/app"] = f"only {name}\n"
+    texts = {"a1": "a1\na2\n", "a2": "a1\na2\n", "a3": "a1\nb2\n"}
+    stages = [Stage(f"step {name[1]}", [bind(write, path="/etc/app", text=text)], hosts(name)) for name, text in texts.items()]
+    changes = [line for line in printed(site.run(Chain("c", *stages), dry_run=True)) if "write /etc/app" in line]
+    assert [line.endswith(" (the same diff as above)") for line in changes] == [False, True, False]
+
+
 def test_removed_lines_and_their_replacement_are_never_folded(site: Site) -> None:
     old, new = ("".join(f"{word}{number}\n" for number in range(30)) for word in ("old", "new"))
     site["a1"].files["/etc/app"] = old
