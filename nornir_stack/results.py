@@ -543,6 +543,7 @@ class Survey(Mapping[str, T]):
         hosts: All hosts that were selected. `host in survey` is true if the host answered.
         skipped: The missing hosts that the inventory skips (`skip: REASON`), so the library did not ask them.
         connect_reasons: Host to the reason why its connection failed. Only missing hosts with such a failure have an entry.
+        failed: The missing hosts that were reached, but whose task failed or refused.
     """
 
     answers: Mapping[str, T] = field(default_factory=dict)
@@ -550,6 +551,7 @@ class Survey(Mapping[str, T]):
     hosts: tuple[str, ...] = ()
     skipped: frozenset[str] = frozenset()
     connect_reasons: Mapping[str, ConnectReason] = field(default_factory=dict)
+    failed: frozenset[str] = frozenset()
 
     def __post_init__(self) -> None:
         if not self.hosts:
@@ -600,7 +602,14 @@ class Survey(Mapping[str, T]):
 
     def missing_problems(self) -> list[str]:
         """List the hosts without an answer, a sentence for each. For checks."""
-        return [f"No answer from {host}: {why}" for host, why in self.missing.items()]
+        return [self.describe_missing(host) for host in self.missing]
+
+    def describe_missing(self, host: str) -> str:
+        """Say in a sentence why a host of `missing` has no answer."""
+        why = self.missing[host]
+        if host in self.failed:
+            return f"{host}: {why.removeprefix(f'{host}: ')}"
+        return f"No answer from {host}: {why}"
 
     def require_all(self) -> None:
         """Raise RefusedError if a host did not answer. For decisions that need every host."""

@@ -106,7 +106,8 @@ class HostRunner:
             else:
                 missing[name] = _why_no_answer(reports[name])
         connect_reasons = {name: log.connect_reason for name, log in logs.items() if log.connect_reason}
-        answers = Survey(values, missing, names, frozenset(skipped), connect_reasons)
+        failed = frozenset(name for name in missing if reports[name].status is Status.FAILED and name not in connect_reasons)
+        answers = Survey(values, missing, names, frozenset(skipped), connect_reasons, failed)
         return answers, tuple(reports[name] for name in names)
 
     def _observe_hosts(self, bound: BoundTask, logs: dict[str, HostProgress]) -> dict[str, HostReport]:

@@ -240,7 +240,7 @@ def test_new_nodes_get_their_rings_once(two_nodes: Cloud) -> None:
 def test_no_ring_is_created_while_a_node_does_not_show_its_rings(two_nodes: Cloud) -> None:
     """They may differ from the new ones."""
     two_nodes.site["st2"].answer(_READ_RINGS, Reply(exit_code=1))
-    assert "No answer from st2" in reasons(two_nodes.site.run(deploy()))
+    assert "st2: `read Swift's rings` ended with exit code 1" in reasons(two_nodes.site.run(deploy()))
     assert two_nodes.site["st1"].commands(_CREATE_RING) == []
 
 

@@ -72,7 +72,7 @@ def test_exactly_one_catalog_is_checked(scripted: Script, monkeypatch: pytest.Mo
     cloud = Cloud(scripted, monkeypatch, {"cloud": ["cloud1", "cloud2"]})
     assert "2 hosts of the role cloud" in cloud.site.refusal(check_endpoints(fix=True))
     cloud.api.identity.endpoints = None
-    assert "No answer from cloud1" in cloud.site.refusal(check_endpoints(fix=True))
+    assert "cloud1: TypeError" in cloud.site.refusal(check_endpoints(fix=True))
 
 
 def test_an_endpoint_is_set_once(cloud: Cloud) -> None:
