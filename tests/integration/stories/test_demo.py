@@ -17,6 +17,10 @@ from tests.integration.shown_output import shown_blocks, unprinted_lines
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+DEMO = str(ROOT / "scripts/demo.py")
+COMMAND = ("-m", "nornir_stack.cli.main")
+CHANGES_PENDING = 3  # the exit code
+
 
 def prepare_home(home: Path) -> dict[str, str]:
     """Copy the inventory of the demo, with another lab and network. Return the environment of a user with this home directory."""
@@ -29,36 +33,47 @@ def prepare_home(home: Path) -> dict[str, str]:
 
 
 @pytest.fixture
-def demo() -> Iterator[Callable[..., str]]:
-    """Return the demo with a home directory, a lab and a network of its own, so that a demo of the user goes on."""
+def python() -> Iterator[Callable[..., str]]:
+    """Return Python with a home directory, a lab and a network of its own, so that a demo of the user goes on."""
     with TemporaryDirectory(prefix="nornir-stack-demo-", dir="/var/tmp") as home:
         environment = prepare_home(Path(home))
 
-        def run(*words: str) -> str:
-            command = [sys.executable, str(ROOT / "scripts/demo.py"), *words]
-            return subprocess.run(
-                command,
+        def run(*words: str, exit_code: int = 0) -> str:
+            done = subprocess.run(
+                [sys.executable, *words],
                 cwd=home,
                 env=environment,
-                check=True,
+                check=False,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 text=True,
-            ).stdout
+            )
+            assert done.returncode == exit_code, done.stdout
+            return done.stdout
 
         try:
             yield run
         finally:
-            run("--down")
+            run(DEMO, "--down")
 
 
-def test_the_demo(demo: Callable[..., str]) -> None:
+def test_the_demo(python: Callable[..., str]) -> None:
     """The first run prints what README shows, and the second one changes nothing."""
     (block,) = shown_blocks()["scripts/demo"]
-    first = demo()
+    first = python(DEMO)
     assert unprinted_lines(block.replace("'demo'", "'trial'"), first) == []
     summary = first[first.rindex("Clients can connect") : first.index("The demo is running")]
     assert len(summary.splitlines()) <= 25
-    second = demo()
+    second = python(DEMO)
     assert "site.deploy_database: 0 changed" in second
     assert "nornir-stack check galera.status" in second
+    status = python(*COMMAND, "check", "galera.status")
+    assert status.startswith("Cluster")
+    assert len(status.splitlines()) <= 25
+
+
+def test_a_check_of_the_empty_hosts_is_short(python: Callable[..., str]) -> None:
+    python(*COMMAND, "lab", "up")
+    for chain in ("galera.deploy", "site.deploy_database"):
+        plan = python(*COMMAND, "check", chain, exit_code=CHANGES_PENDING)
+        assert len(plan.splitlines()) <= 60, plan
