@@ -100,11 +100,11 @@ cat tls/ca.pem
 """
 
 
-def directory(lab: Lab, node: str = "out1") -> dict[str, Any]:
-    """Start the directory, and return its settings for the inventory."""
+def directory(lab: Lab, node: str = "out1", controller: str = "c1") -> dict[str, Any]:
+    """Start the directory, give its CA to the controller, and return its settings for the inventory."""
     at = address(lab, node)
     ca = enter(lab, node, DIRECTORY, at, READER, ERIKA)
-    enter(lab, "c1", f'printf %s "$1" >{CA}', ca)
+    enter(lab, controller, f'printf %s "$1" >{CA}', ca)
     return {
         "url": f"ldap://{at}",
         "suffix": "dc=example,dc=test",

@@ -24,7 +24,7 @@ from nornir_stack.lab import Lab, lab_of_inventory
 from nornir_stack.lab.host_system import wait_for
 from scripts.demo_cloud import FLOATING_IP, INVENTORY, ask_instance
 from tests import ROOT
-from tests.integration import security_updates
+from tests.integration import ldap_trials, security_updates
 from tests.integration.cloud_lab import enter
 from tests.integration.cluster_lab import measured
 from tests.integration.pages import run_command
@@ -256,6 +256,24 @@ def test_load_balancers_and_telemetry(demo: Demo) -> None:
         return [each["display_name"] for each in cloud.session.get("/v1/resource/instance", endpoint_filter=gnocchi).json()]
 
     wait_for(lambda: demo.ask(list_measured) == ["hello"], 400, "the instance in Gnocchi")
+
+
+def test_a_user_of_a_directory_logs_in(demo: Demo) -> None:
+    """With her password in LDAP, she gets a token at the public name."""
+    hosts = demo.home / INVENTORY / "hosts.yaml"
+    hosts.write_text(f"ldap1: {{hostname: 10.77.32.13, data: {{lab: {{image: directory}}}}}}\n{hosts.read_text()}")
+    demo.type("lab up")
+    people = ldap_trials.directory(demo.lab, "ldap1", "control1")
+    (demo.home / "reader").write_text(ldap_trials.READER)
+    (demo.home / "reader").chmod(0o600)
+    settings = ", ".join(f"{key}: '{people[key]}'" for key in ("url", "suffix", "user", "ca"))
+    domain = f"{{{settings}, password: !secret 'file:~/reader'}}"
+    hosts.write_text(f"{hosts.read_text()}    keystone:\n      ldap_domains:\n        people: {domain}\n")
+    demo.type("run keystone.deploy_ldap")
+
+    run_openstack(demo, "os role add --user erika --user-domain people --project main member")
+    erika = f"--os-username erika --os-user-domain-name people --os-password {ldap_trials.ERIKA} --os-project-name main"
+    assert run_openstack(demo, f"openstack {erika} server list -f value -c Name") == "hello\n"
 
 
 def test_maintenance(demo: Demo) -> None:
