@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import bind, hosts
+from nornir_stack import Node, bind, hosts
 from nornir_stack.tasks import ceph, system
+from nornir_stack.tasks.ceph.parts import clients, monitors
 from tests.unit.ceph.model import GIB, CephModel, large_disk
 from tests.unit.scripted import reasons
 from tests.unit.system.disks import EXT4, UNUSABLE, WITH_DATA, disk, token_in
 
 if TYPE_CHECKING:
+    from nornir.core.task import Task
+
     from tests.unit.scripted import Script
 
 FILE: dict[str, Any] = {"file_size": "20G"}
@@ -37,6 +41,25 @@ def test_three_empty_hosts(scripted: Script) -> None:
         "c1: keep 3 copies of the pool volumes",
     ]
     assert model.site.run(ceph.deploy()).changed == ()
+
+
+def test_no_daemon_starts_before_its_configuration(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The packages start nothing. The OSD starts with our options, and after a manager that can learn its space."""
+    install = Mock()
+    monkeypatch.setattr(monitors, "packages", install)
+    model = CephModel(scripted, c1=FILE)
+    model.site["c1"].answer("config dump", "[]")
+    assert model.site.run(ceph.deploy()).ok
+    assert install.call_args.kwargs["no_start"]
+    before_osd = "\n".join(model.site.changes).partition("create an OSD")[0]
+    assert "set osd_op_queue" in before_osd
+    assert "start -- ceph-mgr@c1" in before_osd
+
+
+def test_an_osd_that_does_not_start_fails_the_run(scripted: Script) -> None:
+    model = deployed(scripted, c1=FILE)
+    model.checks["OSD_DOWN"] = "HEALTH_WARN"
+    assert "Ceph reports OSD_DOWN" in reasons(model.site.run(ceph.deploy()))
 
 
 def test_no_third_copy_before_the_second_is_complete(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -97,6 +120,19 @@ def test_a_client_of_another_ceph_or_another_system(scripted: Script) -> None:
     model.site["c2"].files["/etc/os-release"] = 'ID=debian\nVERSION_ID="12"\n'
     model.site.nr.close_connections(on_failed=True)
     assert "only on Debian 13" in model.site.refusal(ceph.deploy())
+
+
+def test_a_client_of_another_ceph_keeps_its_packages_and_files(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    def install_client(task: Task) -> None:
+        clients.install_client(Node(task), "nova")
+
+    install = Mock(__name__="packages")
+    monkeypatch.setattr(clients, "packages", install)
+    model = CephModel(scripted, c1=FILE)
+    model.site["c1"].files["/etc/ceph/ceph.conf"] = "[global]\nfsid = 1234\n"
+    assert "belongs to the Ceph cluster 1234" in model.site.refusal(install_client)
+    assert "belongs to the Ceph cluster 1234" in model.site.refusal(monitors.install)
+    install.assert_not_called()
 
 
 def test_no_new_cluster_next_to_a_silent_host_or_an_osd(scripted: Script) -> None:

@@ -10,6 +10,7 @@ from nornir_stack.alerts import report_lines
 from nornir_stack.reports.headline import find_failures
 from nornir_stack.tasks import ceph
 from tests.unit.ceph.test_deploy import FILE, deployed
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from tests.unit.scripted import Script
@@ -44,7 +45,7 @@ def test_a_stopped_osd_that_the_monitors_have_not_noticed(scripted: Script, name
 
 def test_the_reserve_is_used_in_steps_and_returns_when_there_is_room(scripted: Script) -> None:
     model = deployed(scripted, c1=FILE)
-    assert model.site.run(ceph.unfreeze()).changed == ()
+    assert model.site.run(ceph.unfreeze()).answer == "Ceph is not full, and accepts writes."
     for model.fullest, limit in ((0.868, 0.9), (0.93, 0.95)):
         assert model.site.run(ceph.unfreeze()).answer.startswith("Ceph accepts writes again")
         assert model.site.run(ceph.unfreeze()).changed == model.site.run(ceph.deploy()).changed == ()
@@ -56,6 +57,20 @@ def test_the_reserve_is_used_in_steps_and_returns_when_there_is_room(scripted: S
     assert "may use its reserve" in report_lines(model.site.run(ceph.status()))[0]
     assert model.site.run(ceph.deploy()).exit_code == 0
     assert model.limits["full"] == 0.85
+
+
+def test_unfreeze_asks_a_host_that_reaches_the_monitors(scripted: Script) -> None:
+    model = deployed(scripted, c1=FILE, c2=FILE, c3=FILE)
+    model.fullest = 0.86
+    model.site["c1"].answer("read the state of Ceph", "status ")
+    assert model.site.run(ceph.unfreeze()).ok
+    assert model.site.changes == ["c2: let Ceph fill 89 % of each OSD"]
+
+
+def test_unfreeze_fails_if_a_writer_takes_the_new_room(scripted: Script) -> None:
+    model = deployed(scripted, c1=FILE)
+    model.checks["OSD_FULL"] = "HEALTH_ERR"
+    assert "Ceph is full again" in reasons(model.site.run(ceph.unfreeze()))
 
 
 def test_unfreeze_refuses_what_it_cannot_solve(scripted: Script) -> None:

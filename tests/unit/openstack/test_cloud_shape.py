@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 from urllib.parse import urlsplit
 
 import pytest
@@ -124,6 +126,19 @@ def test_a_rejected_configuration_of_haproxy_is_not_written(nr: Nornir, scripted
     assert "HAProxy rejects" in site.refusal(api_proxy.api_proxy, on=hosts("control1"))
 
 
+def test_haproxy_is_set_up_once_and_only_for_virtual_ips(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(api_proxy, "sysctl", lambda task, **_: nornir_stack.Node(task).result())
+    site = scripted(nr)
+    InstalledHost(site["control1"])
+    site["control1"].answer("haproxy -c")
+    site["control1"].answer("read the start of")
+    assert reasons(site.run(api_proxy.api_proxy, on=hosts("control1"))) == ""
+    assert site.run(api_proxy.api_proxy, on=hosts("control1")).changed == ()
+    for role in ("loadbalancer", "db"):
+        remove_role(nr, "control1", role)
+    assert site.run(api_proxy.api_proxy, on=hosts("control1")).hosts == {"control1": nornir_stack.Status.SKIPPED}
+
+
 @pytest.mark.parametrize(
     ("prepare", "data", "unit"),
     [
@@ -132,9 +147,11 @@ def test_a_rejected_configuration_of_haproxy_is_not_written(nr: Nornir, scripted
     ],
 )
 def test_only_a_former_member_starts_before_its_cluster_is_read(
-    nr: Nornir, scripted: Script, prepare: Callable[..., object], data: str, unit: str
+    nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch, prepare: Callable[..., object], data: str, unit: str
 ) -> None:
     """An empty one would form a cluster of its own."""
+    install = Mock()
+    monkeypatch.setattr(import_module(prepare.__module__), "packages", install)
     site = scripted(nr)
     host = InstalledHost(site["control1"])
     set_host_name(site["control1"], "control1")
@@ -144,6 +161,7 @@ def test_only_a_former_member_starts_before_its_cluster_is_read(
     del site["control1"].files[data]
     assert reasons(site.run(prepare, on=hosts("control1"))) == ""
     assert host.running_units == set()
+    assert install.call_args.kwargs["no_start"]
     site["control1"].files |= {data: "", "/etc/default/ovn-central": format_options(CONTROLLER, [CONTROLLER], "")}
     assert reasons(site.run(prepare, on=hosts("control1"))) == ""
     assert unit in host.running_units
