@@ -67,6 +67,14 @@ def without_zone(text: str) -> str:
     return text
 
 
+def address_from_hostname(host: Host) -> Mapping[str, Any]:
+    """Return the hostname as the default of the setting `address`, if it is an address. This is a `from_host`."""
+    try:
+        return {"address": ip_address(without_zone(host.hostname or ""))}
+    except ValueError:
+        return {}
+
+
 def _address(value: Any) -> Any:
     try:
         return ip_address(without_zone(value)) if isinstance(value, str) else value

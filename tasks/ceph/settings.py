@@ -2,13 +2,20 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from ipaddress import ip_address
-from typing import Annotated, Any, ClassVar
+from typing import Annotated, ClassVar
 
-from nornir.core.inventory import Host, Inventory
+from nornir.core.inventory import Inventory
 
 from nornir_stack import Secret, UsageError, role, settings_of
-from nornir_stack.settings import Address, AddressClaim, SettingsProblem, Size, Text, matching, without_zone
+from nornir_stack.settings import (
+    Address,
+    AddressClaim,
+    SettingsProblem,
+    Size,
+    Text,
+    address_from_hostname,
+    matching,
+)
 
 CEPH = role("ceph")
 # Shares of an OSD. Ceph stops all writes at FULL, but a fast writer passes it by more than a GiB. The rest is the reserve from
@@ -45,13 +52,7 @@ class Ceph:
         if self.osd_memory < _LEAST_MEMORY:
             raise ValueError(f"osd_memory must be at least {_LEAST_MEMORY}")
 
-    @staticmethod
-    def from_host(host: Host) -> Mapping[str, Any]:
-        """Use the hostname as the default of `address`, if it is an address."""
-        try:
-            return {"address": ip_address(without_zone(host.hostname or ""))}
-        except ValueError:
-            return {}
+    from_host = staticmethod(address_from_hostname)
 
     def addresses(self) -> Iterator[AddressClaim]:
         yield AddressClaim("address", self.address, self.network)

@@ -3,11 +3,10 @@
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import ip_address
 from pathlib import PurePosixPath
-from typing import Annotated, Any, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal
 
-from nornir.core.inventory import Host, Inventory
+from nornir.core.inventory import Inventory
 
 from nornir_stack import Secret, role
 from nornir_stack.settings import (
@@ -20,6 +19,7 @@ from nornir_stack.settings import (
     SettingsProblem,
     Size,
     Text,
+    address_from_hostname,
     matching,
 )
 from nornir_stack.tasks.galera.member.time_limits import STUCK_SECONDS
@@ -167,13 +167,7 @@ class Galera:
         if self.data_mount and PurePosixPath(self.data_mount) not in PurePosixPath(self.datadir).parents:
             raise ValueError(f"datadir {self.datadir} must be a folder below data_mount {self.data_mount}")
 
-    @staticmethod
-    def from_host(host: Host) -> Mapping[str, Any]:
-        """Use the hostname as the default of `address`, if it is an address."""
-        try:
-            return {"address": ip_address(host.hostname or "")}
-        except ValueError:
-            return {}
+    from_host = staticmethod(address_from_hostname)
 
     def addresses(self) -> Iterator[AddressClaim]:
         yield AddressClaim("address", self.address, self.network)

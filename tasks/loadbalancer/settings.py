@@ -2,15 +2,23 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import ip_address
-from typing import Annotated, Any, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal
 
 from nornir.core.inventory import Host, Inventory
 from pydantic import Field, Strict
 
 from nornir_stack import Secret, role, settings_of
 from nornir_stack.inventory import read_networks
-from nornir_stack.settings import Address, AddressClaim, Device, Port, SettingsProblem, Text, matching, without_zone
+from nornir_stack.settings import (
+    Address,
+    AddressClaim,
+    Device,
+    Port,
+    SettingsProblem,
+    Text,
+    address_from_hostname,
+    matching,
+)
 from nornir_stack.tasks.system.settings import HOST_NAME
 from nornir_stack.text import did_you_mean
 
@@ -119,13 +127,7 @@ class LoadBalancer:
                 raise ValueError(f"listeners {taken[listener.port]} and {name} both have port {listener.port}")
             taken[listener.port] = name
 
-    @staticmethod
-    def from_host(host: Host) -> Mapping[str, Any]:
-        """Use the hostname as the address, if it is an address."""
-        try:
-            return {"address": ip_address(without_zone(host.hostname or ""))}
-        except ValueError:
-            return {}
+    from_host = staticmethod(address_from_hostname)
 
     def addresses(self) -> Iterator[AddressClaim]:
         yield AddressClaim("virtual_address", self.virtual_address, self.network, shared=True)

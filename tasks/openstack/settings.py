@@ -2,13 +2,20 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import ip_address
-from typing import Annotated, Any, ClassVar, Literal
-
-from nornir.core.inventory import Host
+from typing import Annotated, ClassVar, Literal
 
 from nornir_stack import Secret
-from nornir_stack.settings import AbsolutePath, Address, AddressClaim, Device, Domain, PositiveInt, Text, matching, without_zone
+from nornir_stack.settings import (
+    AbsolutePath,
+    Address,
+    AddressClaim,
+    Device,
+    Domain,
+    PositiveInt,
+    Text,
+    address_from_hostname,
+    matching,
+)
 
 PhysicalNetwork = Annotated[
     str, matching(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}", "the name of a physical network, such as physnet1")
@@ -88,13 +95,7 @@ class OpenStackSettings:
         if self.https and self.console_certificate:
             raise ValueError("console_certificate: remove it. The consoles have the certificate of https.")
 
-    @staticmethod
-    def from_host(host: Host) -> Mapping[str, Any]:
-        """Return the hostname as the default of `address`, if it is an address."""
-        try:
-            return {"address": ip_address(without_zone(host.hostname or ""))}
-        except ValueError:
-            return {}
+    from_host = staticmethod(address_from_hostname)
 
     def addresses(self) -> Iterator[AddressClaim]:
         if self.address is not None and self.network is not None:
