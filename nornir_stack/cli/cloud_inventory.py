@@ -26,6 +26,7 @@ IMAGE_URL = "https://cloud.debian.org/images/cloud/trixie/latest/debian-13-gener
 _TEMPLATES = Path(__file__).with_name("templates")
 _LOCAL_RANGE = "172.24.4.0/24"  # floating IPs that only the machine itself reaches
 _NAME_SERVER = "9.9.9.9"
+_DNS_NAME = re.compile(r"([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]{2,63}")
 _PRIVATE = tuple(map(IPv4Network, ("192.168.10.0/24", "172.16.99.0/24", "10.1.0.0/24")))  # of VMs and instances
 # Groups and hosts of the templates
 TAKEN_NAMES = frozenset(
@@ -33,6 +34,7 @@ TAKEN_NAMES = frozenset(
 )
 _MIN_ADDRESSES = 8  # network, gateway, virtual IP, router, broadcast, and some for instances
 _MIN_MEMORY = 12  # GiB: the control VM needs 6, and the machine itself with Ceph 3
+_MAX_MEMORY = 8191  # GiB. A larger number was meant as MiB
 _MIN_DISK = 30  # GiB: instances may use 38 % of it, and the first one needs 10
 # Option, question and default.
 QUESTIONS = {
@@ -115,8 +117,10 @@ def parse_answers(answers: Mapping[str, str]) -> CloudMachine:
         numbers[option] = int(text)
     if numbers["memory"] < _MIN_MEMORY:
         raise UsageError(f"--memory: a cloud on one machine needs {_MIN_MEMORY} GiB, found {numbers['memory']}")
+    if numbers["memory"] > _MAX_MEMORY:
+        raise UsageError(f"--memory: expected GiB, but {numbers['memory']} looks like MiB")
     if numbers["disk"] < _MIN_DISK:
-        raise UsageError(f"--disk: Ceph needs {_MIN_DISK} GiB, found {numbers['disk']}")
+        raise UsageError(f"--disk: a cloud with one instance needs {_MIN_DISK} GiB for Ceph, found {numbers['disk']}")
     name = next(iter(to_host_names([answers["name"]]).values()))
     host = "host1" if address else socket.gethostname()
     if host in TAKEN_NAMES:
@@ -125,16 +129,9 @@ def parse_answers(answers: Mapping[str, str]) -> CloudMachine:
         raise UsageError(
             f"--name: '{name}' is a number, or the name of a part of the cloud. Choose another one, such as my-cloud."
         )
-    try:
-        network = IPv4Network(public or _LOCAL_RANGE)
-        if address and any(IPv4Address(address) in one for one in _PRIVATE):
-            raise UsageError(f"--address: {address} is in {' or '.join(map(str, _PRIVATE))}, which the cloud uses.")
-    except ValueError as error:
-        raise UsageError(f"{error}. Write a network as 203.0.113.8/29.") from None
-    if network.num_addresses < _MIN_ADDRESSES:
-        raise UsageError(
-            f"--public-addresses: {network} has {network.num_addresses} addresses. A cloud needs {_MIN_ADDRESSES}."
-        )
+    network = _parse_public_addresses(public or _LOCAL_RANGE)
+    if address:
+        _check_address(address, network)
     return CloudMachine(
         name=name,
         host=host,
@@ -143,6 +140,38 @@ def parse_answers(answers: Mapping[str, str]) -> CloudMachine:
         public=network,
         **numbers,
     )
+
+
+def _parse_public_addresses(text: str) -> IPv4Network:
+    try:
+        network = IPv4Network(text)
+    except ValueError as error:
+        raise UsageError(f"--public-addresses: {error}. Write a network as 203.0.113.8/29.") from None
+    if network.num_addresses < _MIN_ADDRESSES:
+        raise UsageError(
+            f"--public-addresses: {network} has {network.num_addresses} addresses. A cloud needs {_MIN_ADDRESSES}."
+        )
+    for used in _PRIVATE:
+        if network.overlaps(used):
+            raise UsageError(f"--public-addresses: {network} overlaps {used}, which the cloud uses.")
+    return network
+
+
+def _check_address(text: str, public: IPv4Network) -> None:
+    try:
+        address = IPv4Address(text)
+    except ValueError:
+        raise UsageError(f"--address: expected the IPv4 address of the machine, found '{text}'") from None
+    for used in (*_PRIVATE, public):
+        if address in used:
+            raise UsageError(f"--address: {address} is in {used}, which the cloud uses.")
+
+
+def _domain_of(name: str) -> str:
+    """Return the DNS name of a cloud: its own name if that is one, and otherwise a name below `internal`."""
+    if _DNS_NAME.fullmatch(name.lower()):
+        return name.lower()
+    return f"{re.sub('[^a-z0-9]+', '-', name.lower()).strip('-')[:63]}.internal"
 
 
 def _default_interface() -> str:
@@ -173,7 +202,7 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
         **vars(machine),
         "gateway": addresses[0],
         "virtual_ip": addresses[1],
-        "domain": f"{re.sub('[^a-z0-9]+', '-', machine.name.lower()).strip('-')[:63]}.internal",
+        "domain": _domain_of(machine.name),
         "first": addresses[2],
         "last": addresses[-1],
         "pool_end": addresses[len(addresses) // 2],

@@ -95,6 +95,11 @@ def test_names_that_the_cloud_needs(
     assert "hostnamectl set-hostname host1" in capsys.readouterr().err
 
 
+def test_a_name_with_dots_is_the_dns_name(tmp_path: Path) -> None:
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--name", "Cloud.example.net", "--address", "198.51.100.7"]) == 0
+    assert "public: {name: cloud.example.net," in (tmp_path / "shop/inventory/hosts.yaml").read_text()
+
+
 def test_questions_in_a_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """An option answers its question. An empty answer is the default."""
     asked: list[str] = []
@@ -119,7 +124,10 @@ def test_questions_in_a_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         (["--cloud", "--name", "compute"], "--name: 'compute' is a number, or the name of a part"),
         (["--cloud", "--name", "2024"], "--name: '2024' is a number"),
         (["--cloud", "--address", "192.168.10.5"], "which the cloud uses"),
-        (["--cloud", "--address", "2001:db8::1"], "Expected 4 octets"),
+        (["--cloud", "--address", "2001:db8::1"], "expected the IPv4 address of the machine"),
+        (["--cloud", "--address", "203.0.113.10", "--public-addresses", "203.0.113.8/29"], "is in 203.0.113.8/29"),
+        (["--cloud", "--public-addresses", "192.168.10.0/28"], "overlaps 192.168.10.0/24"),
+        (["--cloud", "--memory", "16384"], "looks like MiB"),
         (["--memory", "64"], "--memory is only valid with --cloud"),
     ],
 )
