@@ -65,7 +65,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     words = list(sys.argv[1:] if argv is None else argv)
     if words[:1] == ["exec"] and "-h" in words[2:] and not words[1].startswith("-"):  # `exec df -h /` does not ask for help
         _ask_for_quotes(parser, takewhile(lambda word: not commands_with(parser, word), words[1:]))
-    args, extra = parser.parse_known_args(words)
+    args, extra = parser.parse_known_args(_inventory_before_host(words))
     args.command_line = shlex.join(["nornir-stack", *words])
     if args.command in _WITH_PARAMETERS:
         # argparse does not find parameters between options
@@ -85,6 +85,14 @@ def main(argv: Sequence[str] | None = None) -> int:
         parser.print_help()
         return 2
     return run_command(args)
+
+
+def _inventory_before_host(words: list[str]) -> list[str]:
+    """Accept `lab ssh HOST -i PATH`. argparse would take all words after the host as the command."""
+    match words:
+        case ["lab", "ssh", host, "-i" | "--inventory" as option, path, *command]:
+            return ["lab", "ssh", option, path, host, *command]
+    return words
 
 
 def run_command(args: Namespace) -> int:

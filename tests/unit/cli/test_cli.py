@@ -266,6 +266,15 @@ def test_lab_says_what_it_did_with_which_hosts(monkeypatch: pytest.MonkeyPatch, 
     assert (killed, capsys.readouterr().out) == ([("db1", "db2")], "Killed db1 and db2.\n")
 
 
+def test_lab_ssh_takes_the_inventory_after_the_host(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Later options belong to the command on the host."""
+    started: list[list[str]] = []
+    monkeypatch.setattr(Lab, "ssh_command", lambda lab, host: ["ssh", lab.spec.name, host])
+    monkeypatch.setattr("os.execvp", lambda _, words: started.append(words))
+    assert main(["lab", "ssh", "db1", "-i", str(ROOT / "inventory"), "df", "-i"]) == 0
+    assert started == [["ssh", "demo", "db1", "df", "-i"]]
+
+
 def test_every_group_of_the_list_has_a_description() -> None:
     """`list` shows it next to the name of the group."""
     assert {entry.name.partition(".")[0] for entry in catalogue.entries()} <= GROUPS.keys()
