@@ -176,7 +176,8 @@ def _column_widths(hosts: list[str], stages: list[dict[str, Any]]) -> list[int]:
     widths = [
         max(len(host), *(len(stage["cells"][number]["text"]) + 2 for stage in stages)) for number, host in enumerate(hosts)
     ]
-    return [name, *(width + 2 for width in widths), 9, 11]
+    time = max([len("time"), *(len(stage["time"]) for stage in stages)])
+    return [name, *(width + 2 for width in widths), 9, time + 1]
 
 
 def _stage(
