@@ -513,7 +513,7 @@ class Node:
         else:
             return cast("T", self._value_of(result, task.__name__))
         words = ", ".join(f"{name}={value}" for name, value in arguments.items())
-        self.gate.change(f"{task.__name__}({words}), if needed", lambda: None)
+        self.gate.change(f"{task.__name__.lstrip('_')}({words}), if needed", lambda: None)
         return None
 
     def _value_of(self, result: object, name: str) -> object:
