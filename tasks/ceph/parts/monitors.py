@@ -37,7 +37,9 @@ def install(task: Task) -> Result[None]:
     """Install Ceph's packages and files on this host, and start its monitor if it has one."""
     node = Node(task)
     address = str(settings_of(task.host, Ceph).address)
-    packages(task, present=_PACKAGES, no_start=True)
+    if packages(task, present=_PACKAGES, no_start=True).changed:
+        # Ceph depends on this service, which would be reported as stopped until the next boot. Ceph also works without it.
+        node.change("systemctl", "start", "--", "smartmontools.service", exit_codes=None, idempotent=True)
     write_config(node)
     for daemon in _DROP_INS:
         node.edit_ini(CONFIG, daemon, {"public_addr": address}, ignore_pending=True)
