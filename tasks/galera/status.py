@@ -124,7 +124,8 @@ def describe_health(survey: Survey[MemberMetrics], thresholds: Thresholds) -> li
     """Describe a cluster without problems: how many members are Synced, which are donors, and which were not checked."""
     ignored = [f"{name} was not checked: {why}." for name, why in survey.missing.items()]
     donors = [f"{describe_state(name, one.member)}." for name, one in survey.items() if is_busy_donor(one, thresholds)]
-    complete = f"{len(survey) - len(donors)} members are Synced"
+    synced = len(survey) - len(donors)
+    complete = "1 member is Synced" if synced == 1 else f"{synced} members are Synced"
     first = f"{complete}." if ignored else f"The cluster is complete: {complete}."
     return [first, *donors, *ignored]
 
