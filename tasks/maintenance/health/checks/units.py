@@ -81,7 +81,7 @@ def unit_problems(units: tuple[FailedUnit, ...], _: Context) -> Iterator[HealthP
             yield HealthProblem("severe", one.unit, f"The unit failed ({one.result}) on {format_time(one.since)}.")
         elif one.state == "stopped":
             text = f"The service starts at boot, but has been stopped since {format_time(one.since)}."
-            yield HealthProblem("severe", one.unit, text)
+            yield HealthProblem("severe", one.unit, f"{text} Start it: systemctl start {one.unit}.")
         else:
             times = f", {one.restarts} restarts" if one.restarts else ""
             yield HealthProblem("severe", one.unit, f"Crash loop{times}. Read its log: journalctl -u {one.unit}.")
