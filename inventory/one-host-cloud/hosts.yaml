@@ -37,9 +37,9 @@ control1: # the APIs, the dashboard, the databases, the routers, and objects wit
       memory: 10G
       disk: 100G # also for objects and the backups of volumes. Its file grows as it fills
       networks: {control: 192.168.10.11, data: 172.16.99.11, public: null, users: null} # eth2 and eth3 have no address
-    loadbalancer: # the names are in all URLs and in the certificate, so choose them before the first run
+    loadbalancer: # users see only the name under `public`, which is in their URLs and in the certificate
       virtual_address: 172.16.99.10
-      name: services.cloud1.internal
+      name: services.cloud1.internal # also in clouds.yaml. It cannot change after the first run
       public: {name: cloud1.internal, address: 203.0.113.10, interface: eth3, gateway: 203.0.113.9}
       listeners:
         writes: {port: 3306, mode: single-writer}

@@ -19,11 +19,15 @@ from nornir_stack.tasks.openstack.deployment.api_proxy import CONFIG as PROXY_CO
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy
 from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
 from nornir_stack.tasks.openstack.deployment.https import (
-    SITE,
+    SiteNames,
     check_client,
     https_site,
     move_public_endpoints,
     moved_endpoints,
+    read_site_names,
+    renamed_endpoints,
+    require_certificate,
+    require_internal_client,
 )
 from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
@@ -43,6 +47,7 @@ from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discove
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
 from nornir_stack.tasks.openstack.services import cinder, glance
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
+from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
 from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, get_layout
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
@@ -91,14 +96,14 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     agents = expected_agents(inventory)
     controllers = run.read(inspect_controller, CONTROLLER, name="controller")
     controllers.require_all()
-    had_https = controllers[topology.controller]
-    moved = moved_endpoints(inventory) if topology.https or had_https else ()
+    old_site = controllers[topology.controller]
+    moved = moved_endpoints(inventory) if topology.https or old_site else ()
 
     _deploy_foundation(run, topology)
     keystone = bind(deploy_service, service="keystone")
     run.stage("keystone", [keystone], CONTROLLER, after=_apis_answer(("identity",), timeout))
     if topology.https:
-        run.stage("https", [https_site], CONTROLLER)
+        _deploy_https(run, topology, old_site)
     client_check = [check_client] if moved else []
     run.stage("register services", [*client_check, register_services], CLOUD)
     if topology.runs_instances and topology.network_driver == "ovn" and not topology.virtual_ips:
@@ -124,18 +129,33 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     run.stage("access", [bind(access_info, horizon=horizon)], CONTROLLER)
 
 
-def inspect_controller(task: Task) -> Result[bool]:
-    """Show whether the controller has the HTTPS site of an earlier deployment.
+def inspect_controller(task: Task) -> Result[SiteNames | None]:
+    """Show the names in the HTTPS site of an earlier deployment, if the controller has one.
 
     Raises:
-        RefusedError: The cloud has another network driver, another storage or another shape than the inventory.
+        RefusedError: The cloud has another network driver, another storage or another shape than the inventory. Or it cannot get
+            the declared names.
     """
     node = Node(task)
     topology = get_topology(task.nornir.inventory)
     if topology.runs_instances:
         require_server_driver(node, topology.network_driver)
     _require_same_shape(node, topology)
-    return node.result(node.file_state(SITE) is not None)
+    old_site = read_site_names(node)
+    if old_site:
+        _check_new_names(node, topology, old_site)
+    return node.result(old_site)
+
+
+def _check_new_names(node: Node, topology: Topology, old_site: SiteNames) -> None:
+    """Refuse a new internal name, which running services would not learn, and a public name without its certificate."""
+    if topology.virtual_ips and old_site.internal not in {"", topology.internal_host}:
+        raise RefusedError(
+            f"{node.name}: the services of this cloud know each other as {old_site.internal}, and that name cannot change."
+            " Set it again under 'loadbalancer: name'. Users see only the name under 'public'."
+        )
+    if isinstance(topology.https, HttpsCertificate) and old_site.public != topology.public_host:
+        require_certificate(node, topology.https, topology.public_host)
 
 
 def _require_same_shape(node: Node, topology: Topology) -> None:
@@ -211,6 +231,15 @@ def _deploy_clusters(run: Run, topology: Topology) -> None:
         run.stage("prepare ovn", [prepare_ovn], CONTROLLER)
         run.include(OVN.form())
         run.stage("ovn", [open_ovn_databases], CONTROLLER)
+
+
+def _deploy_https(run: Run, topology: Topology, old_site: SiteNames | None) -> None:
+    """Write Apache's site. After a change of the name the endpoints move first, because only the old site knows the old name."""
+    if old_site and old_site.public not in {"", topology.public_host}:
+        run.explain([f"The cloud moves from {old_site.public} to {topology.public_host}. The old name stops working."])
+        run.stage("client", [require_internal_client], CLOUD)
+        run.include(move_public_endpoints(moved=renamed_endpoints(run.inventory, old_site.public)))
+    run.stage("https", [https_site], CONTROLLER)
 
 
 def _deploy_apis(run: Run, topology: Topology, timeout: float) -> None:

@@ -22,10 +22,11 @@ import nornir_stack
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.lab import Lab, lab_of_inventory
 from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks import maintenance
 from scripts.demo_cloud import FLOATING_IP, INVENTORY, ask_instance
 from tests import ROOT
 from tests.integration import ldap_trials, security_updates
-from tests.integration.cloud_lab import enter
+from tests.integration.cloud_lab import enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.pages import run_command
 from tests.integration.shown_output import shown_blocks, unprinted_lines
@@ -114,6 +115,9 @@ def test_the_demo(demo: Demo) -> None:
     assert "parent: images/" in enter(demo.lab, "host1", 'rbd info "vms/$(rbd ls vms | grep _disk$)"')
     assert "site.deploy_cloud: 0 changed" in demo.start()
     assert "0 changes pending" in demo.type("check site.deploy_cloud")
+    with nornir_stack.open(demo.home / INVENTORY) as nr:
+        well(maintenance.check_health().run(nr, dry_run=True))
+    assert run_command(demo.home, f"lab ssh control1 -i {INVENTORY} uname -n") == "control1"
     for host in ("host1", "control1"):
         memory = "cat /proc/[0-9]*/smaps_rollup 2>/dev/null | awk '/^Pss:/ { sum += $2 } END { print int(sum / 1024) }'"
         measured(f"{host} uses {enter(demo.lab, host, memory).strip()} MiB")
@@ -274,6 +278,15 @@ def test_a_user_of_a_directory_logs_in(demo: Demo) -> None:
     run_openstack(demo, "os role add --user erika --user-domain people --project main member")
     erika = f"--os-username erika --os-user-domain-name people --os-password {ldap_trials.ERIKA} --os-project-name main"
     assert run_openstack(demo, f"openstack {erika} server list -f value -c Name") == "hello\n"
+
+
+def test_a_new_public_name(demo: Demo) -> None:
+    """The catalog and the certificate follow, so the new files for users work. The run also starts stopped services."""
+    hosts = demo.home / INVENTORY / "hosts.yaml"
+    hosts.write_text(hosts.read_text().replace(f"public: {{name: {PUBLIC_NAME}", "public: {name: cloud.example.test"))
+    enter(demo.lab, "control1", "systemctl stop haproxy-openstack rabbitmq-server")
+    assert "https://cloud.example.test:8443" in demo.type("run site.deploy_cloud")
+    assert run_openstack(demo, "os server list --all -f value -c Name; os object list c -f value") == "hello\no\n"
 
 
 def test_maintenance(demo: Demo) -> None:

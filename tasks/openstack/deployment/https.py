@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
@@ -34,6 +35,8 @@ _LIBRARY_CERTIFICATE = "/etc/nornir-stack/https/server.pem"  # with its key
 # The first site in the order of Apache answers for all names that no other site has.
 SITE = "/etc/apache2/sites-enabled/000-nornir-stack-https.conf"
 _TEMPLATE = Path(__file__).with_name("templates") / "https.conf.j2"
+_SERVER_NAME = re.compile(r"^\s*ServerName (\S+)$", re.MULTILINE)
+_KEYSTONE = re.compile(r'ProxyPass "http://([^":]+):5000"')
 
 
 @dataclass(frozen=True)
@@ -43,6 +46,23 @@ class MovedEndpoint:
     service: str
     old: str
     new: str
+
+
+@dataclass(frozen=True)
+class SiteNames:
+    """The names in the HTTPS site of an earlier deployment: the one for users, and the one at which Apache reaches Keystone."""
+
+    public: str
+    internal: str
+
+
+def read_site_names(node: Node) -> SiteNames | None:
+    """Return the names in the site of this controller, or None if it does not have the site."""
+    text = node.read_file(SITE)
+    if text is None:
+        return None
+    public, internal = _SERVER_NAME.search(text), _KEYSTONE.search(text)
+    return SiteNames(public[1] if public else "", internal[1] if internal else "")
 
 
 def https_site(task: Task) -> Result[None]:
@@ -91,16 +111,20 @@ def _certificate_files(node: Node, topology: Topology) -> tuple[str, str]:
     address = topology.virtual_ips.public_address if topology.virtual_ips else topology.address
     names = dict.fromkeys((topology.public_host, address))
     if isinstance(topology.https, HttpsCertificate):
-        files = topology.https.certificate, topology.https.key
-        text, private = node.read_file(files[0]), read_secret_file(node, files[1])
-        if problem := certificate_problem(text, private, topology.public_host):
-            raise RefusedError(f"{node.name}: {files[0]} {problem}.")
-        return files
+        require_certificate(node, topology.https, topology.public_host)
+        return topology.https.certificate, topology.https.key
     authority = https_authority(topology)
     write_host_certificate(
         node, authority, *names, ca=AUTHORITY, path=_LIBRARY_CERTIFICATE, owner="root:root", for_browsers=True
     )
     return _LIBRARY_CERTIFICATE, _LIBRARY_CERTIFICATE
+
+
+def require_certificate(node: Node, declared: HttpsCertificate, host: str) -> None:
+    """Raise RefusedError if clients would not accept the operator's certificate for `host`."""
+    text, private = node.read_file(declared.certificate), read_secret_file(node, declared.key)
+    if problem := certificate_problem(text, private, host):
+        raise RefusedError(f"{node.name}: {declared.certificate} {problem}.")
 
 
 def https_authority(topology: Topology) -> Secret:
@@ -148,7 +172,7 @@ def _client_problem(cloud: Any, *, topology: Topology) -> str:
     if not topology.https:
         remedy = f"In clouds.yaml, set auth_url to {topology.keystone_url}/v3."
         return f"This machine logs in at {site}, which ends with this run. {remedy}" if login else ""
-    if login or (cloud.config.get_interface() or "public").startswith("public"):
+    if login or _uses_public_endpoints(cloud):
         try:
             cloud.session.get(f"{site}/identity", authenticated=False, raise_exc=False)
         except SSLError:
@@ -156,6 +180,32 @@ def _client_problem(cloud: Any, *, topology: Topology) -> str:
             remedy = f"In clouds.yaml, add `interface: internal` to the cloud, or `cacert: FILE` with a copy of {ca}."
             return f"This machine does not trust the certificate of {site}. {remedy}"
     return ""
+
+
+def _uses_public_endpoints(cloud: Any) -> bool:
+    return str(cloud.config.get_interface() or "public").startswith("public")
+
+
+def require_internal_client(task: Task) -> Result[None]:
+    """Check that this machine can use the cloud while its public name changes.
+
+    Raises:
+        RefusedError: It uses the public endpoints, whose name and certificate do not change at the same moment.
+    """
+    node = Node(task)
+    if read_cloud(node, "the interface of this client", _uses_public_endpoints):
+        raise RefusedError("The public name of the cloud changes. In clouds.yaml, add `interface: internal` to the cloud.")
+    return node.result()
+
+
+def renamed_endpoints(inventory: Inventory, old_name: str) -> tuple[MovedEndpoint, ...]:
+    """Return the public endpoints with the URLs that they had under an earlier name, and with their new URLs."""
+    name = get_topology(inventory).public_host
+    return tuple(
+        MovedEndpoint(one.name, one.https_url.replace(f"//{name}", f"//{old_name}", 1), one.https_url)
+        for one in service_entries(inventory)
+        if one.url
+    )
 
 
 def moved_endpoints(inventory: Inventory) -> tuple[MovedEndpoint, ...]:
@@ -170,7 +220,7 @@ def moved_endpoints(inventory: Inventory) -> tuple[MovedEndpoint, ...]:
 
 @chain("public endpoints", hosts=CLOUD)
 def move_public_endpoints(run: Run, *, moved: Sequence[MovedEndpoint]) -> None:
-    """Set the public endpoints after the setting `https` changed. URLs that an operator chose stay."""
+    """Set the public endpoints after the setting `https` or the public name changed. URLs that an operator chose stay."""
     for cloud, current in run.read(catalog, CLOUD).items():
         if changes := endpoint_changes(current, moved):
             run.stage("endpoints", changes, hosts(cloud))

@@ -13,7 +13,7 @@ import nornir_stack
 from nornir_stack import MemberState, UsageError, hosts
 from nornir_stack.cli.main import main
 from nornir_stack.tasks.openstack.deploy import inspect_controller
-from nornir_stack.tasks.openstack.deployment import api_proxy
+from nornir_stack.tasks.openstack.deployment import api_proxy, https
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import prepare_rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, format_options, parse_ovn, prepare_ovn
@@ -106,6 +106,19 @@ def test_an_existing_cloud_keeps_its_shape(
     assert reason in site.refusal(inspect_controller, on=hosts("control1"))
 
 
+def test_only_the_public_name_can_change(nr: Nornir, scripted: Script) -> None:
+    """With the operator's own certificate, the new name must be in it before any endpoint moves."""
+    site, data = scripted(nr), nr.inventory.hosts["control1"].data
+    site["control1"].files[https.SITE] = https.render_site(nr.inventory, "/cloud.pem", "/cloud.key")
+    data["loadbalancer"]["public"]["name"] = "cloud.example.net"
+    old_site = nornir_stack.survey(site.nr, inspect_controller, hosts("control1"))["control1"]
+    assert old_site == https.SiteNames("shop.internal", "services.shop.internal")
+    data["openstack"]["https"] = {"certificate": "/cloud.pem", "key": "/cloud.key"}
+    assert "/cloud.pem or its key does not exist" in site.refusal(inspect_controller, on=hosts("control1"))
+    data["loadbalancer"]["name"] = "services.example.net"
+    assert "know each other as services.shop.internal" in site.refusal(inspect_controller, on=hosts("control1"))
+
+
 @pytest.mark.parametrize(
     ("data", "reason"),
     [
@@ -147,7 +160,7 @@ def test_haproxy_is_set_up_once_and_only_for_virtual_ips(nr: Nornir, scripted: S
     ],
 )
 def test_only_a_former_member_starts_before_its_cluster_is_read(
-    nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch, prepare: Callable[..., object], data: str, unit: str
+    nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch, *, prepare: Callable[..., object], data: str, unit: str
 ) -> None:
     """An empty one would form a cluster of its own."""
     install = Mock()

@@ -12,6 +12,7 @@ import pytest
 
 from nornir_stack import Chain, Node, Stage, Status, hosts
 from nornir_stack.tasks.openstack.deploy import deploy
+from nornir_stack.tasks.openstack.deployment import https
 from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, SERVERS
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import note_task, stand_in
@@ -117,11 +118,23 @@ def test_a_small_cloud_gets_only_its_services(scripted: Script, monkeypatch: pyt
 def test_https_ends_after_the_endpoints_moved_away(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """Users always have an endpoint that answers."""
     cloud = new_cloud(scripted, monkeypatch, {})
-    cloud.site["ctl"].files[vars(steps)["SITE"]] = ""
+    cloud.site["ctl"].files[https.SITE] = ""
     cloud.endpoints[0].url = "https://10.0.0.5/identity/v3"
     assert cloud.site.run(deploy()).ok
     move = f"cloud1: correct the public endpoint of keystone: {KEYSTONE}"
     assert cloud.site.changes[3:] == ["cloud1: check_client", "cloud1: register_services", move, "ctl: https_site", *STEPS[-2:]]
+
+
+def test_the_endpoints_get_a_new_name_before_apache_forgets_the_old_one(whole: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client that uses the public endpoints would lose the cloud in between."""
+    whole.site["ctl"].files[https.SITE] = "    ServerName old.example.net\n"
+    whole.endpoints[0].url = "https://old.example.net/identity/v3"
+    monkeypatch.setattr(https, "_uses_public_endpoints", lambda _: True)
+    assert "add `interface: internal`" in reasons(whole.site.run(deploy()))
+    assert whole.site.changes == STEPS[:3]
+    monkeypatch.setattr(https, "_uses_public_endpoints", lambda _: False)
+    assert whole.site.run(deploy()).ok
+    assert whole.site.changes[6:8] == [STEPS[-3], "ctl: https_site"]
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ from nornir_stack.tasks.openstack.deployment.https import (
     certificate_problem,
     endpoint_changes,
     moved_endpoints,
+    renamed_endpoints,
     render_site,
 )
 from nornir_stack.tasks.openstack.deployment.register import service_entries
@@ -76,6 +77,14 @@ def test_the_setting_moves_public_endpoints() -> None:
         assert {one["service"]: one["url"] for one in words} == {name: url for name, url in new.items() if name != "glance"}
         assert {one["interface"] for one in words} == {"public"}
         assert endpoint_changes(catalog(new), moved) == []
+
+
+def test_a_new_name_moves_public_endpoints() -> None:
+    """Again, a URL that an operator chose stays."""
+    old = {name: url.replace("cloud.example.net", "old.example.net") for name, url in HTTPS_URLS.items()}
+    moved = renamed_endpoints(site(https=True), "old.example.net")
+    changes = endpoint_changes(catalog({**old, "glance": "https://images.example.net"}), moved)
+    assert [task.parameters["url"] for task in changes] == [url for name, url in HTTPS_URLS.items() if name != "glance"]
 
 
 CA = authority.derive_authority(Secret(literal="the-clouds-secret"))
