@@ -82,8 +82,7 @@ def _failure_summary(report: Report) -> list[Text]:
     unreached = unreached_hosts(report.stages)
     lines += [Text(line, "bold red") for line in report.unfinished if line not in unreached]
     lines += _notes(report, "\n".join([first, *others]))
-    if progress := _progress(report):
-        lines.append(Text(progress))
+    lines += [Text(line) for line in (_skipped_steps(report), _progress(report)) if line]
     then, command = next_step(report)
     if command:
         lines += [Text(then, "bold"), Text(f"  {command}")]
@@ -126,17 +125,20 @@ def _cause(report: Report, failures: list[Failure]) -> list[str]:
     return [f"{where}: {first}", *rest]
 
 
+def _skipped_steps(report: Report) -> str:
+    """Say what a failure has prevented. A chain that is a function has no list of its later steps."""
+    if skipped := sum(stage.status is Status.NOT_REACHED for stage in report.stages):
+        return f"Skipped {_count(skipped, 'later step')}."
+    is_nested = any("/" in failure.stage for failure in find_failures(report))
+    return f"Skipped any later steps of {report.chain}." if is_nested else ""
+
+
 def _progress(report: Report) -> str:
     """Say how far a run that failed has come."""
-    sentences = []
-    if skipped := sum(stage.status is Status.NOT_REACHED for stage in report.stages):
-        sentences.append(f"Skipped {_count(skipped, 'later step')}.")
+    if not report.changed:
+        return "" if report.dry_run else "Nothing was changed."
     changes, hosts = _count(len(report.changed), "change"), format_hosts(_changed_hosts(report))
-    if report.changed:
-        sentences.append(f"Found {changes} for {hosts} until then." if report.dry_run else f"Made {changes} on {hosts}.")
-    elif not report.dry_run:
-        sentences.append("Nothing was changed.")
-    return " ".join(sentences)
+    return f"Found {changes} for {hosts} until then." if report.dry_run else f"Made {changes} on {hosts}."
 
 
 # What every summary has

@@ -88,7 +88,7 @@ def test_a_host_that_failed_is_exit_code_1(capsys: pytest.CaptureFixture[str]) -
     assert main(["run", FORM, "bad=db2"]) == 1
     out = capsys.readouterr().out
     assert "made.form failed: db2 in 'prepare': db2 holds the data of another cluster: name it as lost" in out
-    assert "Skipped 2 later steps. Made 2 changes on db1, db2." in out
+    assert "Skipped 2 later steps.\nMade 2 changes on db1, db2." in out
 
 
 def test_check_is_a_dry_run_with_diffs(place: Path, capsys: pytest.CaptureFixture[str]) -> None:

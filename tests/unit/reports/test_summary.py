@@ -249,10 +249,21 @@ def test_a_failure_has_its_cause_once_then_the_skipped_steps_then_the_command(si
     assert printed(report)[1].startswith("  ✘ start on a1, a2  ")
     assert summary(report) == [
         "c failed: a1, a2 in 'inner > start': `start app` ended with exit code 1: no space left",
-        "Skipped 11 later steps. Made 3 changes on a1, a2, a3.",
+        "Skipped 11 later steps.",
+        "Made 3 changes on a1, a2, a3.",
         "When this is solved, continue with:",
         "  nornir-stack run c",
     ]
+
+
+def test_a_function_that_fails_in_a_nested_chain_says_that_it_stopped(site: Site) -> None:
+    @chain("c", hosts=all_hosts)
+    def failing(run: Run) -> None:
+        run.include(Chain("inner", Stage("start", [bind(send, line="start app")], all_hosts)))
+        run.stage("later", [nothing], all_hosts)
+
+    site["a1"].answer("start app", Reply(exit_code=1))
+    assert summary(site.run(failing()))[1] == "Skipped any later steps of c."
 
 
 def test_a_long_error_is_shortened_unless_it_asks_for_a_confirmation(site: Site) -> None:
