@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -57,19 +58,31 @@ def python() -> Iterator[Callable[..., str]]:
             run(DEMO, "--down")
 
 
+def count_changed_stages(report: str) -> int:
+    stages = json.loads(report)["stages"]
+    return sum(any(host["status"] == "changed" for host in stage["hosts"]) for stage in stages)
+
+
 def test_the_demo(python: Callable[..., str]) -> None:
-    """The first run prints what README shows, and the second one changes nothing."""
+    """The first run prints what README shows, and the second one changes nothing. A status and a failure are short."""
     (block,) = shown_blocks()["scripts/demo"]
     first = python(DEMO)
     assert unprinted_lines(block.replace("'demo'", "'trial'"), first) == []
     summary = first[first.rindex("Clients can connect") : first.index("The demo is running")]
     assert len(summary.splitlines()) <= 25
+    assert first.count(" + ") == count_changed_stages(python(*COMMAND, "report", "--json"))
     second = python(DEMO)
     assert "site.deploy_database: 0 changed" in second
     assert "nornir-stack check galera.status" in second
     status = python(*COMMAND, "check", "galera.status")
-    assert status.startswith("Cluster")
+    assert status.splitlines()[1].startswith("The cluster is complete")  # after the line with the name of the run
     assert len(status.splitlines()) <= 25
+
+    python(*COMMAND, "lab", "ssh", "web1", "mount -t tmpfs -o ro none /var/www")
+    failure = python(*COMMAND, "run", "site.deploy_database", exit_code=1)
+    assert failure.count("site.deploy_database failed: web1") == 1
+    assert failure.endswith("  nornir-stack run site.deploy_database\n")
+    assert len(failure.splitlines()) <= 25
 
 
 def test_a_check_of_the_empty_hosts_is_short(python: Callable[..., str]) -> None:
