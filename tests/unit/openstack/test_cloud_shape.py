@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import pytest
 
 import nornir_stack
-from nornir_stack import MemberState, UsageError, hosts
+from nornir_stack import Chain, MemberState, Run, Stage, UsageError, chain, hosts
 from nornir_stack.cli.main import main
 from nornir_stack.tasks.openstack.deploy import inspect_controller
 from nornir_stack.tasks.openstack.deployment import api_proxy, https
@@ -21,7 +21,7 @@ from nornir_stack.tasks.openstack.services import glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
 from tests.unit.installed_host import InstalledHost
-from tests.unit.maintenance.models import set_host_name
+from tests.unit.maintenance.models import note_task, set_host_name, stand_in
 from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
@@ -77,6 +77,38 @@ def test_all_hosts_get_the_names(nr: Nornir, scripted: Script) -> None:
     site = scripted(nr)
     assert site.run(hosts_file, on=hosts("host1")).ok
     assert "172.16.99.10 services.shop.internal\n172.24.4.2 shop.internal\n" in site["host1"].files["/etc/hosts"]
+
+
+def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each cluster is prepared before it forms. The units of the services would otherwise start a RabbitMQ of its own."""
+    steps = import_module(inspect_controller.__module__)
+    for name in ("ceph_access", "api_proxy", "prepare_rabbitmq", "prepare_ovn", "open_ovn_databases"):
+        stand_in(monkeypatch, getattr(steps, name), note_task(name))
+    stand_in(monkeypatch, steps.node_packages, lambda task: nornir_stack.Node(task).result())
+
+    def noting(name: str) -> Mock:
+        return Mock(return_value=Chain(name, Stage("note", [note_task(name)], hosts("control1"))))
+
+    monkeypatch.setattr(steps, "_databases_in_cluster", noting("databases"))
+    monkeypatch.setattr(steps, "RABBITMQ", Mock(form=noting("form_rabbitmq")))
+    monkeypatch.setattr(steps, "OVN", Mock(form=noting("form_ovn")))
+
+    @chain("foundation", hosts=hosts("host1", "control1"))
+    def foundation(run: Run) -> None:
+        steps._deploy_foundation(run, get_topology(nr.inventory))
+
+    site = scripted(nr)
+    assert reasons(site.run(foundation())) == ""
+    assert [change.partition(": ")[2] for change in site.changes] == [
+        "databases",
+        "ceph_access",
+        "api_proxy",
+        "prepare_rabbitmq",
+        "form_rabbitmq",
+        "prepare_ovn",
+        "form_ovn",
+        "open_ovn_databases",
+    ]
 
 
 def test_start_options_of_others_stay() -> None:

@@ -111,7 +111,9 @@ def test_each_service_follows_those_that_it_needs(whole: Cloud) -> None:
 def test_a_small_cloud_gets_only_its_services(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The inventory has only a controller."""
     cloud = new_cloud(scripted, monkeypatch, {})
-    assert cloud.site.run(deploy(horizon=False)).ok
+    report = cloud.site.run(deploy(horizon=False))
+    assert report.ok
+    assert [stage.name for stage in report.stages if "storage" in stage.name] == []
     assert cloud.site.changes == [*STEPS[:3], "cloud1: register_services", STEPS[-1]]
 
 
