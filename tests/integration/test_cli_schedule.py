@@ -48,12 +48,12 @@ def lab(boot: Callable[..., Lab]) -> Lab:
         sysconfig.get_path("purelib"),
         root / "opt/packages",
         "*.pth",
-        "mypy*",
-        "pandas*",
-        "numpy*",
-        "ruff*",
-        "jupyter*",
-        "boto*",
+        "./mypy*",
+        "./pandas*",
+        "./numpy*",
+        "./ruff*",
+        "./jupyter*",
+        "./boto*",
     )
     assert lab.enter(HOST, "sh", "-c", "apt-get update && apt-get install --yes libffi8").returncode == 0  # for that Python
     copy(ROOT / "nornir_stack", root / "opt/nornir-stack/nornir_stack")
