@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from playwright.sync_api import expect
 
 from nornir_stack.reports.html import render_page
 from nornir_stack.reports.site import build_pages
@@ -86,10 +87,11 @@ def test_everything_works_with_a_keyboard(visit: Callable[..., Any]) -> None:
         page.keyboard.press("Tab")
     assert page.evaluate("getComputedStyle(document.activeElement).outlineStyle") == "solid"
     page.keyboard.press("Enter")
-    assert "No space left" in page.locator("#host-db2 .details").inner_text()
+    expect(page.locator("#host-db2 .details")).to_contain_text("No space left", use_inner_text=True)
     page.locator("#host-db2 a").last.press("Enter")
-    assert page.evaluate("document.activeElement.id") == "restart-members-restart-2"
-    assert page.locator("#restart-members-restart-2").is_visible()
+    # The browser follows a link after the key press has returned. `expect` waits for it, and `assert` would not.
+    expect(page.locator("#restart-members-restart-2")).to_be_focused()
+    expect(page.locator("#restart-members-restart-2")).to_be_visible()
 
 
 @pytest.mark.parametrize("address", ["#host-db2", "#stage-load-balancer", "#configure-configure"])
@@ -149,11 +151,12 @@ def test_the_history_leads_from_a_failure_to_its_cause(visit: Callable[..., Any]
     page.get_by_role("link", name="Hosts").click()
     page.get_by_role("link", name="db2").click()
     page.get_by_role("link", name="2026-01-02").click()
-    assert page.evaluate("location.pathname").endswith("/runs/20260102-restart.html")
-    assert page.locator("#host-db2 .details").is_visible()
+    page.wait_for_url("**/runs/20260102-restart.html*")
+    expect(page.locator("#host-db2 .details")).to_be_visible()
     page.get_by_role("link", name="Failures").click()
+    page.wait_for_url("**/failures.html")
     page.get_by_label("Only").check()
-    assert page.locator("tbody tr:visible").count() == 1
+    expect(page.locator("tbody tr:visible")).to_have_count(1)
 
 
 def test_a_classic_notebook_keeps_each_host_above_its_column(visit: Callable[..., Any]) -> None:
