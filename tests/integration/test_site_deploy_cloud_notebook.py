@@ -16,7 +16,7 @@ import pytest
 from nornir_stack.cli.cloud_inventory import create_secrets
 from nornir_stack.lab.host_system import wait_for
 from tests import ROOT
-from tests.integration.cloud_lab import enter, mask_controller_services, well
+from tests.integration.cloud_lab import address, enter, mask_controller_services, well
 from tests.integration.cluster_lab import measured
 from tests.integration.one_host import (
     FOLDER,
@@ -27,6 +27,8 @@ from tests.integration.one_host import (
     prepare_machine,
     replace_vm,
 )
+from tests.integration.test_site_deploy_cloud_ovn import NODE
+from tests.integration.test_site_deploy_cloud_real_instance import LIBVIRT, TAPS
 from tests.unit.reports.browser import DESKTOP, open_browser
 from tests.vm.qemu import free_port
 
@@ -43,15 +45,18 @@ pytestmark = [
 CONTROLLER = "172.16.99.11"
 CONTAINERS = ("controller1", "storage1")
 NICS = {
-    "host1": {"to-control": "control", "to-data": "data"},
+    "host1": {"to-control": "control", "to-data": "data", "eno2": "cable"},
     **{name: {"eth0": "control", "eth1": "data"} for name in CONTAINERS},
+    "host2": {"data1": "cable"},
 }
+PAGE = ROOT / "docs/how-to/notebook-cloud.md"
+SECOND_INSTANCE = "instance2: {{groups: [instance], data: {{instance: {{address: 10.1.0.12, floating_ip: {}}}}}}}\n"
 
 
 @pytest.fixture(scope="module")
 def user(boot: Callable[..., Lab]) -> Iterator[User]:
     """Install nornir-stack on the machine, and copy the example with the addresses, keys and image of the lab."""
-    lab = boot(*NICS, image=dict.fromkeys(CONTAINERS, "cloud"), nics=NICS)
+    lab = boot(*NICS, image=dict.fromkeys((*CONTAINERS, "host2"), "cloud"), nics=NICS)
     user = User(lab)
     with debian_mirror(lab):
         prepare_machine(lab)
@@ -131,6 +136,20 @@ def test_horizon_the_console_and_swift_in_a_browser(user: User, tmp_path: Path) 
         assert page.goto(f"https://{CONTROLLER}:8443/info").json()["s3api"]
 
 
+def read_block(language: str) -> str:
+    """Return the page's only block in this language."""
+    (block,) = re.findall(rf"^```{language}\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+    return str(block)
+
+
+def test_a_spare_nic_joins_the_network_data(user: User) -> None:
+    """After the commands of the page, a second machine reaches the controller."""
+    enter(user.lab, "host2", NODE, "172.16.99.2")
+    assert user.lab.enter("host2", "ping", "-c", "1", "-w", "3", CONTROLLER).returncode != 0
+    enter(user.lab, "host1", read_block("sh"))
+    enter(user.lab, "host2", f"ping -c 1 -w 60 {CONTROLLER}")
+
+
 def test_all_returns_after_a_power_cut(user: User) -> None:
     """The VMs, the services and the instance start without a command, and are as declared."""
     user.lab.kill(*NICS)
@@ -139,3 +158,22 @@ def test_all_returns_after_a_power_cut(user: User) -> None:
     wait_for(lambda: answers_ping(user.public(6)), 1200, "an answer of the instance")
     wait_for(lambda: user.ssh(f"debian@{user.public(6)}", "uname -n") == "instance1\n", 600, "a login to the instance")
     assert well(user.run("site.deploy_cloud")).changed == ()
+
+
+def test_a_second_machine_runs_an_instance(user: User) -> None:
+    """The spare NIC has come back after the power cut. The new node has the most free memory, so it gets the next instance."""
+    lab, login = user.lab, address(user.lab, "host2")
+    enter(lab, "host1", "ethtool -K eno2 tx off")  # Open vSwitch in userspace does not complete checksums.
+    enter(lab, "host2", f"systemctl start openvswitch-switch && ping -c 1 -w 60 {CONTROLLER}")
+    enter(lab, "host2", LIBVIRT)
+    enter(lab, "host2", TAPS)
+    public_key = enter(lab, "host1", "cp $1 /root/.ssh/id_ed25519 && ssh-keygen -y -f $1", f"/{FOLDER}/secrets/id_ed25519")
+    enter(lab, "host2", 'echo "$1" >>/root/.ssh/authorized_keys', public_key)
+    enter(lab, "host1", 'ssh-keyscan "$1" >>/root/.ssh/known_hosts', login)
+    host = read_block("yaml").replace("192.0.2.12", login)
+    user.edit("hosts", {"cloud1: #": f"{host}{SECOND_INSTANCE.format(user.public(5))}cloud1: #"})
+
+    well(user.run("nova.add_node node=host2"))
+    well(user.run("nova.deploy_instances"))
+    assert len(enter(lab, "host2", "virsh list --name").split()) == 1
+    assert user.ssh(f"debian@{user.public(5)}", "uname -n") == "instance2\n"
