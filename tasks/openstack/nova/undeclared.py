@@ -137,7 +137,7 @@ def delete_instance(task: Task, *, expected: CloudInstance) -> Result[None]:
         expected: What the operator confirmed.
 
     Raises:
-        RefusedError: The instance has changed since.
+        RefusedError: The instance has changed since, or Nova failed to delete it.
     """
     node = Node(task)
     cloud = OpenStackClient(node)
@@ -158,7 +158,11 @@ def _delete_floating_ip(cloud: Any, address: str) -> None:
 
 def _wait_until_deleted(node: Node, cloud: OpenStackClient, instance: CloudInstance) -> None:
     def is_deleted() -> bool:
-        return all(each.id != instance.id for each in cloud.read("all instances", list_instances))
+        server = cloud.read(f"instance {instance.name}", lambda c: c.compute.find_server(instance.id))
+        if server and server.status == "ERROR" and not server.task_state:
+            fault = (server.fault or {}).get("message", "no reason given")
+            raise RefusedError(f"Nova failed to delete {instance.name}: {fault}. Repeat the command.")
+        return server is None
 
     if not node.wait_until(f"{instance.name} is deleted", is_deleted, timeout=_DELETE_SECONDS, check=False):
         raise TimedOutError(f"Nova has not deleted {instance.name} yet. Check nova-compute: nova.node_status.")

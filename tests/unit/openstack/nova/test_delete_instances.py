@@ -88,6 +88,20 @@ def test_a_deletion_that_does_not_end_stops_the_chain(site: Site, cloud: MemoryC
     assert cloud.requests == ["delete_ip ip-old", "delete_server old"]
 
 
+def test_a_failed_deletion_is_reported_with_its_reason(site: Site, cloud: MemoryCloud) -> None:
+    """Nova has given up, so there is nothing to wait for."""
+    cloud.effects["delete_server"] = lambda name: cloud.item("server", name).update(
+        status="ERROR", fault={"message": "DBError"}
+    )
+    assert "Nova failed to delete old: DBError" in reasons(site.run(confirmed(site)))
+
+
+def test_an_instance_in_error_is_deleted(site: Site, cloud: MemoryCloud) -> None:
+    """It keeps its status while Nova deletes it."""
+    cloud.item("server", "old").update(status="ERROR", task_state="deleting")
+    assert site.run(confirmed(site)).ok
+
+
 def test_a_cloud_that_does_not_answer_is_not_an_empty_cloud(site: Site, cloud: MemoryCloud) -> None:
     """The chain does not report that all instances are declared."""
     cloud.reachable = False
