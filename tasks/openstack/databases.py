@@ -19,6 +19,13 @@ from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
 MARIADB_CONF = "/etc/mysql/mariadb.conf.d/90-openstack.cnf"
+_OPTIONS = """\
+[mysqld]
+bind-address = {address}
+max_connections = 1000
+# OpenStack does not repeat a transaction that fails with error 1020. MariaDB has this error by default since 11.6.2.
+innodb_snapshot_isolation = OFF
+"""
 _TIMEOUT = 30
 _NO_TABLE, _NO_DATABASE, _DENIED = 1146, 1049, (1044, 1045)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR, ER_*_ACCESS_DENIED
 _REVISIONS = read_script("alembic_revisions.sh")
@@ -30,8 +37,7 @@ def local_database(task: Task) -> Result[None]:
     require_debian_13(node)
     topology = get_topology(task.nornir.inventory)
     packages(task, present=("mariadb-server",))
-    options = f"[mysqld]\nbind-address = {topology.address}\nmax_connections = 1000\n"
-    node.write_file(MARIADB_CONF, options, ignore_pending=True)
+    node.write_file(MARIADB_CONF, _OPTIONS.format(address=topology.address), ignore_pending=True)
     node.run_task(restart_if_stale, unit="mariadb.service", files=[MARIADB_CONF])
     return node.result()
 

@@ -76,6 +76,20 @@ X
 chown -R swift:swift /etc/swift
 systemctl enable --now swift-account swift-container swift-object swift-proxy
 """
+# A transaction writes a row that another one has changed since its first read.
+_RACE = r"""
+mariadb -N <<'END'
+CREATE DATABASE race;
+CREATE TABLE race.t (id INT PRIMARY KEY, writer TEXT) SELECT 1 AS id, 'nobody' AS writer;
+BEGIN;
+SELECT writer INTO @first FROM race.t;
+\! mariadb -e "UPDATE race.t SET writer = 'other'"
+UPDATE race.t SET writer = 'last';
+COMMIT;
+SELECT writer FROM race.t;
+DROP DATABASE race;
+END
+"""
 
 
 def enter(lab: Lab, node: str, script: str, *words: str) -> str:
@@ -89,6 +103,11 @@ def mask_controller_services(lab: Lab, *nodes: str) -> None:
     """Keep hosts from starting the controller's services. The image has them all, and the units of OpenStack want them."""
     for node in nodes:
         enter(lab, node, "systemctl mask keystone mariadb rabbitmq-server")
+
+
+def last_writer_wins(lab: Lab, node: str) -> bool:
+    """Whether this host's database behaves as Nova expects when it deletes an instance while Neutron reports its port."""
+    return lab.enter(node, "sh", "-c", _RACE).stdout == "last\n"
 
 
 def address(lab: Lab, node: str) -> str:

@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.openstack.deploy import deploy
 from tests.integration import compute_trials
-from tests.integration.cloud_lab import ADMIN, address, asked, cloud, enter, mask_controller_services, well
+from tests.integration.cloud_lab import ADMIN, address, asked, cloud, enter, last_writer_wins, mask_controller_services, well
 from tests.integration.cluster_lab import tell
 
 if TYPE_CHECKING:
@@ -137,6 +137,12 @@ def test_every_service_writes_through_the_balancer(nr: Nornir, lab: Lab) -> None
     wanted = f"@{lab.spec.network[20]}:{WRITES}/keystone"
     assert wanted in enter(lab, "c1", "cat /etc/keystone/keystone.conf")
     assert enter(lab, "c1", "systemctl is-active mariadb || :").strip() == "inactive"
+
+
+@pytest.mark.usefixtures("nr")
+def test_concurrent_writes_do_not_abort_a_service(lab: Lab) -> None:
+    """Each member may become the writer."""
+    assert [name for name in DB if not last_writer_wins(lab, name)] == []
 
 
 def test_the_second_run_changes_nothing(nr: Nornir, lab: Lab) -> None:

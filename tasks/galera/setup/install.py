@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, role, settings_of, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.member.vendors import member_addresses
@@ -114,6 +114,7 @@ def declared_config(task: Task) -> str:
     node = Node(task)
     galera, product = get_member_settings(node)
     known = facts(task).value
+    has_cloud = bool(role("controller").resolve(task.nornir.inventory))
     return my_cnf.render_config(
         with_library_tls(node, galera),
         product,
@@ -123,6 +124,7 @@ def declared_config(task: Task) -> str:
         cpus=known.cpus,
         donors=sst_donors(task.nornir.inventory, node.name),
         accepts_plain=has_file(node, ACCEPT_PLAIN),
+        serves_openstack=has_cloud and not task.host.has_parent_group("instance"),
     )
 
 

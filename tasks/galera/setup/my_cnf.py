@@ -55,6 +55,7 @@ def render_config(
     cpus: int,
     donors: str = "",
     accepts_plain: bool = False,
+    serves_openstack: bool = False,
 ) -> str:
     """Render the file for the member `name`.
 
@@ -63,6 +64,7 @@ def render_config(
         memory: The memory of the host in bytes.
         donors: The value of wsrep_sst_donor.
         accepts_plain: With `tls`, also accept members that do not encrypt (socket.dynamic).
+        serves_openstack: The cluster has the databases of OpenStack's services.
 
     Raises:
         UsageError: `server_options` or `provider_options` have options that are not allowed. The message names all of them.
@@ -97,6 +99,7 @@ def render_config(
         "provider_options": quote_value("; ".join(provider_options(galera, accepts_plain=accepts_plain))),
         "ssl": {"ca": galera.tls.ca, "cert": galera.tls.cert, "key": galera.tls.private_key} if galera.tls else None,
         "ssl_for_clients": galera.tls != LIBRARY_TLS,  # clients do not know the CA of this library
+        "serves_openstack": serves_openstack,
         "server_options": [(name, quote_value(value)) for name, value in sorted(galera.server_options.items())],
     }
     text = files("nornir_stack.tasks.galera").joinpath("templates/my.cnf.j2").read_text()

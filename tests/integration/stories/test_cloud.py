@@ -11,7 +11,7 @@ import pytest
 import nornir_stack
 from nornir_stack.cli.main import main
 from nornir_stack.tasks.site import deploy_cloud
-from tests.integration.cloud_lab import address, asked, cloud, endpoints, well
+from tests.integration.cloud_lab import address, asked, cloud, endpoints, last_writer_wins, well
 from tests.integration.cloud_site import CINDER, PROJECTS, PUBLIC, SETTINGS
 from tests.integration.test_site_deploy_cloud_empty_host import ROLES
 
@@ -54,6 +54,7 @@ def test_deploy_twice(boot: Callable[..., Lab], tmp_path: Path) -> None:
     assert asked(nr, lambda api: [server.status for server in api.compute.servers(all_projects=True)]) == ["ACTIVE"] * 2
     assert asked(nr, lambda api: len(list(api.network.ips()))) == 2
     assert "ovn-controller" in asked(nr, lambda api: [agent.binary for agent in api.network.agents() if agent.is_alive])
+    assert last_writer_wins(lab, "c1")
     trust = ssl.create_default_context(cafile=tmp_path / "ca.pem")
     with urllib.request.urlopen(f"https://{address(lab, 'c1')}/", context=trust, timeout=120) as page:
         assert b'name="password"' in page.read()

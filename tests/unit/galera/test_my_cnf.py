@@ -13,6 +13,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from nornir.core.inventory import Defaults, Host
 
+from nornir_stack import hosts
 from nornir_stack.errors import InventoryError, RefusedError, UsageError
 from nornir_stack.settings import Size, settings_of
 from nornir_stack.tasks.galera import arbitrator
@@ -20,10 +21,13 @@ from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.galera.settings import Galera, Tls
 from nornir_stack.tasks.galera.setup import my_cnf as mycnf
-from nornir_stack.tasks.galera.setup.install import check_release, config_warnings
+from nornir_stack.tasks.galera.setup.install import check_release, config_warnings, declared_config
+from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from tests.unit.scripted import Script
 
 MIB = 1 << 20
 MEMBERS = ("10.0.32.23", "10.0.32.24", "10.0.32.25")
@@ -63,6 +67,24 @@ def test_mariadb_reads_what_was_written(value: str) -> None:
     assert found["init_connect"] == value
     assert found["wsrep_on"] == "ON"
     assert found["wsrep_provider_options"] == "gcache.size=134217728; evs.suspect_timeout=PT10S; pc.weight=2"
+
+
+@pytest.mark.parametrize(
+    ("roles", "options", "isolation"),
+    [
+        ({"controller": ["c1"]}, {}, "OFF"),
+        ({"controller": ["c1"]}, {"innodb_snapshot_isolation": "ON"}, "ON"),
+        ({"controller": ["c1"], "instance": ["db1"]}, {}, None),
+        ({}, {}, None),
+    ],
+)
+def test_only_the_cluster_of_a_cloud_has_no_snapshot_isolation(
+    scripted: Script, roles: dict[str, list[str]], options: dict[str, str], isolation: str | None
+) -> None:
+    """Other applications keep MariaDB's default, also on instances of that cloud."""
+    member = {"galera": {"cluster_name": "one", "address": "10.0.0.1", "server_options": options}}
+    report = scripted(fleet({"db": ["db1"], **roles}, {"db1": member})).run(declared_config, on=hosts("db1"))
+    assert read_back(report.value(declared_config, "db1")).get("innodb_snapshot_isolation") == isolation
 
 
 def test_an_sst_needs_no_password() -> None:
