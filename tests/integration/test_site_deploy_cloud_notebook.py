@@ -142,12 +142,16 @@ def read_block(language: str) -> str:
     return str(block)
 
 
+def reaches_controller(lab: Lab, node: str) -> bool:
+    return lab.enter(node, "ping", "-c", "1", "-w", "3", CONTROLLER).returncode == 0
+
+
 def test_a_spare_nic_joins_the_network_data(user: User) -> None:
     """After the commands of the page, a second machine reaches the controller."""
     enter(user.lab, "host2", NODE, "172.16.99.2")
-    assert user.lab.enter("host2", "ping", "-c", "1", "-w", "3", CONTROLLER).returncode != 0
+    assert not reaches_controller(user.lab, "host2")
     enter(user.lab, "host1", read_block("sh"))
-    enter(user.lab, "host2", f"ping -c 1 -w 60 {CONTROLLER}")
+    wait_for(lambda: reaches_controller(user.lab, "host2"), 60, "an answer of the controller")
 
 
 def test_all_returns_after_a_power_cut(user: User) -> None:
@@ -164,7 +168,8 @@ def test_a_second_machine_runs_an_instance(user: User) -> None:
     """The spare NIC has come back after the power cut. The new node has the most free memory, so it gets the next instance."""
     lab, login = user.lab, address(user.lab, "host2")
     enter(lab, "host1", "ethtool -K eno2 tx off")  # Open vSwitch in userspace does not complete checksums.
-    enter(lab, "host2", f"systemctl start openvswitch-switch && ping -c 1 -w 60 {CONTROLLER}")
+    enter(lab, "host2", "systemctl start openvswitch-switch")
+    wait_for(lambda: reaches_controller(lab, "host2"), 60, "an answer of the controller")
     enter(lab, "host2", LIBVIRT)
     enter(lab, "host2", TAPS)
     public_key = enter(lab, "host1", "cp $1 /root/.ssh/id_ed25519 && ssh-keygen -y -f $1", f"/{FOLDER}/secrets/id_ed25519")
