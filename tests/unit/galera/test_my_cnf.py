@@ -13,7 +13,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from nornir.core.inventory import Defaults, Host
 
-from nornir_stack import hosts
+from nornir_stack import Node, Result, hosts
 from nornir_stack.errors import InventoryError, RefusedError, UsageError
 from nornir_stack.settings import Size, settings_of
 from nornir_stack.tasks.galera import arbitrator
@@ -26,6 +26,8 @@ from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from nornir.core.task import Task
 
     from tests.unit.scripted import Script
 
@@ -83,8 +85,12 @@ def test_only_the_cluster_of_a_cloud_has_no_snapshot_isolation(
 ) -> None:
     """Other applications keep MariaDB's default, also on instances of that cloud."""
     member = {"galera": {"cluster_name": "one", "address": "10.0.0.1", "server_options": options}}
-    report = scripted(fleet({"db": ["db1"], **roles}, {"db1": member})).run(declared_config, on=hosts("db1"))
-    assert read_back(report.value(declared_config, "db1")).get("innodb_snapshot_isolation") == isolation
+
+    def render(task: Task) -> Result[str]:
+        return Node(task).result(declared_config(task))
+
+    report = scripted(fleet({"db": ["db1"], **roles}, {"db1": member})).run(render, on=hosts("db1"))
+    assert read_back(report.value(render, "db1")).get("innodb_snapshot_isolation") == isolation
 
 
 def test_an_sst_needs_no_password() -> None:
