@@ -315,4 +315,4 @@ class OpenStackClient(Client["OpenStackConnection"]):
 
     def renew(self) -> None:
         """Log in again at the next call. Do this after a change of endpoints: the login brings the catalog."""
-        self._checked_connection("log in again").renew()
+        self._read("log in again", lambda cloud, _: cloud.renew(), ignore_pending=True)

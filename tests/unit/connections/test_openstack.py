@@ -265,3 +265,24 @@ def test_a_cloud_in_a_chain(clouds: tuple[Path, str], tmp_path: Path, monkeypatc
     host = Chain("c", Stage("s", [command], all_hosts)).run(nr).stage("s").host("cloud1")
     assert (host.status, "cannot run commands" in host.error) == (Status.FAILED, True)
     api.close()
+
+
+def test_a_dry_run_may_log_in_again(clouds: tuple[Path, str], monkeypatch: pytest.MonkeyPatch) -> None:
+    """A new login changes nothing, and a check needs it to see the current catalog."""
+    path, url = clouds
+    api = OpenStackConnection("one", str(path), "a-password")
+
+    def read_twice(task: Task) -> Result[None]:
+        node = Node(task)
+        cloud = OpenStackClient(node)
+        cloud.read("x", lambda c: c.session.get(f"{url}/x").status_code)
+        cloud.renew()
+        cloud.read("x", lambda c: c.session.get(f"{url}/x").status_code)
+        return node.result()
+
+    monkeypatch.setattr("nornir_stack.connections.openstack.get_openstack", lambda _host, _config: api)
+    nr = fleet({"cloud": ["cloud1"]}, {"cloud1": {"connection": "openstack"}})
+    report = Chain("c", Stage("s", [read_twice], all_hosts)).run(nr, dry_run=True)
+    api.close()
+    assert report.exit_code == 0
+    assert [method for method, _ in Server.asked].count("POST") == 2
