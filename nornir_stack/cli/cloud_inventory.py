@@ -25,6 +25,8 @@ FILES = ("hosts.yaml", "groups.yaml", "defaults.yaml", "clouds.yaml")
 IMAGE_URL = "https://cloud.debian.org/images/cloud/trixie/latest/debian-13-genericcloud-amd64.qcow2"
 _TEMPLATES = Path(__file__).with_name("templates")
 _LOCAL_RANGE = "172.24.4.0/24"  # floating IPs that only the machine itself reaches
+# In the folder itself, so that it also holds if the root of the repository is further up.
+_IGNORE_ALL = "\n# Passwords and keys do not belong in git. Keep a copy in another place.\n*\n"
 _NAME_SERVER = "9.9.9.9"
 _DNS_NAME = re.compile(r"([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]{2,63}")
 _PRIVATE = tuple(map(IPv4Network, ("192.168.10.0/24", "172.16.99.0/24", "10.1.0.0/24")))  # of VMs and instances
@@ -218,7 +220,13 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
 
 
 def create_secrets(folder: Path) -> str:
-    """Write random passwords and an SSH key pair, unless they exist. Return the public key."""
+    """Write random passwords and an SSH key pair, unless they exist. Git ignores them. Return the public key."""
+    folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    ignored = folder / ".gitignore"
+    ignored.touch(mode=0o600)
+    if _IGNORE_ALL not in ignored.read_text("utf-8", "replace"):
+        with ignored.open("a", encoding="utf-8") as file:
+            file.write(_IGNORE_ALL)
     for name in ("master", "admin"):
         create_password(folder / name)
     return create_key_pair(folder / "id_ed25519").strip()
@@ -228,6 +236,7 @@ def print_next_steps(folder: Path, machine: CloudMachine) -> None:
     """Print the commands that create the cloud."""
     lines = [
         f"{folder} has the inventory of the cloud {machine.name}, and its passwords in secrets/.",
+        "Git ignores that folder. Keep a copy of it in a safe place.",
         "",
         "Next steps:",
         f"  cd {folder}",

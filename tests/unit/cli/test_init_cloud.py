@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import subprocess
 import sys
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
@@ -68,6 +69,22 @@ def test_an_inventory_without_a_terminal(tmp_path: Path, options: list[str], hos
     assert data["hypervisor"]["networks"]["public"]["mode"] == mode
     assert "shop" in loaded.inventory.hosts
     assert {path.stat().st_mode & 0o77 for path in (folder / "secrets").iterdir() if path.suffix != ".pub"} == {0}
+
+
+@pytest.mark.parametrize("earlier_rules", [None, "*.bak"])
+@pytest.mark.parametrize("repository", [".", "shop"])
+def test_git_does_not_take_the_secrets(tmp_path: Path, repository: str, earlier_rules: str | None) -> None:
+    """`git add -A` takes the inventory, but no password and no key. Rules that the folder already has stay."""
+    rules = tmp_path / "shop/secrets/.gitignore"
+    if earlier_rules:
+        rules.parent.mkdir(parents=True)
+        rules.write_text(earlier_rules)
+    assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
+    script = "git init -q . && git add -A && git ls-files"
+    added = subprocess.run(["sh", "-c", script], cwd=tmp_path / repository, check=True, capture_output=True, text=True).stdout
+    assert "inventory/hosts.yaml" in added
+    assert "secrets/" not in added
+    assert rules.read_text().splitlines()[0] == (earlier_rules or "")
 
 
 @pytest.mark.parametrize(
