@@ -124,7 +124,12 @@ def redact_line(line: str) -> str:
 
 
 def _is_secret(key: str, value: str) -> bool:
-    return bool(_SECRET_KEY.search(key.strip("'\"")) and not _HARMLESS_VALUE.fullmatch(value.strip().rstrip(",")))
+    return bool(_SECRET_KEY.search(key.strip("'\""))) and not is_harmless_value(value)
+
+
+def is_harmless_value(value: str) -> bool:
+    """Return whether a value is not a secret, even if the name of its key suggests one."""
+    return bool(_HARMLESS_VALUE.fullmatch(value.strip().rstrip(",")))
 
 
 def redact_lines(text: str) -> list[str]:

@@ -31,6 +31,7 @@ from nornir_stack.inventory.hosts_and_groups import (
 )
 from nornir_stack.inventory.networks import Network, read_networks
 from nornir_stack.inventory.nornir_config import ConfigError, ConfigFile
+from nornir_stack.inventory.plain_secrets import check_plain_secrets
 from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import ExtraSettings, Roles, add_hostnames, known_roles
 from nornir_stack.inventory.routes import add_routes
@@ -119,6 +120,7 @@ def _check(problems: ProblemList, roles: Roles) -> dict[str, Network]:
     check_addresses(problems, settings_by_host, networks, roles)
     check_hostnames(problems)
     add_routes(problems, settings_by_host)
+    check_plain_secrets(problems)
     return networks
 
 

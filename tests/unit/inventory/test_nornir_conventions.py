@@ -106,10 +106,11 @@ def test_the_inventory_is_the_same_as_in_nornir(case: str, path: str) -> None:
 
 
 def test_plain_passwords_are_warned_about_and_hidden() -> None:
-    """That includes the options of other packages' connections, but not the user's data."""
+    """That includes the options of other packages' connections. A password in the user's data gets only the warning."""
     warnings = [warning.text.partition(":")[0] for warning in load(CASES / "course").warnings if "plain text" in warning.text]
     assert warnings == [
         "password",
+        "site_details.wifi_password",
         "connection_options.netmiko.extras.secret",
         "connection_options.napalm.extras.optional_args.secret",
         "connection_options.scrapli.extras.auth_secondary",

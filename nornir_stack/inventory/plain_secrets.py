@@ -1,0 +1,68 @@
+"""Find secrets in plain text under `data`, also where no setting expects a secret."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.redaction import is_harmless_value
+from nornir_stack.validation import PLAIN_SECRET
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from nornir_stack.inventory.yaml_source import Problem, Source
+    from nornir_stack.validation import DataPath
+
+# Narrower than the rule that hides values in diffs, because a false warning would come back at each check.
+_SECRET_KEY = re.compile(
+    r"(password|passwd|passphrase|secret|token|(secret|private|api)_key|(^|_)(pw|pass|psk))$", re.IGNORECASE
+)
+_URL_WITH_PASSWORD = re.compile(r"://[^:/@\s]*:[^/@\s]+@")
+_PRIVATE_KEY = re.compile("-----BEGIN [A-Z ]*PRIVATE KEY-----")  # RFC 7468
+_REMEDY = "Write the whole value as a `!secret`. If this key does not take one, keep the file out of git."
+
+
+def check_plain_secrets(problems: ProblemList) -> None:
+    """Warn about each secret in plain text that the other checks have not reported. So call this after them."""
+    reported = {_place_of(problem) for problem in (*problems.problems, *problems.warnings)}
+    sources = problems.sources
+    found = ProblemList(sources, problems.inventory)
+    for source in (sources.hosts, sources.groups):
+        for name, entry in source.data.items():
+            _check_entry(found, source, (name,), entry)
+    _check_entry(found, sources.defaults, (), sources.defaults.data)
+    problems.warnings += [warning for warning in found.warnings if _place_of(warning) not in reported]
+
+
+def _place_of(problem: Problem) -> tuple[str, int, str]:
+    key = problem.text.partition(": ")[0]
+    return problem.file, problem.line, key
+
+
+def _check_entry(problems: ProblemList, source: Source, top: tuple[str, ...], entry: Any) -> None:
+    if not isinstance(entry, Mapping):
+        return
+    for path, text in _find_secrets(entry.get("data"), (*top, "data")):
+        if path in source.lines:  # other inventory plugins have no lines, and no `!secret` either
+            problems.add_at(source, path, text, "".join(top), warning=True)
+
+
+def _find_secrets(value: Any, path: DataPath) -> Iterator[tuple[DataPath, str]]:
+    """Yield the path of each text that looks like a secret, with a message that does not repeat it."""
+    if isinstance(value, Mapping):
+        for key, inner in value.items():
+            yield from _find_secrets(inner, (*path, key))
+    elif isinstance(value, list):
+        for number, inner in enumerate(value):
+            yield from _find_secrets(inner, (*path, number))
+    elif not isinstance(value, str):
+        return
+    elif _PRIVATE_KEY.search(value):
+        yield path, f"a private key in plain text. {_REMEDY}"
+    elif _URL_WITH_PASSWORD.search(value):
+        yield path, f"a URL with a password in plain text. {_REMEDY}"
+    elif _SECRET_KEY.search(str(path[-1])) and not is_harmless_value(value):
+        yield path, PLAIN_SECRET
