@@ -1,7 +1,7 @@
 dangerous:
   nornir_stack/changes.py:
     danger: Sends every change, unless the run is dry, read-only, interrupted or late.
-    tests: [tests/unit/test_changes.py]
+    tests: [tests/unit/test_changes.py, tests/unit/test_promises.py]
   nornir_stack/node.py:
     danger: Overwrites and deletes files, and runs commands that can cut the connection.
     tests:
@@ -10,6 +10,7 @@ dangerous:
       - tests/unit/execution/test_peers.py
       - tests/unit/test_node.py
       - tests/unit/test_foreign_files.py
+      - tests/unit/test_promises.py
   nornir_stack/rollback/apply.py:
     danger: Changes the network of a host, and stops the timer that would restore it.
     tests: [tests/unit/rollback/test_apply_guards.py, tests/unit/rollback/test_apply.py]
@@ -24,7 +25,7 @@ dangerous:
     tests: [tests/unit/test_promises.py]
   nornir_stack/execution/run.py:
     danger: Starts the stages of a chain function.
-    tests: [tests/unit/test_chain_functions.py]
+    tests: [tests/unit/test_chain_functions.py, tests/unit/test_engine_rules.py]
   nornir_stack/cluster.py:
     danger: Bootstraps a user's cluster, and restarts its members.
     tests: [tests/unit/test_cluster.py]

@@ -13,6 +13,7 @@ import pytest
 
 from nornir_stack import (
     Chain,
+    Check,
     Interrupted,
     Node,
     Result,
@@ -103,6 +104,43 @@ def test_a_dry_run_changes_nothing(site: Site) -> None:
     report = site.run(clear(), dry_run=True)
     assert site.changes == []
     assert (report.exit_code, len(report.changed)) == (3, 2)
+
+
+@pytest.mark.parametrize(
+    ("options", "changes"),
+    [
+        ({"serial": 1}, ["web1: break"]),
+        ({"before": Check(visitors, lambda _: ["Not ready."], WEB, timeout=0)}, []),
+    ],
+)
+def test_a_stage_keeps_its_limits(site: Site, options: dict[str, Any], changes: list[str]) -> None:
+    """A failure ends a serial stage, and a failed check lets it not begin."""
+
+    @chain(hosts=WEB)
+    def limited(run: Run) -> None:
+        run.stage("break", [bind(do, what="break")], WEB, **options)
+
+    assert site.run(limited()).exit_code == 1
+    assert site.changes == changes
+
+
+def test_a_failed_check_after_a_stage_ends_the_function(site: Site) -> None:
+    @chain(hosts=WEB)
+    def checked(run: Run) -> None:
+        run.stage("first", [bind(do, what="first")], ONE, after=Check(visitors, lambda _: ["Not ready."], WEB, timeout=0))
+        run.stage("second", [bind(do, what="second")], ONE)
+
+    assert "Not ready." in reasons(site.run(checked()))
+    assert site.changes == ["web1: first"]
+
+
+def test_a_read_needs_a_selector(site: Site) -> None:
+    @chain(hosts=WEB)
+    def by_name(run: Run) -> None:
+        run.read(visitors, "web")  # type: ignore[arg-type]
+
+    with pytest.raises(UsageError, match="'web' is not a selector of hosts"):
+        site.run(by_name())
 
 
 def test_a_read_cannot_change_a_host(site: Site) -> None:

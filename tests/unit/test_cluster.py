@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -103,6 +103,31 @@ def test_one_host_bootstraps_and_the_others_join_in_turn(kv: Model) -> None:
     assert kv.overlaps == 0
     again = kv.site.run(KV.form())
     assert (again.exit_code, again.changed) == (0, ())
+
+
+def test_a_cluster_of_one_must_become_healthy(scripted: Script) -> None:
+    """No join follows whose check would notice it."""
+    model = Model(scripted(fleet({"kv": ["kv1"]})), breaking={"kv1"})
+    model.site["kv1"].answer("kv ", partial(model.answer, "kv1"))
+    assert "kv1 is not healthy" in reasons(model.site.run(KV.form()))
+
+
+def test_a_member_that_fails_after_the_first_read_stops_a_rolling_operation(kv: Model) -> None:
+    def answer_and_fail(command: Command) -> str:
+        answer = kv.answer("kv3", command)
+        kv.broken.add("kv3")
+        return answer
+
+    kv.form(*NAMES)
+    kv.site["kv3"].answer("kv ", answer_and_fail)
+    assert "kv3 is not healthy" in kv.site.refusal(KV.rolling(restart))
+
+
+def test_mistakes_in_a_cluster_have_a_clear_error(kv: Model) -> None:
+    with pytest.raises(UsageError, match="Cluster 'kv': 'kv' is not a selector"):
+        replace(KV, hosts="kv")  # type: ignore[arg-type]
+    without_state = replace(KV, observe=lambda task: Node(task).result("healthy"))
+    assert "must return node.result(MemberState" in kv.site.refusal(without_state.form())
 
 
 def test_a_dry_run_shows_all_steps(kv: Model) -> None:

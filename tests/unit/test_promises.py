@@ -561,6 +561,7 @@ def test_a_dry_run_of_one_call(site: Site) -> None:
         (lambda nr: nr.run(bind(service, unit="app")), "Give Nornir the arguments"),
         (lambda _: Stage("mark", mark, APP), "the tasks are a list"),  # type: ignore[arg-type]
         (lambda nr: nr.run(lambda task: Node(task).write_file("/a", "", mode=0o644)).raise_on_error(), "mode as text"),  # type: ignore[arg-type]
+        (lambda nr: nr.run(lambda task: Node(task).make_directory("/a", mode=0o755)).raise_on_error(), "mode as text"),  # type: ignore[arg-type]
         (lambda nr: nr.run(lambda task: Node(task).write_file("/a", ["x"])).raise_on_error(), "must be text or bytes"),  # type: ignore[arg-type]
     ],
 )
