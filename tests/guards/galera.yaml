@@ -47,8 +47,10 @@ dangerous:
     survivors:
       "_remerge_stages: no filter: member.non_primary and member.wsrep":
         The mutant only adds a wait, which reads.
-      "build_stages: no filter: members":
-        A stage without hosts sends nothing.
+      "_remerge_stages: never: not apart":
+        The mutant only adds a wait, which reads.
+      "_build_start_chain: no filter: survey[host].has_data or survey[host].running":
+        The plans discard only members with a position or with databases. For another one, the mutant would add a check of its disk.
   tasks/galera/steps/alive_check.py:
     danger: Prevents a bootstrap while another server is alive.
     tests:
@@ -102,6 +104,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_add_member_guards.py
       - tests/unit/galera/test_rolling_guards.py
+      - tests/unit/galera/test_enable_tls_guards.py
   tasks/galera/remove_member.py:
     danger: Stops and disables a member.
     tests:

@@ -12,9 +12,13 @@ from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from tests.unit.galera.model_server import GIB
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir_stack import Chain
     from tests.unit.galera.model_cluster import NewCluster
 
 
+GARB = "/etc/default/garb"
 ADDRESSES = "10.0.0.1 10.0.0.2 10.0.0.3"
 
 
@@ -24,7 +28,11 @@ def test_a_new_member(galera: NewCluster) -> None:
     cluster.succeed(deploy_arbitrator())
     config = cluster["db1"].product.config
     cluster.site["db1"].files[config] = cluster.site["db1"].files[config].replace(",10.0.0.3", "")
+    garb = cluster.site["arb1"].files
+    garb[GARB] = garb[GARB].replace("10.0.0.3", "10.0.0.33")
     cluster.site["db3"].files[DRAIN_FLAG] = ""
+    cluster.systems["db3"].openings.clear()
+    cluster.log.clear()
     cluster.succeed(add_member(member="db3"))
     assert cluster.actions == ["db3: start by SST"]
     cluster.assert_order(
@@ -32,6 +40,8 @@ def test_a_new_member(galera: NewCluster) -> None:
         "db3: write zz-nornir-stack-galera.cnf",
         f"db1: open galera for {ADDRESSES}",
         "db1: gcomm://10.0.0.1,10.0.0.2,10.0.0.3",
+        "db3: open arbitrator for 10.0.0.5",
+        "arb1: write garb",
         "db3: save state",
         "db3: start by SST",
         "db3: start galera-health.socket",
@@ -83,11 +93,14 @@ def test_data_of_another_cluster(galera: NewCluster) -> None:
         (("synced A 9", "empty"), "version", "10.6.1", "cannot take an SST from a newer donor"),
     ],
 )
-def test_a_member_that_cannot_join(galera: NewCluster, lines: tuple[str, ...], field: str, value: object, reason: str) -> None:
+@pytest.mark.parametrize("command", [add_member, replace_member])
+def test_a_member_that_cannot_join(
+    galera: NewCluster, command: Callable[..., Chain], lines: tuple[str, ...], field: str, value: object, reason: str
+) -> None:
     """No host is prepared, and a stopped cluster is never bootstrapped."""
     cluster = galera(*lines)
     setattr(cluster["db2"], field, value)
-    assert reason in cluster.refuse(add_member(member="db2"))
+    assert reason in cluster.refuse(command(member="db2"))
 
 
 def test_a_member_that_was_not_deployed_by_the_library(galera: NewCluster) -> None:

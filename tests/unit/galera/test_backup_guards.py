@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Secret, bind, hosts
-from nornir_stack.tasks.galera.backup import backup
+from nornir_stack.tasks.galera.backup import backup, backup_before_change
 from nornir_stack.tasks.galera.backups.bucket import delete_copies, upload_backups
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from nornir_stack.tasks.galera.backups.plan import choose_source
@@ -43,6 +43,21 @@ RECEIVER_UNIT = "/etc/systemd/system/galera-binlogs-receiver.service"
 @pytest.fixture
 def cluster(scripted: Script) -> Cluster:
     return Cluster(scripted)
+
+
+def test_the_backup_before_a_change_is_taken(cluster: Cluster) -> None:
+    """It deletes no older backup."""
+    cluster["db3"].add(OLDEST)
+    assert cluster.site.run(backup_before_change()).exit_code == 0
+    assert cluster.site.changes[-1] == f"db3: mark {NEW} as complete"
+
+
+def test_the_program_that_encrypts_is_installed_first(scripted: Script) -> None:
+    cluster = Cluster(scripted, backup_password=Secret(literal="long enough"))
+    Apt(cluster.site["db3"])
+    assert cluster.site.run(backup()).exit_code == 0
+    changes = "\n".join(cluster.site.changes)
+    assert changes.index("rclone") < changes.index("full backup")
 
 
 def test_a_backup_is_complete_before_old_ones_are_deleted(cluster: Cluster) -> None:

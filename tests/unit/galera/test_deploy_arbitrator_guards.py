@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator, deploy_garbd
 from nornir_stack.tasks.galera.remove_member import remove_member
 from tests.unit.fleets import fleet
+from tests.unit.galera.model_server import LEFTOVER
 
 if TYPE_CHECKING:
     from tests.unit.galera.model_cluster import NewCluster
@@ -29,6 +30,14 @@ def test_an_arbitrator(galera: NewCluster) -> None:
     cluster.log.clear()
     cluster.succeed(deploy_arbitrator())
     assert cluster.log == []
+
+
+def test_a_lone_member_stops_to_bootstrap_itself(galera: NewCluster) -> None:
+    """With an arbitrator it is not alone any more, and a bootstrap at its next start would create a second cluster."""
+    cluster = galera("synced A 9", arbitrators=1)
+    cluster["db1"].leave_bootstrap_file()
+    cluster.succeed(deploy_arbitrator())
+    cluster.assert_order(f"db1: remove {LEFTOVER.rpartition('/')[2]}", "arb1: start garb.service")
 
 
 def test_an_arbitrator_that_is_not_counted(galera: NewCluster) -> None:
