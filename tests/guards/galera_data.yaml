@@ -27,6 +27,9 @@ dangerous:
   tasks/galera/restore.py:
     danger: Builds the chain that stops all members, replaces their data, and bootstraps.
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
+    survivors:
+      "_prepare_stopped_members: never: not stopped":
+        The two stages have no hosts then. The mutant only adds the chain that renews the certificates of the members.
   tasks/galera/backups/restore_observe.py:
     danger: Holds the preflight of a restore.
     tests: [tests/unit/galera/test_restore_guards.py]
@@ -88,11 +91,11 @@ dangerous:
     danger: Inserts a stage into the chain of galera.deploy, which bootstraps.
     tests: [tests/unit/test_deploy_database.py]
     survivors:
-      "deploy_database: no step: Stage('listeners', [], LOADBALANCER, after=members_answer)":
+      "deploy_database: no step: run.stage('listeners', [], LOADBALANCER, after=members_answer)":
         The stage changes nothing. It reports a listener that does not reach all members, as the last check of web.deploy does.
       "deploy_database: no argument: after=members_answer":
         This is the check of the stage 'listeners'. Only the test page follows, and web.deploy checks that all members answer.
-      "deploy_database: no step: Stage('summary', [show_summary], DB | LOADBALANCER | WEB, serial=1)":
+      "deploy_database: no step: run.stage('summary', [show_summary], DB | LOADBALANCER | WEB, serial=1)":
         The last stage only reads, for the report.
       "deploy_database: no argument: serial=1":
         This is the stage 'summary', which only reads.

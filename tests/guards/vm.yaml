@@ -2,8 +2,6 @@ dangerous:
   tasks/vm/lifecycle.py:
     danger: Deletes VMs with their disks, switches them off, and can start a second VM with the same address.
     tests: [tests/unit/vm/test_lifecycle_guards.py]
-    survivors:
-      "_wait_until_off: no call: node.gate.wait(_POLL_SECONDS, f'{vm} to shut down')": It is only the pause between two reads. The clock decides when the wait ends.
   tasks/vm/teardown.py:
     danger: Deletes all declared VMs, disks, networks and pools.
     tests: [tests/unit/vm/test_teardown_guards.py]
@@ -13,8 +11,6 @@ dangerous:
   tasks/vm/hotplug.py:
     danger: Detaches NICs and disks of running VMs, and deletes disks.
     tests: [tests/unit/vm/test_hotplug_guards.py, tests/unit/vm/test_create_guards.py]
-    survivors:
-      "_wait_for_detach: no call: node.gate.wait(1.0, f'{vm} to release the {device}')": Without the pause the task refuses earlier. It still deletes no disk that the guest has.
   tasks/vm/volumes.py:
     danger: Deletes, replaces and resizes volumes.
     tests: [tests/unit/vm/test_hotplug_guards.py, tests/unit/vm/test_create_guards.py]

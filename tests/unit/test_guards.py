@@ -37,6 +37,14 @@ def test_the_listed_tests_belong_to_scripts_test() -> None:
         assert [file for file in module.tests if not (file.startswith("tests/unit/") and (ROOT / file).is_file())] == []
 
 
+def test_each_explained_survivor_is_a_mutant() -> None:
+    """A change of the code can change its label. The proof would find that only after an hour."""
+    for module in list_dangerous():
+        if module.survivors:
+            labels = {mutant.label for mutant in list_mutants((ROOT / module.path).read_text())}
+            assert module.survivors.keys() - labels == set(), module.path
+
+
 @pytest.mark.parametrize(
     ("label", "gone"),
     [
