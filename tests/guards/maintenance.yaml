@@ -5,6 +5,7 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
+      - tests/unit/test_cluster.py
   tasks/maintenance/upgrade_host.py:
     danger: Upgrades packages, reboots a host, restarts a member, and stops keepalived.
     tests:
@@ -18,6 +19,9 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_power_guards.py
       - tests/unit/maintenance/test_power.py
+    survivors:
+      "stop_order: never: not members":
+        Without members there are no blockers, and the order is empty too.
   tasks/maintenance/service_state.py:
     danger: Lists the services that a shutdown stops, and remembers them.
     tests:

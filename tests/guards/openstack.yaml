@@ -78,6 +78,11 @@ dangerous:
     tests:
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/swift/test_rings.py
+    survivors:
+      "create_rings: never: not incomplete":
+        A stage without hosts sends nothing.
+      "create_rings: no filter: SERVERS.keys() - state.rings.keys()":
+        The task itself leaves out the rings that a host has.
   tasks/openstack/swift/storage.py:
     danger: Sets the hash values by which Swift finds objects, and restarts its servers.
     tests:

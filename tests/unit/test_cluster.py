@@ -228,6 +228,15 @@ def test_patch_waits_for_each_member(kv: Model) -> None:
     assert kv.overlaps == 0
 
 
+def test_a_weakened_cluster_does_not_stop_the_patch_of_other_hosts(scripted: Script) -> None:
+    site = scripted(fleet({"kv": ["kv1"], "web": ["web1"]}))
+    site["kv1"].answer("kv ", partial(Model(site).answer, "kv1"))
+    Updates(site["kv1"])
+    Updates(site["web1"])
+    assert reasons(site.run(patch(clusters=[KV], nodes=["web1"], reboot=False))) == ""
+    assert site.changes == [f"web1: {UPGRADE}"]
+
+
 def test_patch_leaves_a_weakened_cluster_alone(kv: Model) -> None:
     kv.form(*NAMES)
     offer_updates(kv)

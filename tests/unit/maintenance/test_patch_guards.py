@@ -8,7 +8,7 @@ import pytest
 
 from nornir_stack import Node, Secret
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
-from nornir_stack.tasks.maintenance.patch import patch
+from nornir_stack.tasks.maintenance.patch import patch, refresh_lists
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
@@ -79,6 +79,13 @@ def test_hosts_that_do_not_reboot(scripted: Script, data: dict[str, Any], option
     site, *_ = two_hosts(scripted, **data)
     site.run(patch(**options))
     assert site.changes == changes
+
+
+def test_a_refresh_of_the_lists_installs_nothing(scripted: Script) -> None:
+    site, _, _ = two_hosts(scripted)
+    site["web1"].answer("age of the package lists", "")
+    assert site.run(refresh_lists()).ok
+    assert site.changes == on("web1", "refresh the package lists")
 
 
 def test_old_package_lists_are_refreshed_and_a_pending_reboot_needs_no_upgrade(scripted: Script) -> None:

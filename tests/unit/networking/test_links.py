@@ -219,7 +219,7 @@ def test_hosts_of_one_role_change_their_links_one_after_the_other(hosts: Hosts) 
 
 def test_deploy_tries_the_first_host_alone(hosts: Hosts) -> None:
     """All hosts get the names. A wrong setting then reaches only one host, even if the hosts do not replace each other."""
-    site, _ = hosts.create(ETH1_DECLARED, observation(ETH0, ETH1), roles={"web": ["n1", "n2"]})
+    site, _ = hosts.create(ETH1_DECLARED, observation(ETH0, ETH1), roles={"web": ["n1"], "mail": ["n2"]})
     site.nr.inventory.hosts["n1"].hostname = "10.0.0.11"
     assert "rolled back" in reasons(site.run(deploy()))
     assert sorted(site.changes[:2]) == ["n1: write /etc/hosts", "n2: write /etc/hosts"]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import bind, hosts
+from nornir_stack import Secret, bind, hosts
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF, RESUME
 from nornir_stack.tasks.system.services import restart_service
@@ -52,6 +52,16 @@ def test_novas_protection_stays_on_a_host_that_may_have_instances(
     site["n1"].answer("list the VMs", lambda command: run_script(command, tmp_path, programs))
     assert site.run(compute_node, on=N1).ok == ("lost" not in vms)
     assert site.changes.count("n1: register nova-compute next to other VMs") == registrations
+
+
+def test_libvirt_gets_only_the_keys_of_ceph_that_it_lacks(scripted: Script) -> None:
+    ceph = {"address": "192.0.2.13", "secret": Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9"), "file_size": "20G"}
+    site = scripted(cloud_fleet({"controller": ["c1"], "compute": ["n1"], "ceph": ["s1"]}, {"s1": {"ceph": ceph}}))
+    script_compute_node(site["n1"], "nova-compute")
+    site["n1"].answer("compare the key of nova")
+    site["n1"].answer("compare the key of cinder", Reply(exit_code=1))
+    assert reasons(site.run(compute_node, on=N1)) == ""
+    assert [change for change in site.changes if "give libvirt" in change] == ["n1: give libvirt the key of cinder"]
 
 
 @pytest.mark.parametrize(("runuser", "folders"), [("true", [("/srv/vms",)]), ("false", [])])

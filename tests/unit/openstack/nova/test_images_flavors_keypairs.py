@@ -44,6 +44,24 @@ def build(scripted: Script, file: Path, /, **settings: Any) -> Site:
     return scripted(cloud_fleet({}, {"cloud1": {"nova": nova}}))
 
 
+@pytest.mark.parametrize(
+    ("end", "reason"), [({"status": "active"}, ""), ({"os_glance_failed_import": "ceph"}, "could not convert")]
+)
+def test_an_image_for_ceph_is_converted(
+    scripted: Script, cloud: MemoryCloud, file: Path, end: dict[str, str], reason: str
+) -> None:
+    """The task waits for Glance, because no instance can boot from the image before."""
+    site = scripted(cloud_fleet({"ceph": ["s1"]}, {"cloud1": {"nova": {"images": {"debian": {"file": str(file)}}}}}))
+    state = {"status": "importing"}
+    cloud.effects["create_image"] = lambda **_: cloud.add("image", "debian", **UPLOADED)
+    cloud.effects["get"] = lambda *_, **__: Mock(json=lambda: state)
+    cloud.work.append(lambda: state.update(end))
+    report = site.run(IMAGE, on=CLOUD)
+    assert (report.ok, cloud.work) == (not reason, [])
+    assert reason in reasons(report)
+    assert "use_import=True" in cloud.requests[0]
+
+
 def test_missing_parts_are_created_once(scripted: Script, cloud: MemoryCloud, file: Path) -> None:
     """The existing file is not downloaded again."""
     site = build(scripted, file, source="http://mirror.invalid/debian")
