@@ -138,15 +138,18 @@ class Container:
         return argv
 
     def wait_ready(self) -> None:
-        """Wait until sshd answers. Raise LabError with the end of the console if the host stops."""
+        """Wait until sshd answers. Raise LabError with the end of the console if the host stops, or does not answer in time."""
 
         def ready() -> bool:
             if not self.running:
-                tail = self.log.read_text(errors="replace")[-800:] if self.log.exists() else ""
-                raise LabError(f"{self.host.name} stopped while booting. End of its console: {tail}")
+                raise LabError(f"{self.host.name} stopped while booting.")
             return self.answers_ssh()
 
-        wait_for(ready, _BOOT_SECONDS, f"sshd on {self.host.name} ({self.address}, console: {self.log})")
+        try:
+            wait_for(ready, _BOOT_SECONDS, f"sshd on {self.host.name} ({self.address})")
+        except LabError as error:
+            tail = self.log.read_text(errors="replace")[-800:] if self.log.exists() else ""
+            raise LabError(f"{error} End of its console, {self.log}: {tail}") from None
 
     def stop(self) -> None:
         """Shut the host down."""

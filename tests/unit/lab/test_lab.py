@@ -10,7 +10,7 @@ import asyncssh
 import pytest
 
 from nornir_stack.cli.main import main
-from nornir_stack.errors import UsageError
+from nornir_stack.errors import LabError, UsageError
 from nornir_stack.inventory import load
 from nornir_stack.lab import HostSpec, Lab, LabSpec, container, lab_of_inventory
 from nornir_stack.lab import host_system as machine
@@ -87,6 +87,21 @@ def test_cleaning_up_removes_only_the_hosts_own_link(monkeypatch: pytest.MonkeyP
     for node in lab.hosts.values():
         node._clean_up("")
     assert [argv[3] for argv in ran if argv[:3] == ("ip", "link", "delete")] == ["vb-unit-control", "vb-unit-control2"]
+
+
+@pytest.mark.parametrize(("is_running", "reason"), [(True, "Timeout after"), (False, "n1 stopped while booting")])
+def test_a_failed_boot_shows_the_console(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, is_running: bool, reason: str
+) -> None:
+    """The file may be gone when somebody reads the error, such as with the VM or the runner of CI that had the lab."""
+    monkeypatch.setattr(container, "_BOOT_SECONDS", 0)
+    monkeypatch.setattr(container.Container, "running", is_running)
+    monkeypatch.setattr(container.Container, "answers_ssh", lambda _: False)
+    monkeypatch.setattr(container.Container, "log", tmp_path / "console.log")
+    (tmp_path / "console.log").write_text("Failed to start ssh.service")
+    lab = Lab(LabSpec("unit", IPv4Network("10.99.0.0/24"), (HostSpec("n1", "10.99.0.11/24"),)))
+    with pytest.raises(LabError, match=f"{reason}.*Failed to start ssh"):
+        lab.hosts["n1"].wait_ready()
 
 
 def test_lab_down_without_root(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
