@@ -10,10 +10,11 @@ import asyncssh
 import pytest
 
 from nornir_stack.cli.main import main
-from nornir_stack.errors import LabError, UsageError
+from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
 from nornir_stack.lab import HostSpec, Lab, LabSpec, container, lab_of_inventory
 from nornir_stack.lab import host_system as machine
+from nornir_stack.lab.host_system import LabError
 from nornir_stack.lab.keys import create_key_pair, write_keys
 from tests import ROOT
 
