@@ -178,6 +178,9 @@ dangerous:
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
       - tests/unit/openstack/test_systems.py
+    survivors:
+      "deploy_cloud: no filter: image.source":
+        The task itself downloads nothing for an image without a source.
   tasks/openstack/deployment/api_proxy.py:
     danger: Restarts the HAProxy of the services.
     tests: [tests/unit/openstack/test_cloud_shape.py]

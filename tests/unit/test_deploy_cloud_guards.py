@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Node, Stage, Status, hosts
+from nornir_stack import Chain, Node, Secret, Stage, Status, hosts
 from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
 from nornir_stack.tasks.site import cloud as parts
 from nornir_stack.tasks.site.cloud import deploy_cloud
@@ -137,6 +137,18 @@ def test_declared_parts_run_in_order(
     assert [change for change in site.changes if "hosts_file" not in change] == [
         f"cloud1: deploy_{name}" for name in chains.split()
     ]
+
+
+def test_ceph_comes_before_the_services(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It gets the operator's confirmation for its disks."""
+    site = new_site(scripted, monkeypatch, {"ceph": ["ctl"]})
+    secret = Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9")
+    site.nr.inventory.hosts["ctl"].data["ceph"] = {"address": "10.0.0.5", "secret": secret, "file_size": "20G"}
+    monkeypatch.setattr(parts, "check_ceph_hosts", lambda _: {})
+    monkeypatch.setattr(parts, "list_disks_to_wipe", lambda *_: {})
+    monkeypatch.setattr(parts, "deploy_ceph", lambda confirm: part(f"deploy_ceph {confirm}"))
+    site.run(deploy_cloud(confirm="token"))
+    assert site.changes == [SERVICES[0], "cloud1: deploy_ceph token", SERVICES[1]]
 
 
 def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
