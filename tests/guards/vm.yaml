@@ -65,6 +65,10 @@ dangerous:
     tests: [tests/unit/vm/test_migrate_guards.py]
     survivors:
       "_stop_old_vm: no call: files.require_all()": The survey has one host. Without its answer the next line fails, before any change.
+      "_copy_vm: no filter: host not in sources":
+        Both tasks do nothing on a hypervisor that is not the declared one.
+      "_delete_old_vm: no reason: new_vm is None":
+        Without the VM the other reason raises an error, before any change.
   tasks/vm/migration/copy.py:
     danger: Writes, rebases and deletes copies of disks, and starts a VM that another hypervisor has too.
     tests: [tests/unit/vm/test_migrate_guards.py]

@@ -95,7 +95,7 @@ def test_data_of_another_cluster(galera: NewCluster) -> None:
 )
 @pytest.mark.parametrize("command", [add_member, replace_member])
 def test_a_member_that_cannot_join(
-    galera: NewCluster, command: Callable[..., Chain], lines: tuple[str, ...], field: str, value: object, reason: str
+    galera: NewCluster, *, command: Callable[..., Chain], lines: tuple[str, ...], field: str, value: object, reason: str
 ) -> None:
     """No host is prepared, and a stopped cluster is never bootstrapped."""
     cluster = galera(*lines)

@@ -60,6 +60,8 @@ def test_what_exists_is_not_taken_over(site: Site, hv1: Hypervisor, prepare: Cal
     ("settings", "reason"),
     [
         ({"image": "ubuntu"}, "declares no image 'ubuntu'"),
+        ({"pool": "fast"}, "declares no pool 'fast'"),
+        ({"networks": {"backup": None}}, "declares no network 'backup'"),
         ({"memory": "8G"}, "not enough memory"),
         ({"disk": "512K"}, "A disk cannot shrink"),
     ],

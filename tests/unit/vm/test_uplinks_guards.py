@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 import subprocess
 from dataclasses import dataclass
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import hosts
+from nornir_stack import RefusedError, hosts
 from nornir_stack.tasks.vm.uplinks import _COMPARE, RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
 from tests.unit.fleets import fleet
 from tests.unit.scripted import _CLOCK, Reply, reasons
@@ -184,6 +186,18 @@ def test_a_router_that_fails_keeps_the_next_unchanged(site: Site) -> None:
     site["gate"].answer("read the network", Reply(exit_code=1, err="broken"))
     assert "broken" in reasons(site.run(deploy_uplinks()))
     assert site["gate2"].sent == []
+
+
+def test_routers_without_a_shell_change_one_after_the_other(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Their task does not take turns by itself."""
+    for name in site.nr.inventory.hosts:
+        Kernel(site[name])
+    for name in ("gate", "gate2"):
+        site.nr.inventory.hosts[name].data["router"] = {"dialect": "frr"}
+    open_router = Mock(side_effect=RefusedError("The router refuses."))
+    monkeypatch.setattr(import_module("nornir_stack.tasks.networking.static_routes"), "RouterCli", open_router)
+    assert "The router refuses." in reasons(site.run(deploy_uplinks()))
+    assert open_router.call_count == 1
 
 
 def test_hypervisor_gets_its_links_before_its_rules(site: Site) -> None:
