@@ -133,7 +133,7 @@ def test_declared_parts_run_in_order(
     """Each part follows those that it needs."""
     site = new_site(scripted, monkeypatch, roles, **settings)
     site.run(deploy_cloud())
-    assert site.changes[0] == "ctl: hosts_file"
+    assert site.changes[0].endswith(": hosts_file")  # of any host, because they run in parallel
     assert [change for change in site.changes if "hosts_file" not in change] == [
         f"cloud1: deploy_{name}" for name in chains.split()
     ]
