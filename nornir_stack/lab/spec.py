@@ -69,6 +69,7 @@ CLOUD_PACKAGES = (
     "python3-ovn-octavia-provider",
     "qemu-block-extra",
     "qemu-system-modules-spice",
+    "swift-object-expirer",
 )
 # Hosts with these roles have the image `cloud` by default. OpenStack's services take minutes to install.
 _CLOUD_ROLES = ("controller", "network", "compute", "storage")

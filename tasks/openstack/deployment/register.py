@@ -12,7 +12,7 @@ from nornir.core.task import Task
 from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, Result
 from nornir_stack.tasks.openstack.cloud import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.endpoint_check import INTERFACES
-from nornir_stack.tasks.openstack.services.swift import SWIFT
+from nornir_stack.tasks.openstack.services.swift import RESELLER_ROLE, SWIFT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.text import join_words
@@ -43,6 +43,7 @@ class KeystoneState:
         authorized: Users with all ROLES in the services' project.
         services: Service to ID.
         endpoints: Service and interface of each endpoint.
+        has_reseller_role: The role for Swift's quotas exists.
     """
 
     project: str
@@ -51,6 +52,7 @@ class KeystoneState:
     authorized: frozenset[str]
     services: dict[str, str]
     endpoints: frozenset[tuple[str, str]]
+    has_reseller_role: bool
 
 
 def swift_host(inventory: Inventory) -> str:
@@ -105,6 +107,8 @@ def register_services(task: Task) -> Result[tuple[str, ...]]:
         _set_user(cloud, topology, state, entry.name)
         if entry.url:
             _set_endpoints(cloud, topology, state, entry)
+    if topology.has_swift and not state.has_reseller_role:
+        cloud.change(f"create the role {RESELLER_ROLE}", lambda c: c.identity.create_role(name=RESELLER_ROLE))
     if node.gate.changes and not node.dry_run:
         cloud.renew()
     return node.result(tuple(entry.name for entry in entries))
@@ -181,6 +185,7 @@ def _read_state(cloud: Any, topology: Topology, entries: tuple[ServiceEntry, ...
             for each in identity.endpoints()
             if each.region_id == topology.region and each.service_id in services
         ),
+        has_reseller_role=identity.find_role(RESELLER_ROLE) is not None,
     )
 
 

@@ -6,6 +6,7 @@ from nornir_stack.tasks.openstack.services.service import CatalogEntry, RestartR
 
 # Clients of S3 sign the path of each request. So Apache must not change the path, and Swift has its own port.
 OBJECT_STORE = CatalogEntry("object-store", "http://{}:8080/v1/AUTH_%(project_id)s", https_port=8443)
+RESELLER_ROLE = "ResellerAdmin"  # only its users may set the quota of a project (keystoneauth's `reseller_admin_role`)
 # Server to the programs that run next to it.
 _PROGRAMS = {
     "account": ("auditor", "reaper", "replicator"),
@@ -28,13 +29,15 @@ SWIFT = Service(
     restart_rules=(
         _rule(("/etc/swift/proxy-server.conf",), "proxy"),
         *(_rule((f"/etc/swift/{name}-server.conf", f"/etc/swift/{name}-server/*.conf"), name) for name in _PROGRAMS),
-        _rule(("/etc/swift/swift.conf",), "proxy", *_PROGRAMS),
+        _rule(("/etc/swift/object-expirer.conf",), "object-expirer"),
+        _rule(("/etc/swift/swift.conf",), "proxy", *_PROGRAMS, "object-expirer"),
     ),
     packages=(
         "swift-proxy",
         "swift-account",
         "swift-container",
         "swift-object",
+        "swift-object-expirer",
         "python3-keystonemiddleware",
         "memcached",
         "rsync",

@@ -153,12 +153,20 @@ def with_keystone(text: str, login: KeystoneLogin, public: str) -> str:
 
 
 def with_defaults(text: str, address: str, workers: int | None) -> str:
-    """Return the file with the proxy's address and processes. Swift creates an account at its first request."""
+    """Return the file with the proxy's address and processes, and with versions. Swift creates an account at its first request."""
     common: dict[str, tuple[str, ...]] = {"bind_ip": (address,)}
     if workers is not None:
         common["workers"] = (str(workers),)
     wanted: Sections = {"DEFAULT": common, "app:proxy-server": {"account_autocreate": ("true",)}}
+    if "versioned_writes" in get_pipeline(text):
+        # Otherwise Swift accepts the headers that turn on versions, and still overwrites objects.
+        wanted["filter:versioned_writes"] = {"allow_versioned_writes": ("true",), "allow_object_versioning": ("true",)}
     return _edited(text, wanted)
+
+
+def without_container_sync(text: str) -> str:
+    """Return the file without the filter that announces the synchronization of containers with other clouds."""
+    return _with_pipeline(text, [name for name in get_pipeline(text) if name != "container_sync"])
 
 
 def with_s3(text: str, login: KeystoneLogin) -> str:

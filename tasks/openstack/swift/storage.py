@@ -21,9 +21,16 @@ from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 
 _MOUNTED_DEVICES = read_script("list_devices.sh")
-UPDATERS = ("container-updater", "object-updater")
-# They copy objects to the right devices, and find damaged copies.
-REPLICATORS = tuple(f"{kind}-{duty}" for kind in SERVERS for duty in ("replicator", "auditor"))
+# Auditors find damaged files. Replicators also remove the remains of deleted objects and containers, so one device needs them too.
+_BACKGROUND_PROGRAMS = (
+    "container-updater",
+    "object-updater",
+    "account-reaper",
+    *(f"{kind}-auditor" for kind in SERVERS),
+    *(f"{kind}-replicator" for kind in SERVERS),
+)
+_EXPIRER_CONF = "/etc/swift/object-expirer.conf"
+_SYNC_REALMS = "/etc/swift/container-sync-realms.conf"
 HASHES, OBJECTS = "/etc/swift/swift.conf", "/etc/swift/object-server.conf"
 RSYNCD, MODULES = "/etc/rsyncd.conf", "/etc/rsyncd.d/swift.conf"
 _INCLUDE = "&include /etc/rsyncd.d"  # rsyncd.conf(5)
@@ -86,10 +93,11 @@ def storage_node(task: Task) -> Result[None]:
     for kind in SERVERS:
         edit_config(node, f"/etc/swift/{kind}-server.conf", {"DEFAULT": common})
     _configure_proxy(node, address)
-    for name in (*SERVERS, *UPDATERS):
-        _run_unit(node, name)
     if len(wanted.devices) > 1:
-        _start_replication(node, sorted({place for _, place, _ in wanted.devices}))
+        _start_rsync(node, sorted({place for _, place, _ in wanted.devices}))
+    for name in (*SERVERS, *_BACKGROUND_PROGRAMS):
+        _run_unit(node, name)
+    node.run_task(restart_if_stale, unit="swift-object-expirer.service", files=[_EXPIRER_CONF, HASHES])
     node.run_task(restart_if_stale, unit="swift-proxy.service", files=[PROXY_CONF, HASHES])
     return node.result()
 
@@ -104,14 +112,12 @@ def _list_mounted(node: Node, devices: Sequence[str]) -> set[str]:
     return {device for device in devices if f"mounted {device}" in lines}
 
 
-def _start_replication(node: Node, addresses: Sequence[str]) -> None:
-    """Start replication: rsync accepts copies from storage nodes only, and Swift replaces missing ones."""
+def _start_rsync(node: Node, addresses: Sequence[str]) -> None:
+    """Start rsync for the replicators. It accepts copies from storage nodes only."""
     node.make_directory("/etc/rsyncd.d")
     node.write_file(MODULES, rsync_modules(addresses), ignore_pending=True)
     node.edit_lines(RSYNCD, _add_include, ignore_pending=True)
     node.run_task(restart_if_stale, unit="rsync.service", files=[RSYNCD, MODULES])
-    for name in REPLICATORS:
-        _run_unit(node, name)
 
 
 def rsync_modules(addresses: Sequence[str]) -> str:
@@ -153,4 +159,6 @@ def _configure_proxy(node: Node, address: str) -> None:
     by = proxy_config.KeystoneLogin(topology.keystone_url, "swift", "service", topology.password("keystone swift").reveal())
     new = proxy_config.with_keystone(text, by, topology.keystone_url)
     new = proxy_config.with_defaults(new, address, topology.workers)
+    if node.file_state(_SYNC_REALMS, ignore_pending=True) is None:
+        new = proxy_config.without_container_sync(new)
     node.write_file(PROXY_CONF, new, ignore_pending=True)
