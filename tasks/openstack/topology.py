@@ -124,6 +124,12 @@ class Topology:
         return bool(self.volume_nodes or self.ceph)
 
     @property
+    def has_backups(self) -> bool:
+        """Whether users can back up volumes. Swift stores the backups, and a fake volume has no data."""
+        has_data = bool(self.ceph) or any(node.backend == "lvm" for node in self.volume_nodes.values())
+        return self.has_swift and has_data
+
+    @property
     def services(self) -> tuple[Service, ...]:
         """The services of the controller."""
         return tuple(service for service in SERVICES.values() if service.needed(self))

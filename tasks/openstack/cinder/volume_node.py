@@ -8,6 +8,7 @@ from typing import Any, Literal
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Survey, settings_of
+from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.cloud import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
@@ -36,6 +37,8 @@ _INCLUDE = "include /var/lib/cinder/volumes/*\n"
 def volume_node(task: Task) -> Result[None]:
     """Install Cinder's volume service on a host, for the volume group in `cinder: volume_group`.
 
+    If the cloud has Swift, the host also gets the service for backups.
+
     Raises:
         RefusedError: The host does not have the volume group.
     """
@@ -53,6 +56,11 @@ def volume_node(task: Task) -> Result[None]:
     for path, sections in with_host_name(node, configuration).items():
         edit_config(node, path, sections)
     node.run_task(restart_if_stale, unit=f"{VOLUME}.service", files=list(configuration))
+    if settings.backend == "lvm" and topology.has_backups:
+        # cinder-backup reads a volume by iSCSI, even on the host that has the volume.
+        node.run_task(packages, present=(cinder.BACKUP, "open-iscsi"), no_start=True)
+        node.run_task(initiator)
+        node.run_task(restart_if_stale, unit=f"{cinder.BACKUP}.service", files=list(configuration))
     return node.result()
 
 

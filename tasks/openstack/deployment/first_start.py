@@ -8,6 +8,7 @@ from typing import Any
 from nornir_stack import Node, Secret, command, read_script, sh
 from nornir_stack.tasks.ceph.parts.clients import install_client
 from nornir_stack.tasks.openstack.databases import query_as_service
+from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
 from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
@@ -60,6 +61,11 @@ def _prepare_glance(node: Node, topology: Topology) -> None:
 def _prepare_cinder(node: Node, topology: Topology) -> None:
     if topology.ceph:
         install_client(node, "cinder")
+    if topology.has_backups:
+        node.remove_file(BACKUP_POLICY)
+    else:
+        node.make_directory(BACKUP_POLICY.rpartition("/")[0])
+        node.write_file(BACKUP_POLICY, NO_BACKUPS, ignore_pending=True)
 
 
 def _prepare_octavia(node: Node, topology: Topology) -> None:

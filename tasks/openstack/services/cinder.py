@@ -36,6 +36,17 @@ VOLUME_PACKAGES = ("cinder-volume", "lvm2", "tgt")
 BACKEND = "lvm"
 CEPH_BACKEND = "ceph"  # also its host, so that the volumes do not belong to one controller
 _POOL = "volumes"
+BACKUP = "cinder-backup"  # a package, and its unit
+# Without cinder-backup the API accepts a backup, which then ends in `error`.
+BACKUP_POLICY = "/etc/cinder/policy.d/50-nornir-stack-backups.yaml"
+NO_BACKUPS = '"backup:create": "!"\n'
+_BACKUPS_IN_SWIFT: dict[str, Section] = {
+    "DEFAULT": {
+        "backup_driver": "cinder.backup.drivers.swift.SwiftBackupDriver",
+        "swift_catalog_info": "object-store:swift:internalURL",
+        "backup_swift_service_auth": True,  # a long backup outlasts the token of its user
+    }
+}
 _DRIVERS = {
     "lvm": "cinder.volume.drivers.lvm.LVMVolumeDriver",
     "fake": "cinder.tests.fake_driver.FakeLoggingVolumeDriver",
@@ -70,18 +81,14 @@ def _configuration(topology: Topology) -> Files:
         return volume_configuration(topology, topology.address, own)
     sections = _common(topology, topology.address)
     if topology.ceph:
-        sections = merge_sections(sections, _in_ceph(topology.ceph.secrets["cinder"]))
+        sections = merge_sections(sections, _in_ceph(topology.ceph.secrets["cinder"]), _BACKUPS_IN_SWIFT)
     return {CINDER_CONF: sections}
 
 
 def _in_ceph(secret: str) -> dict[str, Section]:
-    """Return the options for volumes in Ceph, and for their backups in Swift. `secret` is the UUID of the key in libvirt."""
+    """Return the options for volumes in Ceph. `secret` is the UUID of the key in libvirt."""
     return {
-        "DEFAULT": {
-            "enabled_backends": CEPH_BACKEND,
-            "backup_driver": "cinder.backup.drivers.swift.SwiftBackupDriver",
-            "swift_catalog_info": "object-store:swift:internalURL",
-        },
+        "DEFAULT": {"enabled_backends": CEPH_BACKEND},
         CEPH_BACKEND: {
             "volume_driver": "cinder.volume.drivers.rbd.RBDDriver",
             "volume_backend_name": CEPH_BACKEND,
@@ -100,13 +107,12 @@ def _in_ceph(secret: str) -> dict[str, Section]:
 def _ceph_programs(topology: Topology) -> tuple[str, ...]:
     if not topology.ceph:
         return ()
-    return ("cinder-volume", "cinder-backup") if topology.has_swift else ("cinder-volume",)
+    return ("cinder-volume", BACKUP) if topology.has_backups else ("cinder-volume",)
 
 
 def volume_configuration(topology: Topology, address: str, own: CinderSettings) -> Files:
     """Return the options of a storage node that exports volumes by iSCSI from its own address."""
-    sections = _common(topology, address)
-    sections["DEFAULT"] = {**sections["DEFAULT"], "enabled_backends": BACKEND}
+    sections = merge_sections(_common(topology, address), {"DEFAULT": {"enabled_backends": BACKEND}}, _BACKUPS_IN_SWIFT)
     sections[BACKEND] = {
         "volume_driver": _DRIVERS[own.backend],
         "volume_backend_name": BACKEND,
