@@ -10,7 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, initiator_name
+from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
@@ -94,6 +94,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     topology = get_topology(inventory)
     layout = get_layout(inventory)
     agents = expected_agents(inventory)
+    if topology.uses_iscsi:
+        require_distinct_initiators(run, COMPUTE)
     controllers = run.read(inspect_controller, CONTROLLER, name="controller")
     controllers.require_all()
     old_site = controllers[topology.controller]
@@ -282,9 +284,8 @@ def _deploy_network_and_compute(run: Run, topology: Topology, agents: tuple[tupl
     if not agents:
         return
     agents_report = Check(agent_status, partial(agent_problems, expected=agents), CLOUD, timeout=timeout)
-    initiators_differ = Check(initiator_name, duplicate_initiator_problems, COMPUTE)
     run.stage("network", [network_node], NETWORK | COMPUTE)
-    run.stage("compute", [compute_node], COMPUTE, after=initiators_differ if topology.uses_iscsi else None)
+    run.stage("compute", [compute_node], COMPUTE)
     run.stage("agents", [agent_status], CLOUD, after=agents_report)
     run.stage("cell", [discover_hosts], CONTROLLER)
 

@@ -15,6 +15,7 @@ from nornir_stack.tasks.ceph.parts.osd_plan import list_disks_to_wipe
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
+from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.deploy import inspect_controller
@@ -63,13 +64,15 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     # Wrong settings raise here, before the first change.
     inventory = run.inventory
     neutron = cloud_settings(inventory, NeutronSettings)
-    get_topology(inventory)
+    topology = get_topology(inventory)
     nova = cloud_settings(inventory, NovaSettings)
     instances = declared_instances(inventory)
     has_swift = bool(get_layout(inventory).devices)
     run.refuse(skipped_cloud_blockers(inventory))
     run.refuse(suite_blockers(inventory))
     run.refuse(image_file_blockers(nova))
+    if topology.uses_iscsi:
+        require_distinct_initiators(run, COMPUTE - VMS)
     if CLOUD_CEPH.resolve(inventory) and not (CLOUD_CEPH & VMS).resolve(inventory):
         list_disks_to_wipe(check_ceph_hosts(run), confirm)
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Survey, read_script, sh
+from nornir_stack import Node, Result, Run, Selector, read_script, sh
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import join_words, parse_pairs
 
@@ -48,17 +50,22 @@ def parse_initiator_name(text: str) -> str:
     return parse_pairs(text, "=").get("InitiatorName", "")
 
 
-def duplicate_initiator_problems(survey: Survey[str]) -> list[str]:
+def require_distinct_initiators(run: Run, nodes: Selector) -> None:
+    """Refuse if hosts share an initiator name. Hosts that do not answer or do not have open-iscsi yet do not count."""
+    run.refuse(duplicate_initiator_problems(run.read(initiator_name, nodes, name="iSCSI names")))
+
+
+def duplicate_initiator_problems(names: Mapping[str, str]) -> list[str]:
     """Return a problem for each name that several hosts have.
 
     During a live migration, both hosts use the same volume. With the same name, each ends the session of the other (RFC 7143,
     6.3.5).
     """
     by_name: dict[str, list[str]] = {}
-    for host, name in survey.items():
+    for host, name in names.items():
         if name:
             by_name.setdefault(name, []).append(host)
-    return survey.missing_problems() + [
+    return [
         f"{join_words(hosts)} have the same iSCSI initiator name {name}. They were probably created from the same image."
         f" Move all instances away from {hosts[-1]} and remove {NAME_FILE} there. Run the command again, then restart {DAEMON}."
         for name, hosts in by_name.items()

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from nornir_stack import Check, OpenStackClient, Run, UsageError, bind, chain, hosts
+from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, network_node
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
@@ -36,7 +37,7 @@ from nornir_stack.tasks.openstack.nova.node_rules import (
 )
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.systems import SYSTEM, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import CONTROLLER
+from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topology
 from nornir_stack.tasks.system.services import restart_service, service_status
 
 _AGENT_SECONDS = 180.0
@@ -63,6 +64,8 @@ def add_node(run: Run, *, node: str) -> None:
         run.explain([f"{node} belongs to an older cloud, and keeps its packages and files."])
     else:
         run.refuse(system_blockers(systems))
+        if get_topology(run.inventory).uses_iscsi:
+            require_distinct_initiators(run, COMPUTE)
         run.stage("network", [network_node], hosts(node))
         run.stage("compute", [compute_node], hosts(node))
 
