@@ -62,6 +62,7 @@ CLOUD_PACKAGES = (
     "ethtool",
     "linux-image-cloud-amd64",
     "neutron-ovn-maintenance-worker",
+    "neutron-ovn-metadata-agent",
     "neutron-periodic-workers",
     "octavia-driver-agent",
     "ovn-central",

@@ -15,7 +15,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result
 from nornir_stack.tasks.loadbalancer.haproxy import check_config
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT
-from nornir_stack.tasks.openstack.services.nova import CONSOLE_PORT
+from nornir_stack.tasks.openstack.services.nova import CONSOLE_PORT, METADATA_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import MEMCACHED_PORT, RABBITMQ_PORT, Topology, VirtualIps, address_of, get_topology
@@ -49,7 +49,7 @@ def list_listeners(inventory: Inventory, topology: Topology, virtual_ips: Virtua
     ports = {service.name: service.catalog_entry.port for service in topology.services if service.catalog_entry}
     ports |= {"rabbitmq": RABBITMQ_PORT, "memcached": MEMCACHED_PORT}
     if topology.runs_instances:
-        ports["console"] = CONSOLE_PORT
+        ports |= {"console": CONSOLE_PORT, "metadata": METADATA_PORT}
 
     internal, public = virtual_ips.internal_address, virtual_ips.public_address
     listeners = [ServiceListener(name, internal, port, controllers) for name, port in ports.items()]

@@ -6,6 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, UsageError
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.databases import migrate
 from nornir_stack.tasks.openstack.deployment.api_proxy import START_OPTIONS
@@ -41,7 +42,7 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
         require_server_driver(node, topology.network_driver)
     # With the options of its package, a service fails again and again. This keeps the host busy, and delays its restart.
     packages(task, present=(*wanted.packages, *wanted.driver_packages(topology)), no_start=True)
-    configuration = with_host_name(node, wanted.configuration(topology))
+    configuration = with_defaults(node, with_host_name(node, wanted.configuration(topology)), wanted.defaults)
     for path, sections in configuration.items():
         edit_config(node, path, sections, own_files=wanted.own_files)
     if service == "neutron" and node.gate.changes:  # the server starts anyway, and a later restart can take a minute
@@ -49,13 +50,14 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     for path, content in wanted.own_files.items():
         node.make_directory(path.rpartition("/")[0])
         node.write_file(path, content, ignore_pending=True)
-    if wanted.uwsgi and (topology.workers or wanted.threads == 1):
+    if topology.workers or wanted.threads == 1:
         processes = {"processes": str(topology.workers)} if topology.workers else {}
-        node.edit_ini(wanted.uwsgi, "uwsgi", {**processes, "threads": str(wanted.threads)}, ignore_pending=True)
+        for path in wanted.uwsgi:
+            node.edit_ini(path, "uwsgi", {**processes, "threads": str(wanted.threads)}, ignore_pending=True)
     migrate(node, topology, wanted)
     if service in PREPARE:
         PREPARE[service](node, topology)
-    files = [*configuration, *wanted.own_files, *([wanted.uwsgi] if wanted.uwsgi else [])]
+    files = [*configuration, *wanted.own_files, *wanted.uwsgi]
     if topology.virtual_ips:
         files += _cluster_files(node, topology, service)
     for unit in (*wanted.units, *wanted.driver_units(topology)):

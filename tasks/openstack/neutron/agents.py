@@ -14,10 +14,11 @@ from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
 from nornir_stack.tasks.openstack.cloud import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
 from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
-from nornir_stack.tasks.openstack.neutron.ovn import join_chassis, require_own_chassis
+from nornir_stack.tasks.openstack.neutron.ovn import join_chassis, metadata_agent, require_own_chassis
 from nornir_stack.tasks.openstack.services import neutron
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
@@ -76,6 +77,8 @@ def network_node(task: Task) -> Result[None]:
     if topology.network_driver == "ovn":
         node.run_task(join_chassis, kernel=kernel.ok)
         node.run_task(bridge_mappings)
+        if COMPUTE.matches(task.host):
+            node.run_task(metadata_agent)
         return node.result()
     configuration = neutron.agent_configuration(
         topology,
@@ -84,6 +87,8 @@ def network_node(task: Task) -> Result[None]:
         network=network,
         controller=task.host.has_parent_group("controller"),
     )
+    if network:
+        configuration = with_defaults(node, configuration, neutron.DNS_DEFAULTS)
     for path, sections in with_host_name(node, configuration).items():
         edit_config(node, path, sections)
     mappings = settings_of(task.host, OpenStackSettings).bridge_mappings
@@ -144,6 +149,8 @@ def expected_agents(inventory: Inventory) -> tuple[tuple[str, str], ...]:
     switch = switch_agent(inventory)
     found = [(host, binary) for host in network for binary in (neutron.AGENT_FILES if switch == OVS_AGENT else (switch,))]
     found += [(host, switch) for host in compute if host not in network]
+    if switch != OVS_AGENT:
+        found += [(host, neutron.OVN_METADATA_AGENT) for host in compute]
     found += [(host, "nova-compute") for host in compute]
     found += [(host, binary) for host in CONTROLLER.resolve(inventory) for binary in ("nova-conductor", "nova-scheduler")]
     return tuple(found)

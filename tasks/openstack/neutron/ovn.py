@@ -11,7 +11,10 @@ from collections.abc import Mapping
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, sh
-from nornir_stack.tasks.openstack.services.neutron import NORTHBOUND_PORT, OVN_FOLDER, OVN_HOST, SOUTHBOUND_PORT
+from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.services.neutron import NORTHBOUND_PORT, OVN_FOLDER, OVN_HOST, OVN_METADATA_AGENT, OVN_METADATA_INI, OVN_METADATA_PACKAGES, SOUTHBOUND_PORT, metadata_options
+from nornir_stack.tasks.openstack.services.service import Section
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password, get_topology
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
@@ -90,6 +93,26 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     if task.host.has_parent_group("compute"):
         listen(node, "ovs-vsctl", "manager", "ptcp:6640:127.0.0.1")  # Nova adds the ports of instances there.
     node.run_task(service, unit=f"{OVN_HOST}.service", state="started", enabled=True)
+    return node.result()
+
+
+def metadata_agent(task: Task) -> Result[None]:
+    """Install the agent that answers the instances of this compute node at 169.254.169.254."""
+    node, topology = Node(task), get_topology(task.nornir.inventory)
+    packages(task, present=OVN_METADATA_PACKAGES, no_start=True)
+    sections: dict[str, Section] = {
+        "DEFAULT": metadata_options(topology),
+        "ovs": {"ovsdb_connection": "unix:/run/openvswitch/db.sock"},
+        "ovn": {
+            "ovn_sb_connection": _remote(topology.address),
+            "ovn_sb_private_key": CERTIFICATE,
+            "ovn_sb_certificate": CERTIFICATE,
+            "ovn_sb_ca_cert": AUTHORITY,
+        },
+    }
+    # The secret signs requests for the user data of any instance, and the package lets all users read this file.
+    edit_config(node, OVN_METADATA_INI, sections, owner="root:neutron", mode="0640")
+    node.run_task(restart_if_stale, unit=f"{OVN_METADATA_AGENT}.service", files=[OVN_METADATA_INI, CERTIFICATE])
     return node.result()
 
 

@@ -14,6 +14,8 @@ from nornir_stack.text import did_you_mean
 
 Vlan = Annotated[int, Strict(), Field(ge=1, le=4094)]
 QuotaLimit = Annotated[int, Strict(), Field(ge=-1)]
+# OVN answers for the names of instances whichever server they ask. So they need one, even in a cloud without a way out.
+_METADATA_ADDRESS = "169.254.169.254"
 Quota = Literal["instances", "cores", "ram", "networks", "routers", "floating_ips"]
 
 
@@ -46,7 +48,7 @@ class ProviderNetwork:
     cidr: IPv4Network
     gateway: IPv4Address
     allocation_pool: AllocationPool  # for routers and floating IPs
-    dns: tuple[IPv4Address, ...] = ()
+    dns: tuple[IPv4Address, ...] = ()  # also for new subnets that do not name their own
 
     def __post_init__(self) -> None:
         pool = self.allocation_pool
@@ -96,3 +98,13 @@ class NeutronSettings:
         for name, one in self.provider_networks.items():
             if physical.setdefault(one.bridge, one.physical_network) != one.physical_network:
                 raise ValueError(f"provider_networks.{name}: {one.bridge} is already the bridge of {physical[one.bridge]}")
+
+    @property
+    def name_servers(self) -> tuple[str, ...]:
+        """The name servers for a subnet that does not name any. Neutron would take the controller's, even 127.0.0.53."""
+        for declared in (*self.provider_networks.values(), *self.projects.values()):
+            if declared.dns:
+                return tuple(map(str, declared.dns))
+        for network in self.provider_networks.values():
+            return (str(network.gateway),)
+        return (_METADATA_ADDRESS,)

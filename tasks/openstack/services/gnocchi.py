@@ -36,7 +36,7 @@ GNOCCHI = Service(
     packages=("gnocchi-api", "gnocchi-metricd"),
     units=("gnocchi-api", "gnocchi-metricd"),
     configuration=_configuration,
-    uwsgi="/etc/gnocchi/gnocchi-api-uwsgi.ini",
+    uwsgi=("/etc/gnocchi/gnocchi-api-uwsgi.ini",),
     catalog_entry=CatalogEntry("metric", "http://{}:8041"),
     # gnocchi-upgrade creates the index, then the storage, and at its end the first archive policies.
     databases=(Database("gnocchi", "gnocchi/indexer/alembic/versions", filled_last="archive_policy"),),

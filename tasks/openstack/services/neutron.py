@@ -33,14 +33,18 @@ if TYPE_CHECKING:
 
 NEUTRON_CONF, ML2_CONF = "/etc/neutron/neutron.conf", "/etc/neutron/plugins/ml2/ml2_conf.ini"
 OVS_AGENT, L3_AGENT, DHCP_AGENT = "neutron-openvswitch-agent", "neutron-l3-agent", "neutron-dhcp-agent"
+METADATA_AGENT, OVN_METADATA_AGENT = "neutron-metadata-agent", "neutron-ovn-metadata-agent"
+OVN_METADATA_INI = "/etc/neutron/neutron_ovn_metadata_agent.ini"
 # Agent to its own configuration file. All agents also read neutron.conf.
 AGENT_FILES = {
     OVS_AGENT: "/etc/neutron/plugins/ml2/openvswitch_agent.ini",
     L3_AGENT: "/etc/neutron/l3_agent.ini",
     DHCP_AGENT: "/etc/neutron/dhcp_agent.ini",
+    METADATA_AGENT: "/etc/neutron/metadata_agent.ini",
 }
 OVN_HOST, OVN_CONTROLLER = "ovn-host", "ovn-controller"  # a package with its unit, and the program that the unit starts
 OVN_WORKER = "neutron-ovn-maintenance-worker"
+_SERVER_UNITS = ("neutron-server|neutron-api", "neutron-rpc-server", "neutron-periodic-workers", OVN_WORKER)
 NORTHBOUND_PORT, SOUTHBOUND_PORT = 6641, 6642  # of OVN's databases
 OVN_FOLDER = "/etc/nornir-stack/ovn"
 OVN_AUTHORITIES = f"{OVN_FOLDER}/authorities.pem"  # on a controller: the CA of the controllers, and that of the chassis
@@ -48,8 +52,10 @@ OVN_AUTHORITIES = f"{OVN_FOLDER}/authorities.pem"  # on a controller: the CA of 
 SWITCH_AGENT = {"openvswitch": OVS_AGENT, "ovn": OVN_CONTROLLER}
 COMPUTE_PACKAGES = {"openvswitch": (OVS_AGENT, "openvswitch-switch"), "ovn": (OVN_HOST, "openvswitch-switch")}
 NETWORK_PACKAGES = {"openvswitch": (*AGENT_FILES, "openvswitch-switch"), "ovn": COMPUTE_PACKAGES["ovn"]}
-_METADATA_AGENT = "neutron-metadata-agent"
-_ALL_AGENTS = (*AGENT_FILES, _METADATA_AGENT)
+# The agent runs an HAProxy for each network, and iptables for Open vSwitch in userspace. Its package depends on neither.
+OVN_METADATA_PACKAGES = (OVN_METADATA_AGENT, "haproxy", "iptables")
+# With its default domain, `openstacklocal`, Neutron ignores the names of ports (dns_integration.py, _get_request_dns_domain).
+DNS_DEFAULTS: Files = {NEUTRON_CONF: {"DEFAULT": {"dns_domain": "openstack.internal."}}}
 # oslo.privsep runs the agents' commands as root, with a thread for each processor. The threads share locks of eventlet, which
 # knows one thread only. Sometimes, on a busy node after a boot, its last log line is `cannot switch to a different thread`
 # (eventlet's issue 662). The L3 agent still reports that it is alive, but no router gets an address.
@@ -70,7 +76,7 @@ _ML2: dict[str, dict[str, Section]] = {
             "type_drivers": "flat,vlan,vxlan",
             "tenant_network_types": "vxlan",
             "mechanism_drivers": "openvswitch",
-            "extension_drivers": "port_security",
+            "extension_drivers": "port_security,dns_domain_keywords",
         },
         "ml2_type_vxlan": {"vni_ranges": "1:1000"},
     },
@@ -79,7 +85,7 @@ _ML2: dict[str, dict[str, Section]] = {
             "type_drivers": "flat,vlan,geneve",
             "tenant_network_types": "geneve",
             "mechanism_drivers": "ovn",
-            "extension_drivers": "port_security",
+            "extension_drivers": "port_security,dns_domain_keywords",
         },
         "ml2_type_geneve": {"vni_ranges": "1:1000", "max_header_size": 38},  # Neutron refuses a smaller header with OVN.
     },
@@ -108,14 +114,18 @@ def _driver_programs(topology: Topology) -> tuple[str, ...]:
 
 
 def _configuration(topology: Topology) -> Files:
-    databases = ovn_connections(topology, "neutron") if topology.network_driver == "ovn" else {}
+    ml2 = _ML2[topology.network_driver]
+    if topology.network_driver == "ovn":
+        for_instances: Section = {"ovn_metadata_enabled": True, "dns_servers": ",".join(topology.name_servers)}
+        ml2 = merge_sections(ml2, ovn_connections(topology, "neutron"), {"ovn": for_instances})
+    router = "ovn-router" if topology.network_driver == "ovn" else "router"
     return {
         # This file comes first: the driver is final when neutron.conf has the database (`server_driver`).
-        ML2_CONF: merge_sections(_ML2[topology.network_driver], databases),
+        ML2_CONF: ml2,
         NEUTRON_CONF: {
             "DEFAULT": {
                 "core_plugin": "ml2",
-                "service_plugins": "ovn-router" if topology.network_driver == "ovn" else "router",
+                "service_plugins": f"{router},port_forwarding",
                 "transport_url": topology.transport_url,
                 # Without these options Nova waits five minutes for the port of each instance, and then gives up.
                 "notify_nova_on_port_status_changes": True,
@@ -132,6 +142,11 @@ def _configuration(topology: Topology) -> Files:
             **_PRIVSEP,
         },
     }
+
+
+def metadata_options(topology: Topology) -> Section:
+    """Return the options by which an agent passes the requests of instances to Nova's metadata service."""
+    return {"nova_metadata_host": topology.service_host, "metadata_proxy_shared_secret": topology.password("metadata")}
 
 
 def agent_configuration(topology: Topology, address: str, *, kernel: bool, network: bool, controller: bool) -> Files:
@@ -158,10 +173,18 @@ def agent_configuration(topology: Topology, address: str, *, kernel: bool, netwo
             **_PRIVSEP,
         }
     if network:
-        files[AGENT_FILES[L3_AGENT]] = {"DEFAULT": {"interface_driver": "openvswitch"}}
-        files[AGENT_FILES[DHCP_AGENT]] = {
-            "DEFAULT": {"interface_driver": "openvswitch", "dhcp_driver": "neutron.agent.linux.dhcp.Dnsmasq"}
+        files[AGENT_FILES[L3_AGENT]] = {
+            "DEFAULT": {"interface_driver": "openvswitch"},
+            "agent": {"extensions": "port_forwarding"},
         }
+        files[AGENT_FILES[DHCP_AGENT]] = {
+            "DEFAULT": {
+                "interface_driver": "openvswitch",
+                "dhcp_driver": "neutron.agent.linux.dhcp.Dnsmasq",
+                "dnsmasq_dns_servers": ",".join(topology.name_servers),
+            }
+        }
+        files[AGENT_FILES[METADATA_AGENT]] = {"DEFAULT": {**metadata_options(topology), **workers(topology, "metadata_workers")}}
     return files
 
 
@@ -170,16 +193,16 @@ NEUTRON = Service(
     restart_rules=(
         RestartRule(
             (NEUTRON_CONF, "/etc/neutron/api-paste.ini"),
-            ("neutron-server|neutron-api", "neutron-rpc-server", "neutron-periodic-workers", OVN_WORKER, *_ALL_AGENTS),
-            ("neutron-server", *_ALL_AGENTS),
+            (*_SERVER_UNITS, *AGENT_FILES, OVN_METADATA_AGENT),
+            ("neutron-server", *AGENT_FILES, OVN_METADATA_AGENT),
         ),
         RestartRule(
             ("/etc/neutron/plugin.ini", "/etc/neutron/plugins/ml2/ml2_conf*.ini"),
-            ("neutron-server|neutron-api", "neutron-rpc-server", "neutron-periodic-workers", OVN_WORKER),
+            _SERVER_UNITS,
             ("neutron-server",),
         ),
         *(RestartRule((file,), (agent,), (agent,)) for agent, file in AGENT_FILES.items()),
-        RestartRule(("/etc/neutron/metadata_agent.ini",), (_METADATA_AGENT,), (_METADATA_AGENT,)),
+        RestartRule((OVN_METADATA_INI,), (OVN_METADATA_AGENT,), (OVN_METADATA_AGENT,)),
     ),
     needed=lambda topology: topology.runs_instances,
     packages=("neutron-api", "neutron-rpc-server", "neutron-periodic-workers"),
@@ -187,7 +210,8 @@ NEUTRON = Service(
     driver_packages=_driver_programs,
     driver_units=_driver_programs,
     configuration=_configuration,
-    uwsgi="/etc/neutron/neutron-api-uwsgi.ini",
+    defaults=DNS_DEFAULTS,
+    uwsgi=("/etc/neutron/neutron-api-uwsgi.ini",),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("network", "http://{}:9696"),
     databases=(Database("neutron", "neutron/db/migration/alembic_migrations/versions"),),

@@ -39,6 +39,7 @@ NOVA_CONF = "/etc/nova/nova.conf"
 _POOL = "vms"
 RESUME = "resume_guests_state_on_host_boot"
 CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
+METADATA_PORT = 8775
 CONSOLE_PATH = "console"  # of the proxy behind Apache
 # Nova creates config drives with genisoimage, and consoles need QEMU's module for SPICE. The other packages only recommend both.
 COMPUTE_PACKAGES = ("nova-compute", "nova-compute-qemu", "genisoimage", "qemu-system-modules-spice")
@@ -118,8 +119,11 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
 
 
 def _configuration(topology: Topology) -> Files:
+    api: dict[str, Section] = {
+        "neutron": {"service_metadata_proxy": True, "metadata_proxy_shared_secret": topology.password("metadata")},
+    }
     sections: dict[str, Section] = {
-        **merge_sections(_common(topology, topology.address), proxy_tls(topology.console)),
+        **merge_sections(_common(topology, topology.address), proxy_tls(topology.console), api),
         **BEHIND_PROXY,
         "database": {"connection": topology.database_url("nova")},
         "api_database": {"connection": topology.database_url("nova_api")},
@@ -141,8 +145,7 @@ def compute_configuration(topology: Topology, address: str, *, reserved_memory: 
     """
     # The plain FakeDriver does not write the node's identity, so nova-compute would refuse its second start.
     driver = {"fake": "fake.FakeDriverWithoutFakeNodes"}.get(topology.compute_driver, "libvirt.LibvirtDriver")
-    # With a config drive an instance gets its SSH keys without a metadata service.
-    compute: dict[str, Section] = {"DEFAULT": {"compute_driver": driver, "force_config_drive": True}}
+    compute: dict[str, Section] = {"DEFAULT": {"compute_driver": driver}}
     if topology.compute_driver != "fake":
         compute["libvirt"] = {
             "virt_type": topology.compute_driver,
@@ -201,10 +204,10 @@ NOVA = Service(
     ),
     needed=lambda topology: topology.runs_instances,
     packages=("nova-api", "nova-conductor", "nova-scheduler", "nova-consoleproxy"),
-    units=("nova-api", "nova-conductor", "nova-scheduler", "nova-spicehtml5proxy"),
+    units=("nova-api", "nova-api-metadata", "nova-conductor", "nova-scheduler", "nova-spicehtml5proxy"),
     configuration=_configuration,
     ceph_pools={_POOL: "profile rbd", glance.POOL: "profile rbd"},  # a snapshot of an instance becomes an image
-    uwsgi="/etc/nova/nova-api-uwsgi.ini",
+    uwsgi=("/etc/nova/nova-api-uwsgi.ini", "/etc/nova/nova-api-metadata-uwsgi.ini"),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("compute", "http://{}:8774/v2.1"),
     databases=(

@@ -93,7 +93,7 @@ OCTAVIA = Service(
             "[controller_worker]\nnetwork_driver = allowed_address_pairs_driver\n"
         )
     },
-    uwsgi="/etc/octavia/octavia-api-uwsgi.ini",
+    uwsgi=("/etc/octavia/octavia-api-uwsgi.ini",),
     catalog_entry=CatalogEntry("load-balancer", "http://{}:9876"),
     databases=(Database("octavia", "octavia/db/migration/alembic_migrations/versions"),),
     migrations=(MigrationCommand(("octavia-db-manage", "--config-file=/etc/octavia/octavia.conf", "upgrade", "head")),),

@@ -131,9 +131,10 @@ class Service:
         driver_packages: Returns the further packages that the cloud's driver needs.
         driver_units: Returns the units of these packages.
         configuration: Returns the options that the controller's files must have. Other options stay as they are.
+        defaults: Options that the files get only if they do not set them yet.
         own_files: Path to content of files that the packages do not have, or that are replaced as a whole.
         ceph_pools: The pools of Ceph that the service uses, each with the profile of its user there.
-        uwsgi: The uWSGI file of the API.
+        uwsgi: The uWSGI file of each API.
         threads: Threads of each uWSGI process.
         catalog_entry: The entry in Keystone's catalog.
         databases: The service's databases.
@@ -149,9 +150,10 @@ class Service:
     driver_packages: Callable[[Topology], tuple[str, ...]] = lambda _: ()
     driver_units: Callable[[Topology], tuple[str, ...]] = lambda _: ()
     configuration: Callable[[Topology], Files] | None = None
+    defaults: Files = field(default_factory=dict)
     own_files: Mapping[str, str] = field(default_factory=dict)
     ceph_pools: Mapping[str, str] = field(default_factory=dict)
-    uwsgi: str = ""
+    uwsgi: tuple[str, ...] = ()
     threads: int = 8
     catalog_entry: CatalogEntry | None = None
     databases: tuple[Database, ...] = ()
