@@ -15,6 +15,7 @@ from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.databases import query_as_service
+from nornir_stack.tasks.openstack.nova.migration_access import migration_access
 from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
 from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.systems import require_debian_13
@@ -87,7 +88,10 @@ def compute_node(task: Task) -> Result[None]:
     is_free = task.host.has_parent_group("hypervisor") and not get_values(present, "DEFAULT", "reserved_host_memory_mb")
     reserved = reserved_memory(task.host, task.nornir.inventory) if is_free else 0
     resume = not get_values(present, "DEFAULT", nova.RESUME)
-    configuration = nova.compute_configuration(topology, address_of(task.host), reserved_memory=reserved, resume=resume)
+    migration = not any(get_values(present, "libvirt", key) for key in ("live_migration_scheme", "live_migration_uri"))
+    configuration = nova.compute_configuration(
+        topology, address_of(task.host), reserved_memory=reserved, resume=resume, migration=migration
+    )
     _edit_files(node, with_host_name(node, configuration))
     if topology.compute_driver != "fake":
         node.run_task(service, unit="libvirtd.service", state="started", enabled=True)
@@ -95,6 +99,7 @@ def compute_node(task: Task) -> Result[None]:
             _give_access_to_ceph(node, topology.ceph)
         if task.host.has_parent_group("hypervisor"):
             _hide_pools(node)
+        node.run_task(migration_access)
         _register_next_to_vms(node)
     node.run_task(restart_if_stale, unit="nova-compute.service", files=list(configuration))
     if topology.measures_instances:

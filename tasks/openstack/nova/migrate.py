@@ -68,6 +68,23 @@ def enable_node(task: Task, *, node: str) -> Result[None]:
     return cloud_host.result()
 
 
+def undo_disable(task: Task, *, before: ComputeNode) -> Result[None]:
+    """Enable a compute node again if a drain has moved none of its instances.
+
+    Args:
+        before: The compute node before the drain.
+    """
+    cloud_host = Node(task)
+    if cloud_host.dry_run:
+        return cloud_host.result()
+    now = _require_node(read_compute_nodes(cloud_host), before.host)
+    stayed = {instance.id for instance in now.instances if instance.task_state != MIGRATING}
+    if not now.enabled and not enable_blockers(now) and all(instance.id in stayed for instance in before.instances):
+        description = f"enable {now.host} again, because no instance has left"
+        _update_service(OpenStackClient(cloud_host), description, now, {"status": "enabled"})
+    return cloud_host.result()
+
+
 def migrate_instances(task: Task, *, node: str) -> Result[tuple[str, ...]]:
     """Migrate all instances from a compute node, one after the other. Nova's scheduler chooses the targets.
 

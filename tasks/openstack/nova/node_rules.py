@@ -104,7 +104,7 @@ def capacity_blockers(nodes: ComputeNodes, host: str, instances: Iterable[NodeIn
     distribution. On the other hand, this does not know its filters: zones, server groups and traits.
     """
     pending = sorted(instances, key=_size, reverse=True)
-    free = {each.host: dict(each.free_resources) for each in nodes.nodes if each.host != host and each.enabled and each.up}
+    free = {each.host: dict(each.free_resources) for each in nodes.targets(host)}
     if pending and not free:
         return [f"No other compute node is enabled and up, so these instances cannot move: {join_names(pending)}."]
     blockers = []

@@ -50,6 +50,7 @@ class ComputeNode:
         up: Its nova-compute reported within the last minute.
         forced_down: An operator declared it down. Nova ignores its reports.
         disabled_reason: The reason of the operator who disabled it.
+        address: The address that it reports, or '' if it never reported.
         provider: The ID of its resource provider in Placement, or '' if it never reported.
         free_resources: Resource class to amount, as Placement would still allocate it.
         instances: The instances on it.
@@ -64,6 +65,7 @@ class ComputeNode:
     up: bool = True
     forced_down: bool = False
     disabled_reason: str = ""
+    address: str = ""
     provider: str = ""
     free_resources: Mapping[str, int] = field(default_factory=dict)
     instances: tuple[NodeInstance, ...] = ()
@@ -91,6 +93,10 @@ class ComputeNodes:
     def find(self, host: str) -> ComputeNode | None:
         """Return the compute node of this name, or None."""
         return next((node for node in self.nodes if node.host == host), None)
+
+    def targets(self, host: str) -> tuple[ComputeNode, ...]:
+        """Return the compute nodes to which Nova may move the instances of this one."""
+        return tuple(node for node in self.nodes if node.host != host and node.enabled and node.up)
 
 
 def list_compute_nodes(task: Task) -> Result[ComputeNodes]:
@@ -136,7 +142,8 @@ def _read_compute_nodes(cloud: Any, inventory: Inventory) -> ComputeNodes:
     nodes = []
     for service in services:
         host = service["host"]
-        provider = next((str(each["id"]) for each in hypervisors if each["service"]["host"] == host), "")
+        hypervisor: dict[str, Any] = next((each for each in hypervisors if each["service"]["host"] == host), {})
+        provider = str(hypervisor.get("id", ""))
         free, allocations = _read_resources(cloud.placement, provider)
         left = {
             kind: tuple(_node_instance(server, {}) for server in unconfirmed if migrations.get(server.id) == (host, kind))
@@ -150,6 +157,7 @@ def _read_compute_nodes(cloud: Any, inventory: Inventory) -> ComputeNodes:
                 up=service["state"] == "up",
                 forced_down=bool(service["forced_down"]),
                 disabled_reason=service["disabled_reason"] or "",
+                address=hypervisor.get("host_ip") or "",
                 provider=provider,
                 free_resources=free,
                 instances=tuple(_node_instance(server, allocations) for server in servers if server.compute_host == host),

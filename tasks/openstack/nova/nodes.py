@@ -18,7 +18,10 @@ from nornir_stack.tasks.openstack.nova.migrate import (
     evacuate_instances,
     migrate_instances,
     probe_ssh,
+    undo_disable,
 )
+from nornir_stack.tasks.openstack.nova.migration_access import migration_access
+from nornir_stack.tasks.openstack.nova.migration_check import probe_migration
 from nornir_stack.tasks.openstack.nova.node_rules import (
     EvacuationApproval,
     controller_probe_blockers,
@@ -35,7 +38,7 @@ from nornir_stack.tasks.openstack.nova.node_rules import (
     select_instances,
     unknown_node_blockers,
 )
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.systems import SYSTEM, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topology
 from nornir_stack.tasks.system.services import restart_service, service_status
@@ -68,6 +71,8 @@ def add_node(run: Run, *, node: str) -> None:
             require_distinct_initiators(run, COMPUTE)
         run.stage("network", [network_node], hosts(node))
         run.stage("compute", [compute_node], hosts(node))
+        if others := [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]:
+            run.stage("migration", [migration_access], hosts(*others))
 
     if known and known.forced_down:
         # After a restart, nova-compute deletes its copies of the evacuated instances.
@@ -86,7 +91,8 @@ def add_node(run: Run, *, node: str) -> None:
 def drain_node(run: Run, *, node: str) -> None:
     """Disable a compute node, and migrate its instances to the others. A dry run lists them.
 
-    The chain stops before any change if the node is down, an instance cannot migrate, or the others lack free resources.
+    The chain stops before any change if the node is down, an instance cannot migrate, or the others lack free resources. It also
+    tries the connections to the other nodes first. If Nova still moves no instance, the chain enables the node again.
 
     Args:
         node: The compute node.
@@ -98,10 +104,14 @@ def drain_node(run: Run, *, node: str) -> None:
         run.explain([f"{node} is already disabled and has no instances."])
         return
     run.explain(describe_migrations(source) or [f"{node} has no instances."])
+    if source.instances:
+        _check_migration(run, nodes, source)
 
     is_empty = Check(list_compute_nodes, partial(remaining_instance_problems, node=node), CLOUD, timeout=10.0)
     run.stage("disable", [bind(disable_node, node=node)], CLOUD)
     run.stage("migrate", [bind(migrate_instances, node=node)], CLOUD, after=is_empty)
+    if source.enabled and source.instances:
+        run.stage("undo", [bind(undo_disable, before=source)], CLOUD, always=True)
     run.conclude(f"{node} is disabled and has no instances. To return it to service, run nova.add_node node={node}.")
 
 
@@ -174,6 +184,23 @@ def replace_node(run: Run, *, old: str, new: str, fenced: str = "") -> None:
     else:
         run.include(drain_node(node=old))
     run.include(remove_node(node=old, fenced=fenced))
+
+
+def _check_migration(run: Run, nodes: ComputeNodes, source: ComputeNode) -> None:
+    """Refuse if the compute node cannot connect to one of the others. Nova's scheduler may choose any of them."""
+    unchecked = "so its connections to the other compute nodes were not tried."
+    if source.host not in nodes.declared:
+        run.warn([f"{source.host} is not a compute node of the inventory, {unchecked}"])
+        return
+    statuses = {instance.status for instance in source.instances}
+    targets = {target.host: target.address for target in nodes.targets(source.host)}
+    probe = bind(probe_migration, targets=targets, live=bool(statuses - {"SHUTOFF"}), cold="SHUTOFF" in statuses)
+    probes = run.read(probe, hosts(source.host), name="connections")
+    probes.require_all()
+    if not probes[source.host].is_known:
+        run.warn([f"{source.host} does not have /etc/nova/nova.conf, {unchecked}"])
+    if problems := probes[source.host].problems:
+        run.refuse([*problems, "Run openstack.deploy, which sets up migration. Or disable the nodes that must get no instances."])
 
 
 def _check_fenced(fenced: str, node: str, parameter: str) -> None:

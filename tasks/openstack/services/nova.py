@@ -35,10 +35,12 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.config.settings import Value
     from nornir_stack.tasks.openstack.topology import CephStorage, Topology
 
-NOVA_CONF = "/etc/nova/nova.conf"
+NOVA_CONF, COMPUTE_CONF = "/etc/nova/nova.conf", "/etc/nova/nova-compute.conf"
 _POOL = "vms"
 RESUME = "resume_guests_state_on_host_boot"
 CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
+# `live_migration_scheme = ssh` would log in as root.
+_MIGRATION_URI = "qemu+ssh://nova@%s/system"
 METADATA_PORT = 8775
 CONSOLE_PATH = "console"  # of the proxy behind Apache
 # Nova creates config drives with genisoimage, and consoles need QEMU's module for SPICE. The other packages only recommend both.
@@ -102,7 +104,12 @@ def proxy_tls(proxy: ConsoleProxy) -> dict[str, Section]:
 
 
 def _common(topology: Topology, address: str) -> dict[str, Section]:
-    volumes: Section = {"os_region_name": topology.region, "catalog_info": "volumev3::internalURL"}
+    volumes: Section = {
+        **keystone_login(topology, "nova"),  # for work that no user has requested, such as a start after a power cut
+        "region_name": None,
+        "os_region_name": topology.region,
+        "catalog_info": "volumev3::internalURL",
+    }
     return {
         "DEFAULT": {"my_ip": address, "transport_url": topology.transport_url},
         "api": {"auth_strategy": "keystone"},
@@ -120,6 +127,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
 
 def _configuration(topology: Topology) -> Files:
     api: dict[str, Section] = {
+        "DEFAULT": {"allow_resize_to_same_host": True},
         "neutron": {"service_metadata_proxy": True, "metadata_proxy_shared_secret": topology.password("metadata")},
     }
     sections: dict[str, Section] = {
@@ -134,7 +142,9 @@ def _configuration(topology: Topology) -> Files:
     return {NOVA_CONF: sections}
 
 
-def compute_configuration(topology: Topology, address: str, *, reserved_memory: int = 0, resume: bool = False) -> Files:
+def compute_configuration(
+    topology: Topology, address: str, *, reserved_memory: int = 0, resume: bool = False, migration: bool = False
+) -> Files:
     """Return the options of a compute node.
 
     Args:
@@ -142,6 +152,7 @@ def compute_configuration(topology: Topology, address: str, *, reserved_memory: 
         address: The address of the compute node.
         reserved_memory: Bytes that instances cannot use. 0: Nova's default, 512 MiB.
         resume: Instances start again after a power cut. False leaves this to nova.conf.
+        migration: Live migration uses the logins of the user nova. False leaves this to nova.conf.
     """
     # The plain FakeDriver does not write the node's identity, so nova-compute would refuse its second start.
     driver = {"fake": "fake.FakeDriverWithoutFakeNodes"}.get(topology.compute_driver, "libvirt.LibvirtDriver")
@@ -151,13 +162,15 @@ def compute_configuration(topology: Topology, address: str, *, reserved_memory: 
             "virt_type": topology.compute_driver,
             "cpu_mode": "none" if topology.compute_driver == "qemu" else None,
         }
+    if migration and topology.compute_driver != "fake":
+        compute["libvirt"] = {**compute["libvirt"], "live_migration_uri": _MIGRATION_URI, "live_migration_inbound_addr": address}
     if topology.ceph and topology.compute_driver != "fake":
         compute = merge_sections(compute, _disks_in_ceph(topology.ceph))
     if resume:
         compute["DEFAULT"] = {**compute["DEFAULT"], RESUME: True}
     if reserved_memory:
         compute["DEFAULT"] = {**compute["DEFAULT"], "reserved_host_memory_mb": reserved_memory >> 20}
-    return {NOVA_CONF: _common(topology, address), "/etc/nova/nova-compute.conf": compute}
+    return {NOVA_CONF: _common(topology, address), COMPUTE_CONF: compute}
 
 
 def _disks_in_ceph(ceph: CephStorage) -> dict[str, Section]:
@@ -200,7 +213,7 @@ NOVA = Service(
                 "openstack-nova-compute",
             ),
         ),
-        RestartRule(("/etc/nova/nova-compute.conf",), ("nova-compute",), ("openstack-nova-compute",)),
+        RestartRule((COMPUTE_CONF,), ("nova-compute",), ("openstack-nova-compute",)),
     ),
     needed=lambda topology: topology.runs_instances,
     packages=("nova-api", "nova-conductor", "nova-scheduler", "nova-consoleproxy"),
