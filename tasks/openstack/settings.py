@@ -84,6 +84,8 @@ class OpenStackSettings:
     console_key: AbsolutePath | None = None
     # Physical network to Open vSwitch bridge. `neutron.bridge_mappings` writes them for the host's agent.
     bridge_mappings: Mapping[PhysicalNetwork, Device] = field(default_factory=dict)
+    # On a compute node: physical network to its NIC or Linux bridge. By default the NIC of the network nodes, if it is free here.
+    provider_nics: Mapping[PhysicalNetwork, Device] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         if len({*self.bridge_mappings.values()}) < len(self.bridge_mappings):

@@ -49,6 +49,14 @@ def bridge_mappings(task: Task, *, mappings: Mapping[str, str] | None = None) ->
     return node.result(value)
 
 
+def check_mappings(node: Node, mappings: Mapping[str, str]) -> None:
+    """Raise RefusedError if the host cannot get these mappings. Call this before the first bridge is created."""
+    if not node.gate.pending:
+        is_ovn = controller_settings(node.task.nornir.inventory).network_driver == "ovn"
+        plan = plan_ovn_mappings if is_ovn else plan_bridge_mappings
+        plan(node, mappings)
+
+
 def plan_bridge_mappings(node: Node, mappings: Mapping[str, str]) -> tuple[str, str]:
     """Return the path of the agent's file, and the `bridge_mappings` that it needs. Raise as `merge_bridge_mappings` does."""
     path = find_agent_ini(node)

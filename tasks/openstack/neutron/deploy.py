@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from functools import partial
 
-from nornir_stack import Check, OpenStackClient, RefusedError, Run, bind, chain
+from nornir_stack import Check, OpenStackClient, RefusedError, Run, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.neutron.agents import agent_status, bridge_mapping_problems, switch_agent
+from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.neutron.ml2_config import ml2_config
 from nornir_stack.tasks.openstack.neutron.projects import project
 from nornir_stack.tasks.openstack.neutron.provider_networks import bridges, provider_network
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.service_probe import service_status, services_not_answering
-from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK
+from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK
 
 _TIMEOUT = 120.0  # seconds until Neutron's server answers and its agents report, after a restart
 
@@ -22,7 +23,7 @@ def deploy_networks(run: Run) -> None:
     """Create the declared provider networks, from the bridges of the network nodes to the subnets.
 
     The chain restarts Neutron's server and agents only if their files changed. It creates the networks after all agents report
-    the new bridge mappings.
+    the new bridge mappings. Compute nodes get the bridges too, if they have a NIC for them.
     """
     inventory = run.inventory
     networks = cloud_settings(inventory, NeutronSettings).provider_networks
@@ -39,6 +40,8 @@ def deploy_networks(run: Run) -> None:
     agents_report = Check(agent_status, mapping_problems, CLOUD, timeout=_TIMEOUT)
     run.stage("server", [ml2_config], CONTROLLER, after=server_answers)
     run.stage("bridges", [bridges], NETWORK, serial=1, after=agents_report)
+    if compute_nodes := (COMPUTE - NETWORK).resolve(inventory):
+        run.stage("compute bridges", [compute_bridges], hosts(*compute_nodes), serial=1)
     run.stage("networks", [bind(provider_network, network=name) for name in networks], CLOUD)
 
 

@@ -15,11 +15,10 @@ from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_b
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_provider_network
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.neutron.agents import list_physical_networks
-from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, plan_bridge_mappings, plan_ovn_mappings
+from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, check_mappings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
-from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.text import did_you_mean
@@ -57,9 +56,7 @@ def bridges(task: Task) -> Result[None]:
     open_vswitch(task)
     networks = cloud_settings(task.nornir.inventory, NeutronSettings).provider_networks.values()
     mappings = {network.physical_network: network.bridge for network in networks}
-    if not node.gate.pending:
-        plan = plan_ovn_mappings if controller_settings(task.nornir.inventory).network_driver == "ovn" else plan_bridge_mappings
-        plan(node, mappings)  # raises on a conflict, before the first bridge is created
+    check_mappings(node, mappings)
     nics: dict[str, str] = {}
     for network in networks:
         if network.bridge not in nics:
@@ -141,6 +138,12 @@ def provider_network(task: Task, *, network: str) -> Result[NetworkState]:
         cloud.change(f"create the network {network}", lambda c: c.network.create_network(name=network, **attributes))
     else:
         _require_same_network(network, current, desired)
+    if desired.shared is not None and desired.shared != bool(current and current.is_shared):
+        cloud.change(
+            f"{'share' if desired.shared else 'stop sharing'} the network {network}",
+            lambda c: c.network.update_network(find_provider_network(c, network).id, is_shared=desired.shared),
+            idempotent=True,
+        )
     _change_subnet(cloud, network, current and current.id, desired)
     return node.result(lambda: cloud.read("the network", lambda c: _read_network_state(c, network, desired)))
 
@@ -157,7 +160,7 @@ def _change_subnet(cloud: OpenStackClient, network: str, network_id: str | None,
                 name=f"{network}-subnet",
                 ip_version=4,
                 cidr=str(desired.cidr),
-                **attributes,
+                **{"is_dhcp_enabled": False, **attributes},
             ),
         )
         return
@@ -189,7 +192,7 @@ def _subnet_attributes(desired: ProviderNetwork) -> dict[str, Any]:
         "gateway_ip": str(desired.gateway),
         "allocation_pools": [{"start": str(desired.allocation_pool.start), "end": str(desired.allocation_pool.end)}],
         "dns_nameservers": [str(address) for address in desired.dns],
-        "is_dhcp_enabled": False,
+        **({} if desired.shared is None else {"is_dhcp_enabled": desired.shared}),
     }
 
 

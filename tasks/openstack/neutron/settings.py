@@ -49,6 +49,8 @@ class ProviderNetwork:
     gateway: IPv4Address
     allocation_pool: AllocationPool  # for routers and floating IPs
     dns: tuple[IPv4Address, ...] = ()  # also for new subnets that do not name their own
+    # true: all projects can attach instances directly, and DHCP takes an address of the pool. None: a new network is not shared.
+    shared: bool | None = None
 
     def __post_init__(self) -> None:
         pool = self.allocation_pool

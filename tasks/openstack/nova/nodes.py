@@ -9,6 +9,7 @@ from nornir_stack import Check, OpenStackClient, Run, UsageError, bind, chain, h
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, network_node
+from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.deregister import COMPUTE_UNITS, deregister_node, stop_compute_services
 from nornir_stack.tasks.openstack.nova.migrate import (
@@ -40,7 +41,7 @@ from nornir_stack.tasks.openstack.nova.node_rules import (
 )
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.systems import SYSTEM, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topology
+from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, get_topology
 from nornir_stack.tasks.system.services import restart_service, service_status
 
 _AGENT_SECONDS = 180.0
@@ -70,6 +71,8 @@ def add_node(run: Run, *, node: str) -> None:
         if get_topology(run.inventory).uses_iscsi:
             require_distinct_initiators(run, COMPUTE)
         run.stage("network", [network_node], hosts(node))
+        if node not in NETWORK.resolve(run.inventory):
+            run.stage("bridges", [compute_bridges], hosts(node))
         run.stage("compute", [compute_node], hosts(node))
         if others := [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]:
             run.stage("migration", [migration_access], hosts(*others))
