@@ -16,7 +16,16 @@ from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 _APACHE = "/etc/apache2"
 # python3-cryptography works only in the first interpreter of a process (PyO3). Otherwise Horizon answers HTTP 500.
 _WSGI = f"{_APACHE}/conf-enabled/nornir-stack-wsgi.conf"
-_WSGI_OPTION = "<Location /horizon>\n    WSGIApplicationGroup %{GLOBAL}\n</Location>\n"  # other applications stay as they are
+# Horizon stores an upload in a file first, so there must be a limit. Apache's default of 1 GiB is less than many images have.
+_UPLOAD_BYTES = 16 << 30
+_WSGI_OPTION = f"""\
+<Location /horizon>
+    WSGIApplicationGroup %{{GLOBAL}}
+    LimitRequestBody {_UPLOAD_BYTES}
+</Location>
+"""
+# Horizon also offers formats from which Nova cannot boot, such as Docker and OVA.
+_IMAGE_FORMATS = [["", "Select format"], ["qcow2", "QCOW2"], ["raw", "Raw"], ["iso", "ISO"], ["vmdk", "VMDK"]]
 _SETTINGS = "/etc/openstack-dashboard/local_settings.d/_0100_nornir_stack.py"
 
 
@@ -33,6 +42,11 @@ def dashboard_settings(topology: Topology) -> str:
         f'ALLOWED_HOSTS = [*globals().get("ALLOWED_HOSTS", []), *{hosts}]\n'
         'OPENSTACK_ENDPOINT_TYPE = "internalURL"\n'
         f"CSRF_COOKIE_SECURE = SESSION_COOKIE_SECURE = {secure}\n"
+        'CONSOLE_TYPE = "SPICE"\n'
+        f'OPENSTACK_CINDER_FEATURES = {{"enable_backup": {topology.has_backups}}}\n'
+        f'OPENSTACK_IMAGE_BACKEND = {{"image_formats": {json.dumps(_IMAGE_FORMATS)}}}\n'
+        'CREATE_IMAGE_DEFAULTS = {"image_visibility": "private"}  # members may not create public images\n'
+        'FILE_UPLOAD_TEMP_DIR = "/var/tmp"  # /tmp is in memory\n'
     )
 
 

@@ -53,8 +53,6 @@ _IN_CEPH: dict[str, Section] = {
     # Ceph clones only raw images. Glance converts an image that is imported, and Debian's service reads these options only here.
     "image_import_opts": {"image_import_plugins": "[image_conversion]"},
     "image_conversion": {"output_format": "raw"},
-    "os_glance_staging_store": {"filesystem_store_datadir": "/var/lib/glance/staging"},
-    "os_glance_tasks_store": {"filesystem_store_datadir": "/var/lib/glance/tasks"},
 }
 
 
@@ -71,6 +69,9 @@ def _configuration(topology: Topology) -> Files:
         "database": {"connection": topology.database_url("glance")},
         "keystone_authtoken": authtoken(topology, "glance"),
         "paste_deploy": {"flavor": "keystone"},
+        # For imports, which Glance always announces.
+        "os_glance_staging_store": {"filesystem_store_datadir": "/var/lib/glance/staging"},
+        "os_glance_tasks_store": {"filesystem_store_datadir": "/var/lib/glance/tasks"},
     }
     return {GLANCE_CONF: merge_sections(_IN_CEPH if topology.ceph else _IN_FILES, sections)}
 
