@@ -41,6 +41,7 @@ def unit(*names: str) -> tuple[str, ...]:
 
 CLUSTER = ("galera", "loadbalancer")
 CLOUD = ("openstack", "site")
+TENANT_CLOUD = ("inventory/demo-cloud", "scripts/demo_image.sh", "tests/integration/login_guest.sh")
 DOMAINS = (*CLUSTER, *CLOUD, "ceph", "maintenance", "monitoring", "networking", "storage", "system", "vm", "web")
 DEBIAN_12 = ("--suite=bookworm",)
 ALL_CASES = ("--campaign",)
@@ -196,6 +197,8 @@ PROOFS = (
         ),
         labs=1,
     ),
+    Proof("cloud-members", (*CLOUD, "ceph"), on_hosts("site_deploy_cloud_members"), labs=1, data=TENANT_CLOUD),
+    Proof("cloud-tempest", (*CLOUD, "ceph"), on_hosts("openstack_verify"), labs=1, data=TENANT_CLOUD),
     Proof("cloud-services", (*CLOUD, "maintenance"), on_hosts("openstack_deploy"), labs=1),
     Proof("cloud-ovn", CLOUD, on_hosts("site_deploy_cloud_ovn"), labs=1, data=("tests/integration/small_guest.sh",)),
     Proof("cloud-https", CLOUD, on_hosts("openstack_deploy_https"), labs=1),

@@ -8,6 +8,7 @@ host1: # the machine, under its own host name
     connection: local # nornir-stack runs on this machine, as root
     openstack:
       address: 172.16.99.1 # at which the control VM reaches it
+      provider_nics: {physnet1: br-public} # for instances that are directly on the public network
     ceph: # images, volumes and the disks of instances
       address: 172.16.99.1
       file_size: 200G # in /var/lib/ceph. It can grow later

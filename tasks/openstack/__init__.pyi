@@ -20,3 +20,4 @@ from .settings import SwiftSettings as SwiftSettings
 from .topology import COMPUTE as COMPUTE
 from .topology import CONTROLLER as CONTROLLER
 from .topology import NETWORK as NETWORK
+from .verification.verify import verify as verify

@@ -114,7 +114,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     _deploy_apis(run, topology, timeout)
     _deploy_object_storage(run, layout, timeout)
     _deploy_volumes(run, topology, timeout)
-    _deploy_network_and_compute(run, topology, agents, timeout)
+    _deploy_network_and_compute(run, agents, timeout)
     for service in topology.services:
         if not service.catalog_entry:  # it needs the APIs of the others
             run.stage(service.name, [bind(deploy_service, service=service.name)], CONTROLLER)
@@ -279,7 +279,7 @@ def _deploy_volumes(run: Run, topology: Topology, timeout: float) -> None:
     run.stage("volume services", [], CLOUD, after=Check(cinder_status, problems, CLOUD, timeout=timeout))
 
 
-def _deploy_network_and_compute(run: Run, topology: Topology, agents: tuple[tuple[str, str], ...], timeout: float) -> None:
+def _deploy_network_and_compute(run: Run, agents: tuple[tuple[str, str], ...], timeout: float) -> None:
     """Install the network and compute nodes. `agents` has the host and the program of each agent that must report."""
     if not agents:
         return

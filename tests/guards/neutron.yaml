@@ -1,4 +1,7 @@
 dangerous:
+  tasks/openstack/neutron/compute_bridges.py:
+    danger: Moves NICs into bridges, and adds a port to a bridge of the host.
+    tests: [tests/unit/openstack/neutron/test_compute_bridges.py]
   tasks/openstack/neutron/delete_network.py:
     danger: Deletes networks, subnets, floating IPs and routers.
     tests: [tests/unit/openstack/neutron/test_delete_network_guards.py]

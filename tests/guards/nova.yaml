@@ -1,4 +1,7 @@
 dangerous:
+  tasks/openstack/nova/migration_access.py:
+    danger: Opens a port for logins of the user nova, and restarts its sshd.
+    tests: [tests/unit/openstack/nova/test_compute_node.py]
   tasks/openstack/nova/nodes.py:
     danger: Builds the chains that drain, evacuate and remove compute nodes.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py, tests/unit/openstack/test_systems.py]

@@ -1,5 +1,8 @@
 # OpenStack without Nova, Neutron, Octavia and Cinder, and the chain for a whole site.
 dangerous:
+  tasks/openstack/verification/leftovers.py:
+    danger: Deletes projects with their instances, volumes and networks.
+    tests: [tests/unit/openstack/test_verify.py]
   tasks/openstack/ceilometer/compact_plan.py:
     danger: Decides when the database of samples may be dropped.
     tests:

@@ -70,6 +70,7 @@ class ScriptedHost:
 
     Attributes:
         files: Path to content. The file methods of `Node` read and change it.
+        attributes: Path to the mode and the owner of a file that was written with them.
         folders: The folders that exist, apart from those above `files`.
         sockets: Path, or address and port, to a function that returns a connected socket. Nothing listens elsewhere.
         reachable: With False, no connection opens.
@@ -80,6 +81,7 @@ class ScriptedHost:
     name: str
     unanswered: list[str]
     files: dict[str, str] = field(default_factory=dict)
+    attributes: dict[str, tuple[str, str]] = field(default_factory=dict)
     folders: set[str] = field(default_factory=set)
     sockets: dict[str | tuple[str, int], Callable[[], socket.socket]] = field(default_factory=dict)
     reachable: bool = True
@@ -162,13 +164,18 @@ class ScriptedHost:
         rest = f"||/var/lib/nornir-stack/files|||{path}\n"
         if path in self.files:
             content = self.files[path]
-            return f"regular file|644|root:0|root:0|{len(reveal(content))}{rest}{content}"
+            mode, owner = self.attributes.get(path, ("0644", "root:root"))
+            user, _, group = owner.partition(":")
+            return f"regular file|{mode.lstrip('0')}|{user}:0|{group or 'root'}:0|{len(reveal(content))}{rest}{content}"
         if path in self.folders or any(name.startswith(f"{path}/") for name in self.files):
             return f"directory|755|root:0|root:0|4096{rest}"
         return ""
 
     def _write_file(self, command: Command) -> None:
-        self.files[command.argv[4]] = reveal(command.stdin).decode("utf-8", "surrogateescape")
+        path, mode, owner = command.argv[4:7]
+        self.files[path] = reveal(command.stdin).decode("utf-8", "surrogateescape")
+        if mode and owner:
+            self.attributes[path] = (mode, owner)
 
     def _remove_file(self, command: Command) -> None:
         del self.files[command.argv[4]]

@@ -15,6 +15,7 @@ from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_CLIENTS, write_client_certificate
 from nornir_stack.tasks.openstack.services.registry import SERVICES
+from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.packages import packages
@@ -50,10 +51,7 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     for path, content in wanted.own_files.items():
         node.make_directory(path.rpartition("/")[0])
         node.write_file(path, content, ignore_pending=True)
-    if topology.workers or wanted.threads == 1:
-        processes = {"processes": str(topology.workers)} if topology.workers else {}
-        for path in wanted.uwsgi:
-            node.edit_ini(path, "uwsgi", {**processes, "threads": str(wanted.threads)}, ignore_pending=True)
+    _size_uwsgi(node, topology, wanted)
     migrate(node, topology, wanted)
     if service in PREPARE:
         PREPARE[service](node, topology)
@@ -63,6 +61,13 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     for unit in (*wanted.units, *wanted.driver_units(topology)):
         node.run_task(restart_if_stale, unit=f"{unit}.service", files=files)
     return node.result()
+
+
+def _size_uwsgi(node: Node, topology: Topology, service: Service) -> None:
+    if topology.workers or service.threads == 1:
+        processes = {"processes": str(topology.workers)} if topology.workers else {}
+        for path in service.uwsgi:
+            node.edit_ini(path, "uwsgi", {**processes, "threads": str(service.threads)}, ignore_pending=True)
 
 
 def _cluster_files(node: Node, topology: Topology, service: str) -> list[str]:

@@ -12,12 +12,21 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.services.neutron import NORTHBOUND_PORT, OVN_FOLDER, OVN_HOST, OVN_METADATA_AGENT, OVN_METADATA_INI, OVN_METADATA_PACKAGES, SOUTHBOUND_PORT, metadata_options
+from nornir_stack.tasks.openstack.services.neutron import (
+    NORTHBOUND_PORT,
+    OVN_FOLDER,
+    OVN_HOST,
+    OVN_METADATA_AGENT,
+    OVN_METADATA_INI,
+    OVN_METADATA_PACKAGES,
+    SOUTHBOUND_PORT,
+    metadata_options,
+)
 from nornir_stack.tasks.openstack.services.service import Section
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password, get_topology
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_diff, parse_pairs, url_host
 

@@ -104,9 +104,7 @@ class NeutronSettings:
     @property
     def name_servers(self) -> tuple[str, ...]:
         """The name servers for a subnet that does not name any. Neutron would take the controller's, even 127.0.0.53."""
-        for declared in (*self.provider_networks.values(), *self.projects.values()):
-            if declared.dns:
-                return tuple(map(str, declared.dns))
-        for network in self.provider_networks.values():
-            return (str(network.gateway),)
-        return (_METADATA_ADDRESS,)
+        choices = [network.dns for network in self.provider_networks.values()]
+        choices += [project.dns for project in self.projects.values()]
+        choices += [(network.gateway,) for network in self.provider_networks.values()]
+        return tuple(map(str, next(filter(None, choices), [_METADATA_ADDRESS])))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from nornir.core.task import Task
 
@@ -20,33 +19,23 @@ _TRY_QEMU_PORT = """LC_ALL=C timeout 10 bash -c ': </dev/tcp/$0/49215' "$1" 2>&1
 { echo 'a firewall blocks the ports 49152 to 49215' >&2; exit 1; }"""
 
 
-@dataclass(frozen=True)
-class MigrationProbe:
-    """What a compute node found out about its connections to the others.
-
-    Attributes:
-        is_known: The node has Nova's configuration in the usual place. Otherwise nothing was tried.
-        problems: A sentence for each connection that failed.
-    """
-
-    is_known: bool = True
-    problems: tuple[str, ...] = ()
-
-
-def probe_migration(task: Task, *, targets: Mapping[str, str], live: bool, cold: bool) -> Result[MigrationProbe]:
+def probe_migration(task: Task, *, targets: Mapping[str, str], live: bool, cold: bool) -> Result[tuple[str, ...] | None]:
     """Connect from this compute node to others, as Nova and libvirt do during a migration.
 
     Args:
         targets: Compute node to its address.
         live: Try what running instances need.
         cold: Try what stopped instances need.
+
+    Returns:
+        A sentence for each node that it does not reach. None if Nova's configuration is elsewhere, such as in a container.
     """
     node = Node(task)
     config = "\n".join(node.read_file(path) or "" for path in (NOVA_CONF, COMPUTE_CONF))
     if not config.strip():
-        return node.result(MigrationProbe(is_known=False))
+        return node.result(None)
     if "libvirt" not in _last_value(config, "DEFAULT", "compute_driver"):
-        return node.result(MigrationProbe())
+        return node.result(())
 
     problems = []
     for target, address in targets.items():
@@ -56,7 +45,7 @@ def probe_migration(task: Task, *, targets: Mapping[str, str], live: bool, cold:
                 reason = "no answer" if output.exit_code == _TIMED_OUT else output.stderr.strip().rpartition("\n")[2]
                 problems.append(f"{node.name} cannot migrate {kind} instances to {target}: {reason.rstrip('.')}.")
                 break
-    return node.result(MigrationProbe(problems=tuple(problems)))
+    return node.result(tuple(problems))
 
 
 def _list_probes(config: str, address: str, *, live: bool, cold: bool) -> list[tuple[str, Command]]:

@@ -40,6 +40,7 @@ from nornir_stack.tasks.openstack.nova.node_rules import (
     unknown_node_blockers,
 )
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.systems import SYSTEM, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, get_topology
 from nornir_stack.tasks.system.services import restart_service, service_status
@@ -191,19 +192,17 @@ def replace_node(run: Run, *, old: str, new: str, fenced: str = "") -> None:
 
 def _check_migration(run: Run, nodes: ComputeNodes, source: ComputeNode) -> None:
     """Refuse if the compute node cannot connect to one of the others. Nova's scheduler may choose any of them."""
-    unchecked = "so its connections to the other compute nodes were not tried."
-    if source.host not in nodes.declared:
-        run.warn([f"{source.host} is not a compute node of the inventory, {unchecked}"])
-        return
     statuses = {instance.status for instance in source.instances}
     targets = {target.host: target.address for target in nodes.targets(source.host)}
     probe = bind(probe_migration, targets=targets, live=bool(statuses - {"SHUTOFF"}), cold="SHUTOFF" in statuses)
-    probes = run.read(probe, hosts(source.host), name="connections")
-    probes.require_all()
-    if not probes[source.host].is_known:
-        run.warn([f"{source.host} does not have /etc/nova/nova.conf, {unchecked}"])
-    if problems := probes[source.host].problems:
-        run.refuse([*problems, "Run openstack.deploy, which sets up migration. Or disable the nodes that must get no instances."])
+    probes = run.read(probe, hosts(source.host), name="connections") if source.host in nodes.declared else {}
+    problems = probes.get(source.host)
+    if problems is None:
+        # A failed migration loses nothing, and a node that refuses logins may be the one that must be emptied.
+        run.warn([f"Cannot read {NOVA_CONF} of {source.host}, so its connections to the other compute nodes were not tried."])
+    elif problems:
+        remedy = "Run openstack.deploy, which sets up migration. Or disable the nodes that must get no instances."
+        run.refuse([*problems, remedy])
 
 
 def _check_fenced(fenced: str, node: str, parameter: str) -> None:

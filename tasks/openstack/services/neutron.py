@@ -184,7 +184,9 @@ def agent_configuration(topology: Topology, address: str, *, kernel: bool, netwo
                 "dnsmasq_dns_servers": ",".join(topology.name_servers),
             }
         }
-        files[AGENT_FILES[METADATA_AGENT]] = {"DEFAULT": {**metadata_options(topology), **workers(topology, "metadata_workers")}}
+        files[AGENT_FILES[METADATA_AGENT]] = {
+            "DEFAULT": {**metadata_options(topology), **workers(topology, "metadata_workers")}
+        }
     return files
 
 

@@ -112,7 +112,8 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
     }
     return {
         "DEFAULT": {"my_ip": address, "transport_url": topology.transport_url},
-        "api": {"auth_strategy": "keystone"},
+        # Neutron gives instances their domain. Nova's own, `novalocal`, does not resolve.
+        "api": {"auth_strategy": "keystone", "dhcp_domain": ""},
         "keystone_authtoken": authtoken(topology, "nova"),
         "glance": {"api_servers": f"http://{topology.service_host}:9292"},
         "placement": keystone_login(topology, "placement"),
@@ -163,7 +164,11 @@ def compute_configuration(
             "cpu_mode": "none" if topology.compute_driver == "qemu" else None,
         }
     if migration and topology.compute_driver != "fake":
-        compute["libvirt"] = {**compute["libvirt"], "live_migration_uri": _MIGRATION_URI, "live_migration_inbound_addr": address}
+        compute["libvirt"] = {
+            **compute["libvirt"],
+            "live_migration_uri": _MIGRATION_URI,
+            "live_migration_inbound_addr": address,
+        }
     if topology.ceph and topology.compute_driver != "fake":
         compute = merge_sections(compute, _disks_in_ceph(topology.ceph))
     if resume:

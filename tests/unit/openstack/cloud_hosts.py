@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Secret
 from nornir_stack.tasks.openstack.services.cinder import CINDER_CONF
-from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, ML2_CONF, NEUTRON_CONF
+from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, ML2_CONF, NEUTRON_CONF, OVN_METADATA_INI
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 from tests.unit.fleets import fleet
@@ -25,7 +25,15 @@ if TYPE_CHECKING:
 
 ADDRESSES = {"c1": "192.0.2.10", "c2": "192.0.2.20", "n1": "192.0.2.11", "n2": "192.0.2.12", "s1": "192.0.2.13"}
 COMPUTE_STATE = "/run/libvirt/qemu"  # a part of the script that the guard of compute nodes runs
-_FILES = (NOVA_CONF, "/etc/nova/nova-compute.conf", NEUTRON_CONF, ML2_CONF, CINDER_CONF, *AGENT_FILES.values())
+_FILES = (
+    NOVA_CONF,
+    "/etc/nova/nova-compute.conf",
+    NEUTRON_CONF,
+    ML2_CONF,
+    CINDER_CONF,
+    OVN_METADATA_INI,
+    *AGENT_FILES.values(),
+)
 
 
 def cloud_fleet(roles: Mapping[str, list[str]], data: Mapping[str, dict[str, Any]] | None = None, **openstack: Any) -> Nornir:

@@ -159,7 +159,7 @@ class State:
         if words[0] == "os-services":
             return (200, {"services": self.services_shown()}) if method == "GET" else self.service(words[1], body)
         if words[0] == "os-hypervisors":
-            found = [{"id": key, "service": {"host": host}} for key, host in self.providers.items()]
+            found = [{"id": key, "service": {"host": host}, "host_ip": f"{host}.test"} for key, host in self.providers.items()]
             return 200, {"hypervisors": found}
         if words[0] == "os-migrations":
             return 200, {"migrations": [each for each in self.migrations if query.items() <= each.items()]}

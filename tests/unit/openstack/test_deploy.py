@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Chain, Node, Stage, Status, hosts
+from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.deployment import https
 from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, SERVERS
@@ -27,8 +28,8 @@ steps = import_module(deploy.__module__)
 
 TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
-READS = "node_packages agent_status cinder_status initiator_name"
-CHECKS = "agent_problems volume_service_problems duplicate_initiator_problems"
+READS = "node_packages agent_status cinder_status"
+CHECKS = "agent_problems volume_service_problems"
 DEVICES = ("10.0.0.6", "10.0.0.7")
 WHOLE = {"storage": ["st1"], "compute": ["n1"], "network": ["n1"]}
 STEPS = [
@@ -146,7 +147,6 @@ def test_the_endpoints_get_a_new_name_before_apache_forgets_the_old_one(whole: C
         (("ctl", 8774), "ctl: deploy_service gnocchi"),
         (("st1", 8080), "st1: storage_node"),
         ("volume_service_problems", "st1: volume_node"),
-        ("duplicate_initiator_problems", "n1: compute_node"),
         ("agent_problems", "n1: compute_node"),
         (("ctl", 443), "ctl: deploy_horizon"),
     ],
@@ -167,10 +167,13 @@ def test_a_service_that_does_not_work_ends_the_run(
 def test_only_real_instances_need_different_initiators(
     scripted: Script, monkeypatch: pytest.MonkeyPatch, driver: str, is_checked: bool
 ) -> None:
-    """They reach their volumes by iSCSI."""
-    cloud = new_cloud(scripted, monkeypatch, WHOLE, openstack={"compute_driver": driver}, cinder={"volume_group": "volumes"})
-    stand_in(monkeypatch, vars(steps)["duplicate_initiator_problems"], lambda *_: ["the same name"])
-    assert ("the same name" in reasons(cloud.site.run(deploy()))) is is_checked
+    """They reach their volumes by iSCSI. The run ends before its first change."""
+    roles = {**WHOLE, "compute": ["n1", "n2"]}
+    cloud = new_cloud(scripted, monkeypatch, roles, openstack={"compute_driver": driver}, cinder={"volume_group": "volumes"})
+    for name in roles["compute"]:
+        cloud.site[name].files[NAME_FILE] = "InitiatorName=iqn.of-the-image\n"
+    assert ("the same iSCSI initiator name" in reasons(cloud.site.run(deploy()))) is is_checked
+    assert (cloud.site.changes == []) is is_checked
 
 
 @pytest.mark.parametrize(("timeout", "ok"), [(0, False), (600, True)])

@@ -129,6 +129,7 @@ def test_every_password_in_a_file_is_a_secret() -> None:
         "ca_private_key_passphrase",
         "server_certs_key_passphrase",
         "heartbeat_key",
+        "metadata_proxy_shared_secret",
     }
     for service in SERVICES.values():
         for path, sections in (service.configuration(topology) if service.configuration else {}).items():

@@ -23,7 +23,7 @@ S1 = hosts("s1")
 @pytest.fixture
 def site(scripted: Script) -> Site:
     site = scripted(cloud_fleet({"controller": ["c1"], "storage": ["s1"]}, {"s1": {"cinder": {"volume_group": "volumes"}}}))
-    Units(site["s1"], "tgt", "cinder-volume", "iscsid")
+    Units(site["s1"], "tgt", "cinder-volume", "cinder-backup", "iscsid")
     site["s1"].answer("vgs --noheadings", "  system\n  volumes\n")
     return site
 
@@ -31,11 +31,11 @@ def site(scripted: Script) -> Site:
 def test_tgt_restarts_only_for_its_own_file(site: Site) -> None:
     """A restart of tgt interrupts all attached volumes. Without this file, tgt would also forget them."""
     assert site.run(volume_node, on=S1).ok
-    assert unit_changes(site) == ["s1: restart tgt", "s1: restart cinder-volume"]
+    assert unit_changes(site) == ["s1: restart tgt", "s1: restart cinder-volume", "s1: restart cinder-backup"]
     assert site["s1"].files[TGT_CONFIG] == "include /var/lib/cinder/volumes/*\n"
     site["s1"].files[CINDER_CONF] += "# edited by hand\n"
     assert site.run(volume_node, on=S1).ok
-    assert unit_changes(site)[2:] == ["s1: restart cinder-volume"]
+    assert unit_changes(site)[3:] == ["s1: restart cinder-volume", "s1: restart cinder-backup"]
 
 
 def test_a_missing_volume_group_changes_nothing(site: Site) -> None:

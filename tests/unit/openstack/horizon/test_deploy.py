@@ -15,6 +15,7 @@ TOPOLOGY: Any = SimpleNamespace(
     controller="ctl1",
     keystone_url="http://10.0.0.11:5000",
     https=False,
+    has_backups=False,
 )
 
 

@@ -25,9 +25,9 @@ def test_the_driver_of_a_server(database: str, drivers: str, found: str) -> None
 
 
 def test_ovn_replaces_all_agents() -> None:
-    """Each network and compute node has ovn-controller only."""
+    """Each network and compute node has ovn-controller, and compute nodes have OVN's metadata agent."""
     agents = [one for one in expected_agents(inventory(network_driver="ovn")) if not one[1].startswith("nova-")]
-    assert agents == [("n1", "ovn-controller"), ("n2", "ovn-controller")]
+    assert agents == [(host, agent) for agent in ("ovn-controller", "neutron-ovn-metadata-agent") for host in ("n1", "n2")]
 
 
 def test_load_balancers_of_ovn_need_ovn() -> None:

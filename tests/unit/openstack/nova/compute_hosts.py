@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 def script_compute_node(host: ScriptedHost, *units: str) -> Units:
     """Let a host answer as a compute node on which libvirt, Open vSwitch and these units run."""
-    systemd = Units(host, "libvirtd", "openvswitch-switch", *units)
+    systemd = Units(host, "libvirtd", "openvswitch-switch", "nova-migration-sshd", *units)
     host.answer("kernel module")
     host.answer("br-exists")
     host.answer("list the VMs")

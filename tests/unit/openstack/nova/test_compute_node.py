@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+import asyncssh
 import pytest
 
 from nornir_stack import Secret, bind, hosts
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
-from nornir_stack.tasks.openstack.services.nova import NOVA_CONF, RESUME
+from nornir_stack.tasks.openstack.nova.migration_access import FOLDER, migration_access
+from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, NOVA_CONF, RESUME
 from nornir_stack.tasks.system.services import restart_service
-from tests.unit.openstack.cloud_hosts import COMPUTE_STATE, cloud_fleet, run_script, unit_changes
+from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, run_script, unit_changes
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node
 from tests.unit.scripted import Reply, reasons
@@ -94,6 +96,37 @@ def test_the_choices_of_an_operator_stay_in_nova_conf(scripted: Script) -> None:
     assert set(site["n1"].files[NOVA_CONF].splitlines()) > set(options)
 
 
+def test_a_migration_with_tls_stays(scripted: Script) -> None:
+    """Our URI would override the operator's scheme."""
+    site = build(scripted)
+    site["n1"].files[NOVA_CONF] = "[libvirt]\nlive_migration_scheme = tls\n"
+    assert site.run(compute_node, on=hosts("n1", "n2")).ok
+    assert ["live_migration_uri" in site[name].files[COMPUTE_CONF] for name in ("n1", "n2")] == [False, True]
+
+
+def test_compute_nodes_accept_each_other_only(scripted: Script) -> None:
+    """A second run keeps the keys, although each new file of a key would differ. A damaged key is replaced."""
+    site = build(scripted)
+    both = hosts("n1", "n2")
+    assert site.run(migration_access, on=both).ok
+    client_key = asyncssh.import_private_key(site["n1"].files[f"{FOLDER}/client_key"]).convert_to_public()
+    accepted = asyncssh.import_authorized_keys(site["n2"].files[f"{FOLDER}/authorized_keys"])
+    assert accepted.validate(client_key, "n1", ADDRESSES["n1"]) is not None
+    assert accepted.validate(client_key, "c1", ADDRESSES["c1"]) is None
+    assert site.run(migration_access, on=both).changed == ()
+    site["n1"].files[f"{FOLDER}/host_key"] = "damaged"
+    site.changes.clear()
+    assert site.run(migration_access, on=both).ok
+    assert "PRIVATE KEY" in site["n1"].files[f"{FOLDER}/host_key"]
+    assert unit_changes(site) == ["n1: restart nova-migration-sshd"]
+
+
+def test_the_only_compute_node_opens_no_port(scripted: Script) -> None:
+    site = scripted(cloud_fleet({"controller": ["c1"], "compute": ["n1"]}))
+    report = site.run(migration_access, on=N1)
+    assert (report.ok, report.changed) == (True, ())
+
+
 @pytest.mark.parametrize(
     ("has_instances", "systemctl_of_n2", "restarts"),
     [
@@ -130,7 +163,7 @@ def test_a_new_configuration_does_not_restart_nova_while_another_node_is_lost(sc
     site = build(scripted)
     site["n2"].reachable = False
     assert "No answer from the compute node n2" in reasons(site.run(compute_node, on=N1))
-    assert unit_changes(site) == []
+    assert "n1: restart nova-compute" not in unit_changes(site)
 
 
 @pytest.mark.parametrize(

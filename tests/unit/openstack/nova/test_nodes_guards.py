@@ -12,11 +12,12 @@ from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.nova.deregister import deregister_node
 from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node, migrate_instances
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
+from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF
 from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, unit_changes
 from tests.unit.openstack.memory_cloud import ComputeCloud
 from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node
 from tests.unit.openstack.pretend_cloud import NEEDS, number
-from tests.unit.scripted import reasons
+from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 ROLES = {"controller": ["c1"], "compute": ["n1", "n2"]}
 DRAINED = {"status": "disabled", "why": "nornir-stack: drained"}
 EVACUATE = evacuate_node(node="n1", fenced="n1")
+PROBES = {"libvirt": "virsh --connect", "qemu": "try a port of QEMU", "ssh": "BatchMode=yes"}
 FENCE = ["cloud1: declare n1 down", "cloud1: disable n1"]
 DELETE_RECORDS = ["cloud1: delete nova-compute of n1 in Nova", "cloud1: delete neutron-openvswitch-agent of n1 in Neutron"]
 
@@ -42,6 +44,9 @@ def build(scripted: Script, **roles: list[str]) -> Site:
     site = scripted(cloud_fleet({**ROLES, **roles}))
     for name in ("n1", "n2"):
         script_compute_node(site[name], "nova-compute", "neutron-openvswitch-agent", "ceilometer-agent-compute")
+        site[name].files[COMPUTE_CONF] = "[DEFAULT]\ncompute_driver = libvirt.LibvirtDriver\n"
+        for probe in PROBES.values():
+            site[name].answer(probe)
     return site
 
 
@@ -103,6 +108,42 @@ def test_a_drain_disables_the_node_before_it_moves_its_instances(site: Site, clo
     assert cloud.state.at("n1").items() >= DRAINED.items()
     assert cloud.state.at("n2")["status"] == "enabled"
     assert "n1 is already disabled" in str(site.run(drain_node(node="n1")))
+
+
+@pytest.mark.parametrize(
+    ("probe", "status", "is_needed"),
+    [
+        ("libvirt", "ACTIVE", True),
+        ("qemu", "ACTIVE", True),
+        ("ssh", "ACTIVE", False),
+        ("libvirt", "SHUTOFF", False),
+        ("qemu", "SHUTOFF", False),
+        ("ssh", "SHUTOFF", True),
+    ],
+)
+def test_a_node_that_cannot_migrate_stays_enabled(
+    site: Site, cloud: ComputeCloud, *, probe: str, status: str, is_needed: bool
+) -> None:
+    """The drain tries only the connections that its instances need."""
+    cloud.state.boot("web", "n1", status)
+    site["n1"].answer(PROBES[probe], Reply(exit_code=1, err="error: no route\n"))
+    assert ("instances to n2: error: no route." in reasons(site.run(drain_node(node="n1")))) is is_needed
+    assert (site.changes == []) is is_needed
+
+
+@pytest.mark.parametrize(("stuck", "status"), [("first", "enabled"), ("second", "disabled")])
+def test_a_drain_that_moved_nothing_is_undone(
+    site: Site, cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch, stuck: str, status: str
+) -> None:
+    """Nova accepts a migration that it cannot do, for example between different processors."""
+    for name in ("first", "second"):
+        cloud.state.boot(name, "n1")
+    act = cloud.state.act
+    monkeypatch.setattr(
+        cloud.state, "act", lambda server, *rest: (202, None) if server["name"] == stuck else act(server, *rest)
+    )
+    assert f"{stuck} did not leave n1" in reasons(site.run(drain_node(node="n1")))
+    assert cloud.state.at("n1")["status"] == status
 
 
 def test_a_drain_keeps_the_reason_of_an_operator_and_a_running_migration(site: Site, cloud: ComputeCloud) -> None:
@@ -405,7 +446,12 @@ def test_a_node_is_enabled_after_it_is_complete(site: Site, cloud: ComputeCloud)
     """A second run restarts nothing."""
     cloud.state.at("n1").update(DRAINED)
     assert site.run(add_node(node="n1")).ok
-    assert unit_changes(site) == ["n1: restart neutron-openvswitch-agent", "n1: restart nova-compute"]
+    assert unit_changes(site) == [
+        "n1: restart neutron-openvswitch-agent",
+        "n1: restart nova-migration-sshd",
+        "n1: restart nova-compute",
+        "n2: restart nova-migration-sshd",
+    ]
     assert site.changes[-2:] == ["c1: add n1 to Nova's cell", "cloud1: enable n1"]
     assert site.run(add_node(node="n1")).changed == ()
 

@@ -33,12 +33,25 @@ def storage(scripted: Script, monkeypatch: pytest.MonkeyPatch, *names: str, **sw
 
 
 def test_existing_secrets_and_modules_stay(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    """With other hash values Swift would not find its objects. A single device needs no replication."""
+    """With other hash values Swift would not find its objects. A single device needs no rsync."""
     site = storage(scripted, monkeypatch, "st1")
     assert site.run(storage_node, on=ST1).ok
     assert site["st1"].files[HASHES] == OWN_HASHES
     assert "mount_check = true" in site["st1"].files[OBJECTS]
-    assert [change for change in site.changes if "rsync" in change or "replicator" in change] == []
+    assert [change for change in site.changes if "rsync" in change] == []
+
+
+def test_the_proxy_offers_only_what_works(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Versions are turned on. The synchronization of containers stays only for an operator who has set up its realms."""
+    site = storage(scripted, monkeypatch, "st1")
+    files = site["st1"].files
+    packaged = files[PROXY_CONF] = "[pipeline:main]\npipeline = cache container_sync versioned_writes proxy-server\n"
+    assert site.run(storage_node, on=ST1).ok
+    assert "allow_object_versioning = true" in files[PROXY_CONF]
+    assert "container_sync" not in files[PROXY_CONF]
+    files |= {PROXY_CONF: packaged, "/etc/swift/container-sync-realms.conf": "[ours]\n"}
+    assert site.run(storage_node, on=ST1).ok
+    assert "container_sync" in files[PROXY_CONF]
 
 
 def test_only_an_unset_hash_value_is_set(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

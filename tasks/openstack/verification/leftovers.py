@@ -1,0 +1,124 @@
+"""Remove what Tempest has left in a cloud. It removes its resources itself, but not after a crash or a failed deletion."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from nornir.core.task import Task
+
+from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result
+from nornir_stack.tasks.openstack.verification.configuration import PREFIX
+
+_DELETE_SECONDS = 180.0
+_ROUTER_INTERFACE = "network:router_interface"
+
+
+@dataclass(frozen=True)
+class _Kind:
+    """A kind of resource, with the type of its service, and the functions that list and delete it."""
+
+    name: str
+    service: str
+    list: Callable[[Any], Iterable[Any]]
+    delete: Callable[[Any, Any], object]
+
+
+def _delete_router(cloud: Any, router: Any) -> None:
+    for port in cloud.network.ports(device_id=router.id, device_owner=_ROUTER_INTERFACE):
+        cloud.network.remove_interface_from_router(router, port_id=port.id)
+    cloud.network.delete_router(router)
+
+
+def _list_ports(cloud: Any) -> list[Any]:
+    """List the ports that Neutron does not delete with their network or router."""
+    return [port for port in cloud.network.ports() if not port.device_owner.startswith("network:")]
+
+
+# A resource comes before those that it uses.
+_KINDS = (
+    _Kind("instance", "compute", lambda c: c.compute.servers(all_projects=True), lambda c, x: c.compute.delete_server(x)),
+    _Kind("aggregate", "compute", lambda c: c.compute.aggregates(), lambda c, x: c.compute.delete_aggregate(x)),
+    _Kind("flavor", "compute", lambda c: c.compute.flavors(is_public=None), lambda c, x: c.compute.delete_flavor(x)),
+    _Kind(
+        "backup",
+        "block-storage",
+        lambda c: c.block_storage.backups(all_projects=True),
+        lambda c, x: c.block_storage.delete_backup(x, force=True),
+    ),
+    _Kind(
+        "volume",
+        "block-storage",
+        lambda c: c.block_storage.volumes(all_projects=True),
+        lambda c, x: c.block_storage.delete_volume(x, cascade=True),
+    ),
+    _Kind("volume type", "block-storage", lambda c: c.block_storage.types(), lambda c, x: c.block_storage.delete_type(x)),
+    _Kind("image", "image", lambda c: c.image.images(visibility="all"), lambda c, x: c.image.delete_image(x)),
+    _Kind("floating IP", "network", lambda c: c.network.ips(), lambda c, x: c.network.delete_ip(x)),
+    _Kind("router", "network", lambda c: c.network.routers(), _delete_router),
+    _Kind("port", "network", _list_ports, lambda c, x: c.network.delete_port(x)),
+    _Kind("network", "network", lambda c: c.network.networks(), lambda c, x: c.network.delete_network(x)),
+    _Kind("security group", "network", lambda c: c.network.security_groups(), lambda c, x: c.network.delete_security_group(x)),
+    _Kind("user", "identity", lambda c: c.identity.users(domain_id="default"), lambda c, x: c.identity.delete_user(x)),
+    _Kind("role", "identity", lambda c: c.identity.roles(), lambda c, x: c.identity.delete_role(x)),
+    _Kind("project", "identity", lambda c: c.identity.projects(), lambda c, x: c.identity.delete_project(x)),
+)
+
+
+def remove_leftovers(task: Task, *, services: Collection[str]) -> Result[None]:
+    """Delete Tempest's projects with all that they own, and other resources with Tempest's prefix.
+
+    Args:
+        services: The types of the cloud's services.
+
+    Raises:
+        RefusedError: A resource stays. Then the projects stay too, so that the next run finds it.
+    """
+    node = Node(task)
+    cloud = OpenStackClient(node)
+    projects = cloud.read("projects", lambda c: {each.id: each.name for each in c.identity.projects()}, ignore_pending=True)
+    admin_project = cloud.read("the project of this login", lambda c: c.current_project_id, ignore_pending=True)
+    is_ours = partial(is_leftover, projects=projects, admin_project=admin_project)
+    for kind in _KINDS:
+        if kind.service in services:
+            _remove_all(node, kind, is_ours)
+    return node.result()
+
+
+def is_leftover(resource: Any, *, projects: dict[str, str], admin_project: str) -> bool:
+    """Return whether a resource is Tempest's. A user's resource never is, whatever its name.
+
+    Args:
+        resource: An object of openstacksdk.
+        projects: ID to name of all projects.
+        admin_project: The ID of the project in which we create Tempest's second image.
+    """
+    owner = getattr(resource, "project_id", None) or getattr(resource, "owner_id", None)
+    if owner in projects and owner != admin_project:
+        return projects[owner].startswith(f"{PREFIX}-")
+    return (resource.name or "").startswith(f"{PREFIX}-")
+
+
+def _remove_all(node: Node, kind: _Kind, is_ours: Callable[[Any], bool]) -> None:
+    cloud = OpenStackClient(node)
+
+    def list_leftovers() -> list[Any]:
+        return cloud.read(f"each {kind.name}", lambda c: list(filter(is_ours, kind.list(c))), ignore_pending=True)
+
+    leftovers = list_leftovers()
+    for resource in leftovers:
+        name = f"the {kind.name} {resource.name or resource.id}"
+        try:
+            cloud.change(f"delete {name}", partial(_delete, kind=kind, resource=resource), idempotent=True)
+        except ApiError as error:
+            raise RefusedError(
+                f"Cannot delete {name}, which Tempest has left: {error} Delete it, and run this again."
+            ) from None
+    if leftovers:
+        node.wait_until(f"each {kind.name} of Tempest is deleted", lambda: not list_leftovers(), timeout=_DELETE_SECONDS)
+
+
+def _delete(cloud: Any, *, kind: _Kind, resource: Any) -> None:
+    kind.delete(cloud, resource)

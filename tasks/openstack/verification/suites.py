@@ -1,0 +1,94 @@
+"""Which of Tempest's tests a suite has, and what their outcomes mean."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal, TypeAlias
+
+Suite: TypeAlias = Literal["smoke", "interop", "full"]
+# Tempest's folders, with the type of the service in the catalog. A service comes after those that its tests use.
+SERVICES = {
+    "identity": "identity",
+    "image": "image",
+    "network": "network",
+    "object_storage": "object-store",
+    "volume": "block-storage",
+    "compute": "compute",
+    "scenario": "compute",
+}
+_INTEROP = Path(__file__).with_name("lists") / "interop-2020.06.txt"
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """The result of one test. `reason` says why it failed or was skipped."""
+
+    test: str
+    status: Literal["passed", "failed", "skipped"]
+    reason: str = ""
+
+    @property
+    def name(self) -> str:
+        """The class and the name of the test."""
+        return ".".join(self.test.partition("[")[0].split(".")[-2:])
+
+
+def select_tests(tests: Iterable[str], suite: Suite, pattern: str) -> dict[str, list[str]]:
+    """Return the tests of a suite whose IDs match a regular expression, by service.
+
+    An ID is a dotted name with tags, such as `tempest.api.image.v2.test_images.ListImagesTest.test_list[id-1e34,smoke]`.
+    """
+    wanted = interop_tags() if suite == "interop" else {"smoke"}
+    selected: dict[str, list[str]] = {service: [] for service in SERVICES}
+    for test in tests:
+        tags = set(test.partition("[")[2].removesuffix("]").split(","))
+        if (suite == "full" or tags & wanted) and re.search(pattern, test):
+            selected[service_of(test)].append(test)
+    return {service: found for service, found in selected.items() if found}
+
+
+def interop_tags() -> set[str]:
+    """Return the tags of the tests that OpenStack's Interop guideline requires. Tests move, but keep their tags."""
+    return {line.split()[0] for line in _INTEROP.read_text().splitlines() if line.startswith("id-")}
+
+
+def service_of(test: str) -> str:
+    """Return the key of `SERVICES` for a test. The API tests that must run alone are those of Nova's aggregates."""
+    if ".scenario." in test:
+        return "scenario"
+    folder = test.split(".")[2]
+    return folder if folder in SERVICES else "compute"
+
+
+def format_counts(outcomes: Sequence[Outcome]) -> str:
+    """Count outcomes, as in `12 passed, 1 failed, 3 skipped`."""
+    counts = Counter(outcome.status for outcome in outcomes)
+    return f"{counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped"
+
+
+def describe_outcomes(suite: Suite, outcomes: Mapping[str, Sequence[Outcome]]) -> str:
+    """Return the totals, and a line for each service."""
+    everything = [outcome for of_service in outcomes.values() for outcome in of_service]
+    lines = [f"{f'{service}:':16}{format_counts(of_service)}" for service, of_service in outcomes.items()]
+    return "\n".join([f"Tempest's suite {suite}: {format_counts(everything)}.", *lines])
+
+
+def outcome_problems(outcomes: Mapping[str, Sequence[Outcome]]) -> list[str]:
+    """Return a problem for each cause of failures. A run in which no test passed proves nothing, so that is a problem too."""
+    everything = [outcome for of_service in outcomes.values() for outcome in of_service]
+    failed: dict[str, list[str]] = {}
+    for outcome in everything:
+        if outcome.status == "failed":
+            failed.setdefault(outcome.reason, []).append(outcome.name)
+    problems = []
+    for reason, (first, *others) in failed.items():
+        tests = f"{first} and {len(others)} more" if others else first
+        problems.append(f"{tests}: {reason}")
+    if not problems and not any(outcome.status == "passed" for outcome in everything):
+        reasons = dict.fromkeys(outcome.reason for outcome in everything)
+        return [f"Tempest skipped all tests: {'; '.join(reasons)}"]
+    return problems

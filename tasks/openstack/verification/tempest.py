@@ -1,0 +1,115 @@
+"""Run Tempest on this machine."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+
+from nornir_stack import Node, NornirStackError, Secret
+from nornir_stack.connections.client import Client
+from nornir_stack.connections.routes import RoutedDefaults
+from nornir_stack.paths import state_folder
+from nornir_stack.tasks.openstack.verification.suites import Outcome
+
+# -I: otherwise Python would import this module instead of the package tempest.
+_WORKER = (sys.executable, "-I", str(Path(__file__).with_name("worker.py")))
+_WORKERS = 3  # More help little, because the APIs of a small cloud have few processes.
+_STOP_SECONDS = 120.0
+_PAUSE = 0.5
+
+
+class Tempest(Client[None]):
+    """Tempest, with a folder for the configuration, the logs and the outcomes of the last run against a cloud."""
+
+    modules = ("tempest",)
+    install_hint = (
+        "Tempest is not installed. Run scripts/install openstack tempest in the checkout, or in a virtual environment"
+        " pip install 'nornir-stack[openstack,tempest]'."
+    )
+
+    def __init__(self, node: Node) -> None:
+        super().__init__(node)
+        self.folder = state_folder() / "verify" / node.name
+
+    def list_tests(self) -> list[str]:
+        """Return the IDs of all tests."""
+        done = subprocess.run([*_WORKER, "list"], env=_environment(), capture_output=True, text=True, check=False)
+        if done.returncode:
+            reason = done.stderr.strip().rpartition("\n")[2]
+            raise NornirStackError(f"Tempest cannot load its tests: {reason}. Install it again.")
+        return list(json.loads(done.stdout.splitlines()[-1]))
+
+    def configure(self, files: Mapping[str, str]) -> None:
+        """Replace the folder of the last run by one with these files."""
+
+        def write() -> None:
+            try:
+                if self.folder.exists():
+                    shutil.rmtree(self.folder)
+                self.folder.mkdir(mode=0o700, parents=True)
+                for name, text in files.items():
+                    (self.folder / name).write_text(text)
+            except OSError as error:
+                raise NornirStackError(f"Cannot write {self.folder} on this machine: {error.strerror}.") from None
+
+        self._gate.change(f"write Tempest's configuration to {self.folder} on this machine", write, idempotent=True)
+
+    def run(self, service: str, tests: Sequence[str], password: Secret) -> None:
+        """Run tests, and store their outcomes. Raise NornirStackError if Tempest itself fails."""
+        description = f"run {len(tests)} tests of {service}"
+        self._gate.change(description, lambda: self._run(description, self.folder / service, tests, password))
+
+    def read_outcomes(self, service: str) -> list[Outcome]:
+        """Return the outcomes of the last run."""
+        outcomes = []
+        for file in sorted((self.folder / service).glob("*.jsonl")):
+            outcomes += [Outcome(**json.loads(line)) for line in file.read_text().splitlines()]
+        return outcomes
+
+    def _run(self, description: str, folder: Path, tests: Sequence[str], password: Secret) -> None:
+        defaults = self._host.defaults
+        names = dict(defaults.names) if isinstance(defaults, RoutedDefaults) else {}
+        plan = folder / "taken" / "plan.json"
+        plan.parent.mkdir(parents=True)
+        plan.write_text(json.dumps({"tests": list(tests), "names": names}))
+        # oslo.config reads options from the environment too, so no file has the password. It expands `$`.
+        login = {"OS_AUTH__ADMIN_PASSWORD": password.reveal().replace("$", "$$")}
+        environment = {**_environment(), "TEMPEST_CONFIG_DIR": str(self.folder), **login}
+        with ExitStack() as stack:
+            log = stack.enter_context((self.folder / "failures.log").open("a"))
+            workers: list[subprocess.Popen[bytes]] = []
+            stack.callback(_stop, workers)
+            for number in range(_WORKERS):
+                argv = [*_WORKER, "run", str(plan), str(folder / f"{number}.jsonl")]
+                # In its own session a worker does not get Ctrl-C, which would end it before it has removed its resources.
+                worker = subprocess.Popen(
+                    argv, env=environment, cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+                )
+                workers.append(worker)
+            while any(worker.poll() is None for worker in workers):
+                self._gate.check(description)
+                self._gate.wait(_PAUSE, description)
+        if any(worker.returncode for worker in workers):
+            raise NornirStackError(f"Tempest ended with an error. Read {self.folder}/failures.log.")
+
+
+def _environment() -> dict[str, str]:
+    """Return the variables of this process, without those that would override Tempest's configuration."""
+    return {name: value for name, value in os.environ.items() if not name.startswith(("OS_", "TEMPEST_"))}
+
+
+def _stop(workers: Sequence[subprocess.Popen[bytes]]) -> None:
+    for worker in workers:
+        worker.terminate()
+    for worker in workers:
+        try:
+            worker.wait(_STOP_SECONDS)
+        except subprocess.TimeoutExpired:
+            worker.kill()
+            worker.wait()

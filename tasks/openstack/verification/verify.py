@@ -1,0 +1,187 @@
+"""`openstack.verify`: test a cloud with Tempest, OpenStack's own test suite."""
+
+from __future__ import annotations
+
+import re
+import socket
+from collections.abc import Mapping, Sequence
+from functools import partial
+from tempfile import TemporaryFile
+from typing import Any
+from urllib.parse import urlsplit
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, Run, Secret, UsageError, bind, chain
+from nornir_stack.connections.routes import RoutedDefaults
+from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.deployment.https import https_authority
+from nornir_stack.tasks.openstack.nova.settings import NovaSettings
+from nornir_stack.tasks.openstack.topology import controller_settings, get_topology
+from nornir_stack.tasks.openstack.verification import configuration
+from nornir_stack.tasks.openstack.verification.configuration import NEEDED_ADDRESSES, PREFIX, usable_network
+from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, read_features
+from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers
+from nornir_stack.tasks.openstack.verification.suites import (
+    SERVICES,
+    Outcome,
+    Suite,
+    describe_outcomes,
+    outcome_problems,
+    select_tests,
+)
+from nornir_stack.tasks.openstack.verification.tempest import Tempest
+from nornir_stack.tasks.system.authority import authority_certificate
+
+_CONNECT_SECONDS = 10.0
+_MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
+
+
+@chain("openstack.verify", hosts=CLOUD, needs=[OpenStackClient, Tempest])
+def verify(run: Run, *, suite: Suite = "smoke", tests: str = "", image: str = "", flavor: str = "", user: str = "") -> None:
+    """Test the cloud with Tempest, in projects that are removed afterwards.
+
+    Tempest runs on this machine and uses the public endpoints. A dry run counts the tests.
+
+    Args:
+        suite: `smoke` takes some minutes. `interop` is the list that OpenStack requires of every cloud, and takes about an hour.
+            `full` takes many hours, and also changes settings of the whole cloud for a while. Do not run it beside users.
+        tests: A regular expression. Only the tests of the suite with such a name run.
+        image: A public image that boots. By default, the first one of the inventory.
+        flavor: A public flavor for this image. By default, the smallest one of the inventory.
+        user: The user in the image. Tempest then logs in to its instances from this machine, and also runs its scenarios.
+    """
+    try:
+        re.compile(tests)
+    except re.error as error:
+        raise UsageError(f"tests: '{tests}' is not a regular expression: {error}.") from None
+    run.refuse(skipped_cloud_blockers(run.inventory))
+    image, flavor = choose_guest(cloud_settings(run.inventory, NovaSettings), image, flavor)
+    clouds = run.read(bind(inspect_cloud, image=image, flavor=flavor), CLOUD, name="cloud")
+    clouds.require_all()
+    (features,) = clouds.values()
+    if "network" in features.services and not usable_network(features):
+        scarce = f"No provider network has {NEEDED_ADDRESSES} free addresses"
+        run.refuse([f"{scarce}, so Tempest cannot log in to instances. Omit user=."] if user else [])
+        run.explain([f"{scarce}, so Tempest skips the tests of floating IPs and gateways."])
+
+    known = run.read(list_tests, CLOUD, name="tests")
+    known.require_all()
+    (all_tests,) = known.values()
+    plan = possible_tests(select_tests(all_tests, suite, tests), features, can_log_in=bool(user))
+    if not plan:
+        raise RefusedError(f"No test of the suite {suite} matches '{tests}' in this cloud. Scenarios need user=NAME.")
+
+    clean = bind(remove_leftovers, services=tuple(features.services))
+    prepare = bind(prepare_tempest, features=features, image=image, user=user, second_image=suite != "smoke")
+    run.stage("prepare", [clean, prepare], CLOUD)
+    for service, selected in plan.items():
+        run.stage(service, [bind(run_tests, service=service, tests=tuple(selected))], CLOUD)
+    run.stage("clean up", [clean], CLOUD, always=True)
+
+    results = run.read(bind(read_outcomes, services=tuple(plan)), CLOUD, name="outcomes")
+    results.require_all()
+    ((outcomes, folder),) = results.values()
+    if outcomes:
+        run.conclude(describe_outcomes(suite, outcomes))
+        if problems := outcome_problems(outcomes):
+            run.refuse([*problems, f"{folder} has the details. To repeat one test, add tests=NAME."])
+
+
+def choose_guest(nova: NovaSettings, image: str, flavor: str) -> tuple[str, str]:
+    """Return the names of the image and the flavor for Tempest. A name is empty if the inventory has none to offer."""
+    smallest = min(nova.flavors, key=lambda name: nova.flavors[name].ram, default="")
+    return image or next(iter(nova.images), ""), flavor or smallest
+
+
+def possible_tests(selected: Mapping[str, list[str]], features: CloudFeatures, *, can_log_in: bool) -> dict[str, list[str]]:
+    """Leave out the services that the cloud does not have, and the scenarios if they cannot log in to instances."""
+    possible = {service: tests for service, tests in selected.items() if SERVICES[service] in features.services}
+    if not can_log_in:
+        possible.pop("scenario", None)
+    return possible
+
+
+def inspect_cloud(task: Task, *, image: str, flavor: str) -> Result[CloudFeatures]:
+    """Show what the cloud offers.
+
+    Raises:
+        RefusedError: This machine does not reach the public endpoint of Keystone.
+    """
+    node = Node(task)
+    features = OpenStackClient(node).read("what the cloud offers", partial(read_features, image=image, flavor=flavor))
+    url = urlsplit(features.keystone)
+    names = task.host.defaults.names if isinstance(task.host.defaults, RoutedDefaults) else {}
+    target = (names.get(url.hostname or "", url.hostname), url.port or socket.getservbyname(url.scheme))
+    try:
+        socket.create_connection(target, _CONNECT_SECONDS).close()
+    except OSError as error:
+        raise RefusedError(
+            f"This machine does not reach {features.keystone}: {error}. Tempest cannot use a jump host. Run this command where"
+            " the users of the cloud are."
+        ) from None
+    return node.result(features)
+
+
+def list_tests(task: Task) -> Result[list[str]]:
+    """List the tests of the installed Tempest."""
+    node = Node(task)
+    return node.result(Tempest(node).list_tests())
+
+
+def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: str, second_image: bool) -> Result[None]:
+    """Create a second flavor, and a copy of the image if `second_image` is true. Then write Tempest's configuration."""
+    node, inventory = Node(task), task.nornir.inventory
+    cloud, tempest = OpenStackClient(node), Tempest(node)
+    files = _authority_files(inventory)
+    authority_file = str(tempest.folder / "ca.pem") if files else features.authority_file
+    sections = configuration.general_options(features, tempest.folder, authority_file)
+    if guest := features.guest:
+        size = {**guest.size, "ram": guest.size["ram"] + _MORE_MEMORY}
+        name = f"{PREFIX}-larger"
+        other_flavor = cloud.change(f"create the flavor {name}", lambda c: c.compute.create_flavor(name=name, **size).id)
+        other_image = cloud.change(f"copy the image {image}", partial(_copy_image, guest=guest)) if second_image else None
+        sections |= configuration.compute_options(
+            features, guest, other_image=other_image or guest.image, other_flavor=other_flavor or "", user=user
+        )
+        if declared := cloud_settings(inventory, NovaSettings).images.get(image):
+            sections |= configuration.scenario_options(declared, guest)
+    tempest.configure({**files, "tempest.conf": configuration.format_options(sections)})
+    return node.result()
+
+
+def _authority_files(inventory: Inventory) -> dict[str, str]:
+    if controller_settings(inventory).https is not True:
+        return {}
+    return {"ca.pem": authority_certificate(https_authority(get_topology(inventory))).decode()}
+
+
+def _copy_image(cloud: Any, *, guest: Guest) -> str:
+    """Upload the image again. Tempest skips the tests that compare two images if it has only one."""
+    original = cloud.image.get_image(guest.image)
+    # /tmp may be in memory.
+    with TemporaryFile(dir="/var/tmp") as file:
+        cloud.image.download_image(original, stream=True, output=file)
+        file.seek(0)
+        formats = {"disk_format": original.disk_format, "container_format": original.container_format}
+        copy = cloud.image.create_image(
+            name=f"{PREFIX}-copy", data=file, wait=True, visibility="public", **formats, **guest.boot_properties
+        )
+    return str(copy.id)
+
+
+def run_tests(task: Task, *, service: str, tests: Sequence[str]) -> Result[None]:
+    """Run tests of one service. A failed test does not fail this task, so that the other services are tested too."""
+    node = Node(task)
+    password = OpenStackClient(node).read("the login", lambda c: c.config.config["auth"]["password"], ignore_pending=True)
+    Tempest(node).run(service, tests, Secret(literal=password))
+    return node.result()
+
+
+def read_outcomes(task: Task, *, services: Sequence[str]) -> Result[tuple[dict[str, list[Outcome]], str]]:
+    """Return the outcomes of the last run by service, and its folder. A dry run has no outcomes."""
+    node = Node(task)
+    tempest = Tempest(node)
+    outcomes = {} if node.dry_run else {service: tempest.read_outcomes(service) for service in services}
+    return node.result((outcomes, str(tempest.folder)))

@@ -1,0 +1,133 @@
+"""The cloud of the demo with a second compute node, a member, and an image to which Tempest can log in."""
+
+from __future__ import annotations
+
+import base64
+import shutil
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import nornir_stack
+from nornir_stack.connections.openstack import OpenStackConnection
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks import site
+from scripts.demo_cloud import INVENTORY, ask_instance
+from tests import ROOT
+from tests.integration.cloud_lab import ADMIN, enter, well
+from tests.integration.cloud_site import ALICE, MASTER
+from tests.integration.cluster_lab import measured
+from tests.integration.test_site_deploy_cloud_ovn import NODE
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir_stack import Chain, Report
+    from nornir_stack.lab import Lab
+
+TUNNEL_ENDS = {"host1": "172.16.99.1", "host2": "172.16.99.2"}
+_STATE = "~/.local/state/nornir-stack/lab/stack"
+_HOST2 = """host2:
+  hostname: 10.77.32.13
+  groups: [compute]
+  data:
+    openstack: {address: 172.16.99.2}
+
+control1:"""
+# The console proxy reaches the instances at the addresses of their nodes. Open vSwitch in userspace does not complete checksums.
+_CONTROLLER = """set -e
+dpkg -i /srv/mirror/ethtool_*.deb
+ip address add 172.16.99.11/24 dev data1
+ip link set data1 up
+ethtool -K data1 tx off
+"""
+
+
+@dataclass(frozen=True)
+class Cloud:
+    """A deployed cloud. `folder` has its inventory."""
+
+    lab: Lab
+    folder: Path
+
+    def address(self, number: int) -> str:
+        """Return an address of the lab's network, which is also the provider network."""
+        return str(self.lab.spec.network[number])
+
+    def run(self, chain: Chain, *, dry_run: bool = False) -> Report:
+        with nornir_stack.open(self.folder) as nr:
+            report = chain.run(nr, dry_run=dry_run)
+        nornir_stack.print_report(report)
+        return report
+
+    def login(self, cloud: str) -> Callable[[Callable[[Any], Any]], Any]:
+        """Return a function that calls the public endpoints, as `alice` or as `admin`."""
+        names = {"demo.internal": self.address(20)}
+        return OpenStackConnection(cloud, str(self.folder / "users.yaml"), names=names).change
+
+
+def deploy_cloud(boot: Callable[..., Lab], folder: Path) -> Cloud:
+    nics = {"ex1": "lab", "data1": "data"}
+    lab = boot("host1", "control1", "host2", image="cloud", nics={"host1": nics, "host2": nics, "control1": {"data1": "data"}})
+    for name, end in TUNNEL_ENDS.items():
+        enter(lab, name, (ROOT / "scripts/demo_container.sh").read_text())
+        enter(lab, name, NODE, end)
+    enter(lab, "control1", _CONTROLLER)
+    for script in (ROOT / "scripts/demo_image.sh", Path(__file__).with_name("login_guest.sh")):
+        enter(lab, "host1", script.read_text())
+    for name in ("vmlinuz", "initrd", "disk"):
+        shutil.copy(lab.container("host1").root / "root/image" / name, folder)
+    cloud = Cloud(lab, folder)
+    _write_inventory(cloud)
+    began = time.monotonic()
+    well(cloud.run(site.deploy_cloud()))
+    measured(f"a cloud with two compute nodes: {time.monotonic() - began:.0f} s")
+    return cloud
+
+
+def _write_inventory(cloud: Cloud) -> None:
+    folder = cloud.folder
+    changes = {
+        "control1:": _HOST2,
+        "    ceph: {file_size: 20G}": "    openstack: {address: 172.16.99.1}\n    ceph: {file_size: 60G}",
+        "          nic: ex1": "          nic: ex1\n          shared: true",
+        "          allow_tcp:": f"          users: {{alice: !secret 'file:{folder}/alice'}}\n          allow_tcp:",
+        "      flavors:": "      flavors:\n        larger: {vcpus: 1, ram: 256, disk: 1}",
+        "10.77.32.": cloud.address(0).removesuffix("0"),
+        f"{_STATE}/secrets": str(folder),
+        f"{_STATE}/image": str(folder),
+        _STATE: str(cloud.lab.spec.state),
+        INVENTORY: str(folder),
+    }
+    for file in (ROOT / INVENTORY).glob("*.yaml"):
+        text = file.read_text()
+        for old, new in changes.items():
+            text = text.replace(old, new)
+        (folder / file.name).write_text(text)
+    for name, password in {"master": MASTER, "admin": ADMIN, "alice": ALICE}.items():
+        (folder / name).write_text(password)
+        (folder / name).chmod(0o600)
+    users = ["clouds:"]
+    for user, password, project in (("admin", ADMIN, "admin"), ("alice", ALICE, "main")):
+        login = f"username: {user}, password: {password}, project_name: {project}"
+        domains = "user_domain_name: Default, project_domain_name: Default"
+        auth = f"{{auth_url: 'https://demo.internal/identity/v3', {login}, {domains}}}"
+        users.append(f"  {user}: {{region_name: RegionOne, cacert: {folder}/access/ca.pem, auth: {auth}}}")
+    (folder / "users.yaml").write_text("\n".join(users))
+
+
+def create_instance(api: Any, name: str, network: str = "main", user_data: str = "") -> Any:
+    """Create an instance without a config drive, and wait until Nova has started it."""
+    server = api.compute.create_server(
+        name=name,
+        image_id=api.image.find_image("tiny").id,
+        flavor_id=api.compute.find_flavor("tiny").id,
+        networks=[{"uuid": api.network.find_network(network).id}],
+        user_data=base64.b64encode(f"{user_data}\n".encode()).decode(),
+    )
+    return api.compute.wait_for_server(server, wait=600)
+
+
+def wait_for_answer(address: str, line: str, expected: str) -> None:
+    wait_for(lambda: ask_instance(line, address=address, timeout=30) == expected, 400, f"'{expected}' from {address}: {line}")

@@ -1,0 +1,43 @@
+"""Tempest judges the cloud: the Interop list, and its tests of resizes, migrations and backups, with logins to instances."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack.tasks import openstack
+from tests.integration.cloud_lab import well
+from tests.integration.cluster_lab import measured
+from tests.integration.tenant_cloud import Cloud, deploy_cloud
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir_stack.lab import Lab
+
+pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+BEYOND_INTEROP = {
+    "resize": r"test_server_actions\.\w+\.test_resize_server_(confirm|revert)\[",
+    "cold migration": r"test_migrations\.\w+\.test_(revert_)?cold_migration\[",
+    "live migration": r"test_live_migration\.LiveMigrationTest\.test_(live_block_migration|volume_backed_live_migration)\[",
+    "rescue": r"test_rescue_unrescue_instance\[",
+    "shelve": r"test_shelve_instance\[",
+    "backups": r"test_volumes_backup\.VolumesBackupsTest\.",
+    "scenarios": r"test_(server_basic_ops|network_basic_ops|snapshot_pattern|volume_boot_pattern)\[",
+}
+
+
+@pytest.fixture(scope="module")
+def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
+    return deploy_cloud(boot, tmp_path_factory.mktemp("cloud"))
+
+
+def test_the_interop_list(cloud: Cloud) -> None:
+    measured(well(cloud.run(openstack.verify(suite="interop", user="root"))).answer)
+
+
+@pytest.mark.parametrize("feature", BEYOND_INTEROP)
+def test_what_the_list_does_not_see(cloud: Cloud, feature: str) -> None:
+    report = well(cloud.run(openstack.verify(suite="full", tests=BEYOND_INTEROP[feature], user="root")))
+    assert report.answer.splitlines()[0].endswith("0 failed, 0 skipped.")

@@ -1,0 +1,99 @@
+"""`openstack.verify` with the real Tempest, but without a cloud: which tests it selects, and what it deletes."""
+
+from __future__ import annotations
+
+import socket
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import Node, Result, Secret, bind
+from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.verification import configuration
+from nornir_stack.tasks.openstack.verification.features import CloudFeatures, PublicNetwork
+from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers
+from nornir_stack.tasks.openstack.verification.suites import Outcome, interop_tags, outcome_problems, select_tests
+from nornir_stack.tasks.openstack.verification.tempest import Tempest
+from tests.unit.fleets import fleet
+from tests.unit.openstack.memory_cloud import MemoryCloud
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from nornir.core.task import Task
+
+    from tests.unit.scripted import Script
+
+LOGIN = {"username": "admin", "project_name": "admin"}
+CLEAN = bind(remove_leftovers, services=("identity", "compute"))
+
+
+@pytest.mark.heavy
+def test_tempest_fails_without_a_cloud(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """The installed Tempest has all tests of the Interop list. Each selected test gets an outcome, and no file the password."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+
+    def run_identity(task: Task, *, port: int) -> Result[list[Outcome]]:
+        node = Node(task)
+        tempest = Tempest(node)
+        tests = select_tests(tempest.list_tests(), "interop", "")
+        listed = str(tests)
+        assert [tag for tag in interop_tags() if tag not in listed] == []
+        features = CloudFeatures(keystone=f"http://127.0.0.1:{port}/v3", region="r", login=LOGIN)
+        tempest.configure(
+            {"tempest.conf": configuration.format_options(configuration.general_options(features, tempest.folder, ""))}
+        )
+        tempest.run("identity", tests["identity"], Secret(literal="costs-$5"))
+        outcomes = tempest.read_outcomes("identity")
+        assert sorted(outcome.test for outcome in outcomes) == sorted(tests["identity"])
+        return node.result(outcomes)
+
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        result = fleet({"cloud": ["cloud1"]}).run(run_identity, port=closed.getsockname()[1])["cloud1"]
+    assert not result.failed, result[0].result
+    assert "Connection refused" in outcome_problems({"identity": result[0].value})[0]
+    assert [file for file in tmp_path.rglob("*") if file.is_file() and b"costs-" in file.read_bytes()] == []
+
+
+def test_a_run_without_a_passed_test_fails() -> None:
+    skipped = Outcome("tempest.api.compute.Class.test_a[id-1]", "skipped", "Resize not available.")
+    assert outcome_problems({"compute": [skipped]}) == ["Tempest skipped all tests: Resize not available."]
+    assert outcome_problems({"compute": [skipped, Outcome("tempest.api.compute.Class.test_b", "passed")]}) == []
+
+
+@pytest.mark.parametrize(("free", "is_used"), [(19, False), (20, True)])
+def test_users_keep_the_last_public_addresses(free: int, is_used: bool) -> None:
+    features = CloudFeatures(keystone="", region="", login=LOGIN, public_network=PublicNetwork("the-id", "public", free))
+    assert ("the-id" in configuration.format_options(configuration.general_options(features, Path(), ""))) is is_used
+
+
+@pytest.fixture
+def cloud(monkeypatch: pytest.MonkeyPatch) -> MemoryCloud:
+    cloud = MemoryCloud(monkeypatch)
+    vars(cloud)["current_project_id"] = "admin"
+    for project in ("admin", "shop", "nsverify-Servers-1"):
+        cloud.add("project", project)
+    cloud.add("server", "unnamed", project_id="nsverify-Servers-1")
+    return cloud
+
+
+def test_only_tempests_resources_are_deleted(scripted: Script, cloud: MemoryCloud) -> None:
+    """A user may choose any name. Tempest may have deleted a project before its resources."""
+    cloud.add("server", "nsverify-of-a-user", project_id="shop")
+    cloud.add("server", "of-admin", project_id="admin")
+    cloud.add("server", "nsverify-of-admin", project_id="admin")
+    cloud.add("server", "nsverify-orphan", project_id="deleted")
+    cloud.add("server", "other-orphan", project_id="deleted")
+    site = scripted(fleet({"cloud": ["cloud1"]}))
+    assert site.run(CLEAN, on=CLOUD).ok
+    assert [server.id for server in cloud.items["server"]] == ["nsverify-of-a-user", "of-admin", "other-orphan"]
+    assert [project.id for project in cloud.items["project"]] == ["admin", "shop"]
+    assert site.run(CLEAN, on=CLOUD).changed == ()
+
+
+def test_a_project_stays_until_it_is_empty(scripted: Script, cloud: MemoryCloud) -> None:
+    """Otherwise no later run would know whose instance this is."""
+    cloud.effects["delete_server"] = lambda _: None
+    assert "each instance of Tempest is deleted" in reasons(scripted(fleet({"cloud": ["cloud1"]})).run(CLEAN, on=CLOUD))
+    assert len(cloud.items["project"]) == 3
