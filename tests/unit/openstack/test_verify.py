@@ -52,7 +52,7 @@ def test_tempest_fails_without_a_cloud(monkeypatch: pytest.MonkeyPatch, tmp_path
         closed.bind(("127.0.0.1", 0))
         result = fleet({"cloud": ["cloud1"]}).run(run_identity, port=closed.getsockname()[1])["cloud1"]
     assert not result.failed, result[0].result
-    assert "Connection refused" in outcome_problems({"identity": result[0].value})[0]
+    assert "Connection refused" in outcome_problems({"identity": result[0].result})[0]
     assert [file for file in tmp_path.rglob("*") if file.is_file() and b"costs-" in file.read_bytes()] == []
 
 
