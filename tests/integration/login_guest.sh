@@ -14,7 +14,7 @@ copy() {
     done
 }
 copy /usr/sbin/sshd /usr/lib/openssh/sshd-session /usr/lib/openssh/sshd-auth /usr/bin/curl /usr/bin/lsblk /usr/sbin/blkid
-copy /usr/sbin/mkfs /usr/sbin/mkfs.ext4
+copy /usr/sbin/mkfs /usr/sbin/mkfs.ext4 /usr/sbin/mkfs.vfat
 mkdir -p root/etc/ssh root/etc/acpi/PWRF root/root/.ssh root/run/sshd root/sys root/tmp root/mnt root/modules root/var/log root/var/run
 number=10
 for module in virtio-rng evdev button scsi_common scsi_mod libata ata_piix cdrom sr_mod isofs; do

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDepr
 BEYOND_INTEROP = {
     "resize": r"test_server_actions\.\w+\.test_resize_server_(confirm|revert)\[",
     "cold migration": r"test_migrations\.\w+\.test_(revert_)?cold_migration\[",
-    "live migration": r"test_live_migration\.LiveMigrationTest\.test_(live_block_migration|volume_backed_live_migration)\[",
+    "live migration": r"test_live_migration\.LiveMigrationTest\.test_volume_backed_live_migration\[",
     "rescue": r"test_rescue_unrescue_instance\[",
     "shelve": r"test_shelve_instance\[",
     "backups": r"test_volumes_backup\.VolumesBackupsTest\.",

@@ -154,6 +154,7 @@ def test_objects(cloud: Cloud) -> None:
 
     def use(api: Any) -> None:
         swift = api.object_store
+        assert "container_sync" not in api.session.get("https://demo.internal:8443/info").json()
         swift.put("/short")
         swift.put("/short/lived", data=b"x", headers={"X-Delete-After": "1"})
         swift.put("/kept", headers={"X-Versions-Enabled": "true", "X-Container-Meta-Temp-URL-Key": "key"})

@@ -123,7 +123,7 @@ def test_an_instance_answers_on_its_floating_ip(lab: Lab, site: Callable[..., No
     measured(f"from empty hosts to the answer of an instance: {time.monotonic() - began:.0f} s")
     enter(lab, "c1", f"ping -c 1 -w 60 {FLOATING_IP}")
     assert answers(lab, FLOATING_IP, port=3307) == {"none"}
-    assert asked(nr, lambda c: {each.binary for each in c.network.agents()}) == {"ovn-controller"}
+    assert asked(nr, lambda c: {each.binary for each in c.network.agents()}) == {"ovn-controller", "neutron-ovn-metadata-agent"}
     assert {host.roles: [name] for name, host in asked(nr, list_cloud_hosts).items()} == {(k,): v for k, v in ROLES.items()}
 
 

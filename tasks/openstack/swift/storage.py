@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.settings import Value
 from nornir_stack.tasks.openstack.services.swift import SWIFT
@@ -159,6 +160,7 @@ def _configure_proxy(node: Node, address: str) -> None:
     by = proxy_config.KeystoneLogin(topology.keystone_url, "swift", "service", topology.password("keystone swift").reveal())
     new = proxy_config.with_keystone(text, by, topology.keystone_url)
     new = proxy_config.with_defaults(new, address, topology.workers)
-    if node.file_state(_SYNC_REALMS, ignore_pending=True) is None:
+    realms = parse_ini(node.read_file(_SYNC_REALMS, ignore_pending=True) or "", dialect="paste")
+    if not set(realms) - {"DEFAULT"}:
         new = proxy_config.without_container_sync(new)
     node.write_file(PROXY_CONF, new, ignore_pending=True)

@@ -10,7 +10,7 @@ from nornir_stack.tasks.openstack.nova.settings import GlanceImage
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 
 Sections: TypeAlias = dict[str, Mapping[str, object]]
-PREFIX = "nsverify"  # of all names. It is short, because Keystone limits the names of projects
+PREFIX = "nsverify"  # of the names of resources
 # Each running class of tests has up to three projects with a router, and some floating IPs. Users need some addresses too.
 NEEDED_ADDRESSES = 20
 _SERVICE_NAMES = {
@@ -102,7 +102,7 @@ def compute_options(features: CloudFeatures, guest: Guest, *, other_image: str, 
 
 def scenario_options(image: GlanceImage, guest: Guest) -> Sections:
     """Return the options for the scenarios that upload the image themselves."""
-    properties = ",".join(f'{key}:"{value}"' for key, value in guest.boot_properties.items())
+    properties = ",".join(f"{key}:{value}" for key, value in guest.boot_properties.items() if "," not in value)
     return {"scenario": {"img_file": image.file, "img_disk_format": image.format, "img_properties": properties}}
 
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -11,8 +12,11 @@ from nornir.core.task import Task
 
 from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result
 from nornir_stack.tasks.openstack.verification.configuration import PREFIX
+from nornir_stack.tasks.openstack.verification.tempest import Tempest
 
 _DELETE_SECONDS = 180.0
+# The projects and users in which tests run do not get our prefix (tempest/common/credentials_factory.py).
+_DYNAMIC_NAME = re.compile(r"tempest-\w+-\d+(-|$)")
 _ROUTER_INTERFACE = "network:router_interface"
 
 
@@ -61,14 +65,19 @@ _KINDS = (
     _Kind("port", "network", _list_ports, lambda c, x: c.network.delete_port(x)),
     _Kind("network", "network", lambda c: c.network.networks(), lambda c, x: c.network.delete_network(x)),
     _Kind("security group", "network", lambda c: c.network.security_groups(), lambda c, x: c.network.delete_security_group(x)),
-    _Kind("user", "identity", lambda c: c.identity.users(domain_id="default"), lambda c, x: c.identity.delete_user(x)),
     _Kind("role", "identity", lambda c: c.identity.roles(), lambda c, x: c.identity.delete_role(x)),
-    _Kind("project", "identity", lambda c: c.identity.projects(), lambda c, x: c.identity.delete_project(x)),
 )
+_USERS = _Kind("user", "identity", lambda c: c.identity.users(), lambda c, x: c.identity.delete_user(x))
+_PROJECTS = _Kind("project", "identity", lambda c: c.identity.projects(), lambda c, x: c.identity.delete_project(x))
+
+
+def list_identities(cloud: Any) -> list[str]:
+    """List the IDs of all projects and users."""
+    return [identity.id for kind in (_PROJECTS, _USERS) for identity in kind.list(cloud)]
 
 
 def remove_leftovers(task: Task, *, services: Collection[str]) -> Result[None]:
-    """Delete Tempest's projects with all that they own, and other resources with Tempest's prefix.
+    """Delete the projects and users of the last run with all that they own, and other resources with our prefix.
 
     Args:
         services: The types of the cloud's services.
@@ -77,27 +86,42 @@ def remove_leftovers(task: Task, *, services: Collection[str]) -> Result[None]:
         RefusedError: A resource stays. Then the projects stay too, so that the next run finds it.
     """
     node = Node(task)
-    cloud = OpenStackClient(node)
-    projects = cloud.read("projects", lambda c: {each.id: each.name for each in c.identity.projects()}, ignore_pending=True)
+    cloud, tempest = OpenStackClient(node), Tempest(node)
+    is_our_identity = partial(is_created_identity, earlier=tempest.read_earlier_identities())
+    projects = cloud.read("projects", lambda c: list(c.identity.projects()), ignore_pending=True)
     admin_project = cloud.read("the project of this login", lambda c: c.current_project_id, ignore_pending=True)
-    is_ours = partial(is_leftover, projects=projects, admin_project=admin_project)
+    owners = {project.id: is_our_identity(project) for project in projects if project.id != admin_project}
     for kind in _KINDS:
         if kind.service in services:
-            _remove_all(node, kind, is_ours)
+            _remove_all(node, kind, partial(is_leftover, owners=owners))
+    for kind in (_USERS, _PROJECTS):
+        _remove_all(node, kind, is_our_identity)
+    tempest.forget_earlier_identities()
     return node.result()
 
 
-def is_leftover(resource: Any, *, projects: dict[str, str], admin_project: str) -> bool:
+def is_created_identity(identity: Any, *, earlier: Collection[str] | None) -> bool:
+    """Return whether our run of Tempest has created a project or a user.
+
+    Args:
+        identity: An object of openstacksdk.
+        earlier: The IDs of those that existed before the run, or None if that run was cleaned up.
+    """
+    if earlier is None or identity.id in earlier:
+        return False
+    return identity.name.startswith(f"{PREFIX}-") or bool(_DYNAMIC_NAME.match(identity.name))
+
+
+def is_leftover(resource: Any, *, owners: Mapping[str, bool]) -> bool:
     """Return whether a resource is Tempest's. A user's resource never is, whatever its name.
 
     Args:
         resource: An object of openstacksdk.
-        projects: ID to name of all projects.
-        admin_project: The ID of the project in which we create Tempest's second image.
+        owners: For each project apart from the administrator's, whether it is Tempest's.
     """
     owner = getattr(resource, "project_id", None) or getattr(resource, "owner_id", None)
-    if owner in projects and owner != admin_project:
-        return projects[owner].startswith(f"{PREFIX}-")
+    if owner in owners:
+        return owners[owner]
     return (resource.name or "").startswith(f"{PREFIX}-")
 
 

@@ -22,6 +22,7 @@ _WORKER = (sys.executable, "-I", str(Path(__file__).with_name("worker.py")))
 _WORKERS = 3  # More help little, because the APIs of a small cloud have few processes.
 _STOP_SECONDS = 120.0
 _PAUSE = 0.5
+_EARLIER = "earlier-identities.json"  # exists from the start of a run until it is cleaned up
 
 
 class Tempest(Client[None]):
@@ -45,8 +46,9 @@ class Tempest(Client[None]):
             raise NornirStackError(f"Tempest cannot load its tests: {reason}. Install it again.")
         return list(json.loads(done.stdout.splitlines()[-1]))
 
-    def configure(self, files: Mapping[str, str]) -> None:
-        """Replace the folder of the last run by one with these files."""
+    def configure(self, files: Mapping[str, str], identities: Sequence[str]) -> None:
+        """Replace the folder of the last run by one with these files. `identities` are the cloud's projects and users."""
+        files = {**files, _EARLIER: json.dumps(list(identities))}
 
         def write() -> None:
             try:
@@ -59,6 +61,17 @@ class Tempest(Client[None]):
                 raise NornirStackError(f"Cannot write {self.folder} on this machine: {error.strerror}.") from None
 
         self._gate.change(f"write Tempest's configuration to {self.folder} on this machine", write, idempotent=True)
+
+    def read_earlier_identities(self) -> set[str] | None:
+        """Return the IDs of the projects and users before the last run, or None if that run was cleaned up."""
+        file = self.folder / _EARLIER
+        return set(json.loads(file.read_text())) if file.exists() else None
+
+    def forget_earlier_identities(self) -> None:
+        """Note that the last run was cleaned up. Later projects of Tempest belong to the runs of others."""
+        file = self.folder / _EARLIER
+        if file.exists():
+            self._gate.change("note that Tempest has left nothing", file.unlink)
 
     def run(self, service: str, tests: Sequence[str], password: Secret) -> None:
         """Run tests, and store their outcomes. Raise NornirStackError if Tempest itself fails."""

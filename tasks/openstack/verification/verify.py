@@ -22,7 +22,7 @@ from nornir_stack.tasks.openstack.topology import controller_settings, get_topol
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.configuration import NEEDED_ADDRESSES, PREFIX, usable_network
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, read_features
-from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers
+from nornir_stack.tasks.openstack.verification.leftovers import list_identities, remove_leftovers
 from nornir_stack.tasks.openstack.verification.suites import (
     SERVICES,
     Outcome,
@@ -134,6 +134,7 @@ def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: st
     """Create a second flavor, and a copy of the image if `second_image` is true. Then write Tempest's configuration."""
     node, inventory = Node(task), task.nornir.inventory
     cloud, tempest = OpenStackClient(node), Tempest(node)
+    identities = cloud.read("projects and users", list_identities, ignore_pending=True)
     files = _authority_files(inventory)
     authority_file = str(tempest.folder / "ca.pem") if files else features.authority_file
     sections = configuration.general_options(features, tempest.folder, authority_file)
@@ -147,7 +148,7 @@ def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: st
         )
         if declared := cloud_settings(inventory, NovaSettings).images.get(image):
             sections |= configuration.scenario_options(declared, guest)
-    tempest.configure({**files, "tempest.conf": configuration.format_options(sections)})
+    tempest.configure({**files, "tempest.conf": configuration.format_options(sections)}, identities)
     return node.result()
 
 

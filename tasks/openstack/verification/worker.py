@@ -76,8 +76,13 @@ def _list_tests() -> list[str]:
     return [test.id() for test in _flatten(suite) if test.id().startswith("tempest.")]
 
 
+def _name_of(test: str) -> str:
+    """Return an ID without its tags, of which some depend on the configuration."""
+    return test.partition("[")[0]
+
+
 def _class_of(test: str) -> str:
-    return test.partition("[")[0].rpartition(".")[0]
+    return _name_of(test).rpartition(".")[0]
 
 
 def _use_names(names: Mapping[str, str]) -> None:
@@ -89,7 +94,8 @@ def _use_names(names: Mapping[str, str]) -> None:
 def _run_class(name: str, tests: list[str], result: _Outcomes) -> dict[str, tuple[str, str]]:
     """Run tests of one class. If the setup of the class fails or skips, all its tests get that outcome."""
     module = unittest.TestLoader().loadTestsFromName(name.rpartition(".")[0])
-    unittest.TestSuite(test for test in _flatten(module) if test.id() in tests).run(result)
+    names = set(map(_name_of, tests))
+    unittest.TestSuite(test for test in _flatten(module) if _name_of(test.id()) in names).run(result)
     outcomes = dict(result.by_test)
     if setup := outcomes.pop(f"setUpClass ({name})", None):
         outcomes |= dict.fromkeys(tests, setup)

@@ -40,9 +40,8 @@ def test_tempest_fails_without_a_cloud(monkeypatch: pytest.MonkeyPatch, tmp_path
         listed = str(tests)
         assert [tag for tag in interop_tags() if tag not in listed] == []
         features = CloudFeatures(keystone=f"http://127.0.0.1:{port}/v3", region="r", login=LOGIN)
-        tempest.configure(
-            {"tempest.conf": configuration.format_options(configuration.general_options(features, tempest.folder, ""))}
-        )
+        options = configuration.general_options(features, tempest.folder, "")
+        tempest.configure({"tempest.conf": configuration.format_options(options)}, identities=())
         tempest.run("identity", tests["identity"], Secret(literal="costs-$5"))
         outcomes = tempest.read_outcomes("identity")
         assert sorted(outcome.test for outcome in outcomes) == sorted(tests["identity"])
@@ -69,12 +68,19 @@ def test_users_keep_the_last_public_addresses(free: int, is_used: bool) -> None:
 
 
 @pytest.fixture
-def cloud(monkeypatch: pytest.MonkeyPatch) -> MemoryCloud:
+def cloud(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryCloud:
+    """Return a cloud in which Tempest was killed. An earlier run of somebody else has left a project too."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    folder = tmp_path / "nornir-stack/verify/cloud1"
+    folder.mkdir(parents=True)
+    (folder / "earlier-identities.json").write_text('["admin", "tempest-Theirs-7"]')
     cloud = MemoryCloud(monkeypatch)
     vars(cloud)["current_project_id"] = "admin"
-    for project in ("admin", "shop", "nsverify-Servers-1"):
+    for project in ("admin", "shop", "tempest-Theirs-7", "tempest-ServersTest-1"):
         cloud.add("project", project)
-    cloud.add("server", "unnamed", project_id="nsverify-Servers-1")
+    for user in ("tempest-fan", "tempest-ServersTest-1-project-admin"):
+        cloud.add("user", user)
+    cloud.add("server", "unnamed", project_id="tempest-ServersTest-1")
     return cloud
 
 
@@ -88,7 +94,9 @@ def test_only_tempests_resources_are_deleted(scripted: Script, cloud: MemoryClou
     site = scripted(fleet({"cloud": ["cloud1"]}))
     assert site.run(CLEAN, on=CLOUD).ok
     assert [server.id for server in cloud.items["server"]] == ["nsverify-of-a-user", "of-admin", "other-orphan"]
-    assert [project.id for project in cloud.items["project"]] == ["admin", "shop"]
+    assert [project.id for project in cloud.items["project"]] == ["admin", "shop", "tempest-Theirs-7"]
+    assert [user.id for user in cloud.items["user"]] == ["tempest-fan"]
+    cloud.add("project", "tempest-TheirsLater-8")
     assert site.run(CLEAN, on=CLOUD).changed == ()
 
 
@@ -96,4 +104,4 @@ def test_a_project_stays_until_it_is_empty(scripted: Script, cloud: MemoryCloud)
     """Otherwise no later run would know whose instance this is."""
     cloud.effects["delete_server"] = lambda _: None
     assert "each instance of Tempest is deleted" in reasons(scripted(fleet({"cloud": ["cloud1"]})).run(CLEAN, on=CLOUD))
-    assert len(cloud.items["project"]) == 3
+    assert len(cloud.items["project"]) == 4

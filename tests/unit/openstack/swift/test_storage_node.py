@@ -45,11 +45,13 @@ def test_the_proxy_offers_only_what_works(scripted: Script, monkeypatch: pytest.
     """Versions are turned on. The synchronization of containers stays only for an operator who has set up its realms."""
     site = storage(scripted, monkeypatch, "st1")
     files = site["st1"].files
+    realms = "/etc/swift/container-sync-realms.conf"
+    files[realms] = "# [DEFAULT]\n# [realm1]\n"
     packaged = files[PROXY_CONF] = "[pipeline:main]\npipeline = cache container_sync versioned_writes proxy-server\n"
     assert site.run(storage_node, on=ST1).ok
     assert "allow_object_versioning = true" in files[PROXY_CONF]
     assert "container_sync" not in files[PROXY_CONF]
-    files |= {PROXY_CONF: packaged, "/etc/swift/container-sync-realms.conf": "[ours]\n"}
+    files |= {PROXY_CONF: packaged, realms: "[ours]\n"}
     assert site.run(storage_node, on=ST1).ok
     assert "container_sync" in files[PROXY_CONF]
 
