@@ -26,6 +26,8 @@ from .connections.mongodb import MongoClient as MongoClient
 from .connections.mysql import MySqlClient as MySqlClient
 from .connections.netmiko import DeviceClient as DeviceClient
 from .connections.openstack import OpenStackClient as OpenStackClient
+from .connections.tempest import TempestClient as TempestClient
+from .connections.tempest import TempestOutcome as TempestOutcome
 from .errors import ApiError as ApiError
 from .errors import AuthenticationError as AuthenticationError
 from .errors import CancelledError as CancelledError

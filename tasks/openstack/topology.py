@@ -13,8 +13,7 @@ from nornir_stack import Secret, UsageError, role, settings_of
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid
 from nornir_stack.tasks.ceph.settings import CEPH, count_copies
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
 from nornir_stack.tasks.openstack.services.nova import ConsoleProxy
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
@@ -77,7 +76,6 @@ class Topology:
         virtual_ips: None: clients connect to the controller itself, so the cloud cannot get a second one.
         ceph: None: images and the disks of instances are files, and volumes are on the volume nodes.
         has_swift: A storage node has devices for Swift.
-        name_servers: For the instances of subnets that do not name any.
     """
 
     controller: str
@@ -100,7 +98,6 @@ class Topology:
     virtual_ips: VirtualIps | None = None
     ceph: CephStorage | None = None
     has_swift: bool = False
-    name_servers: tuple[str, ...] = ()
 
     @property
     def internal_host(self) -> str:
@@ -235,7 +232,6 @@ def get_topology(inventory: Inventory) -> Topology:
         virtual_ips=virtual_ips,
         ceph=ceph,
         has_swift=any(settings_of(inventory.hosts[name], SwiftSettings).devices for name in storage),
-        name_servers=_name_servers(inventory),
     )
 
 
@@ -261,12 +257,6 @@ def _check_behind_virtual_ips(controller: str, own: OpenStackSettings, members: 
         raise UsageError(f"{controller}: the virtual IPs have the names of the cloud. Remove openstack.dns_name.")
     if not members:
         raise UsageError(f"{controller}: a cloud behind virtual IPs has its databases in Galera. Give this host the role db.")
-
-
-def _name_servers(inventory: Inventory) -> tuple[str, ...]:
-    clouds = CLOUD.resolve(inventory)
-    neutron = settings_of(inventory.hosts[clouds[0]], NeutronSettings) if clouds else NeutronSettings()
-    return neutron.name_servers
 
 
 def _ceph_storage(inventory: Inventory) -> CephStorage | None:

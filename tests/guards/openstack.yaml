@@ -202,6 +202,7 @@ dangerous:
     danger: Bootstraps and restarts OVN's databases.
     tests: [tests/unit/openstack/test_cloud_shape.py]
 harmless:
+  tasks/openstack/verification/verify.py: Only creates a flavor and an image, and runs Tempest in its own projects.
   tasks/openstack/deployment/ceph_access.py: Only creates pools, and users with derived keys.
   tasks/site/access.py: Writes two files without secrets on this machine, and keeps the old ones.
   tasks/openstack/horizon/sessions.py: Only installs and starts memcached, and writes its own file of settings.

@@ -71,6 +71,7 @@ TASKS = (
 )
 OPENSTACK = (
     *(
+        "verification",
         "deploy",
         "deployment",
         "hardware",

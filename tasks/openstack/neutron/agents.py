@@ -12,14 +12,16 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, Survey, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
-from nornir_stack.tasks.openstack.cloud import read_cloud
+from nornir_stack.tasks.openstack.cloud import cloud_settings, read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
 from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
 from nornir_stack.tasks.openstack.neutron.ovn import join_chassis, metadata_agent, require_own_chassis
+from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.services import neutron
+from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.systems import require_debian_13
@@ -89,6 +91,9 @@ def network_node(task: Task) -> Result[None]:
     )
     if network:
         configuration = with_defaults(node, configuration, neutron.DNS_DEFAULTS)
+        name_servers = ",".join(cloud_settings(task.nornir.inventory, NeutronSettings).name_servers)
+        dhcp = neutron.AGENT_FILES[neutron.DHCP_AGENT]
+        configuration[dhcp] = merge_sections(configuration[dhcp], {"DEFAULT": {"dnsmasq_dns_servers": name_servers}})
     for path, sections in with_host_name(node, configuration).items():
         edit_config(node, path, sections)
     mappings = settings_of(task.host, OpenStackSettings).bridge_mappings

@@ -12,6 +12,7 @@ from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_WORKER
+from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service_status
 
@@ -43,12 +44,16 @@ def ml2_config(task: Task) -> Result[None]:
 
 
 def allow_provider_networks(node: Node) -> None:
-    """Add the declared provider networks to ml2_conf.ini. Raise RefusedError if the file does not exist."""
+    """Add the declared provider networks and name servers to ml2_conf.ini. Raise RefusedError if the file does not exist."""
     text = node.read_file(ML2_CONF, ignore_pending=True)
     if text is None:
         raise RefusedError(f"{node.name}: {ML2_CONF} does not exist. Run neutron.ml2_config on the host of Neutron's server.")
-    networks = cloud_settings(node.task.nornir.inventory, NeutronSettings).provider_networks
-    edit_config(node, ML2_CONF, ml2_changes(text, networks.values()))
+    inventory = node.task.nornir.inventory
+    neutron = cloud_settings(inventory, NeutronSettings)
+    changes = ml2_changes(text, neutron.provider_networks.values())
+    if controller_settings(inventory).network_driver == "ovn":
+        changes["ovn"] = {"dns_servers": ",".join(neutron.name_servers)}
+    edit_config(node, ML2_CONF, changes)
 
 
 def ml2_changes(text: str, networks: Iterable[ProviderNetwork]) -> dict[str, dict[str, str]]:

@@ -113,9 +113,11 @@ def drain_node(run: Run, *, node: str) -> None:
 
     is_empty = Check(list_compute_nodes, partial(remaining_instance_problems, node=node), CLOUD, timeout=10.0)
     run.stage("disable", [bind(disable_node, node=node)], CLOUD)
-    run.stage("migrate", [bind(migrate_instances, node=node)], CLOUD, after=is_empty)
-    if source.enabled and source.instances:
-        run.stage("undo", [bind(undo_disable, before=source)], CLOUD, always=True)
+    try:
+        run.stage("migrate", [bind(migrate_instances, node=node)], CLOUD, after=is_empty)
+    finally:
+        if source.enabled and source.instances:
+            run.stage("undo", [bind(undo_disable, before=source)], CLOUD, always=True)
     run.conclude(f"{node} is disabled and has no instances. To return it to service, run nova.add_node node={node}.")
 
 

@@ -116,8 +116,7 @@ def _driver_programs(topology: Topology) -> tuple[str, ...]:
 def _configuration(topology: Topology) -> Files:
     ml2 = _ML2[topology.network_driver]
     if topology.network_driver == "ovn":
-        for_instances: Section = {"ovn_metadata_enabled": True, "dns_servers": ",".join(topology.name_servers)}
-        ml2 = merge_sections(ml2, ovn_connections(topology, "neutron"), {"ovn": for_instances})
+        ml2 = merge_sections(ml2, ovn_connections(topology, "neutron"), {"ovn": {"ovn_metadata_enabled": True}})
     router = "ovn-router" if topology.network_driver == "ovn" else "router"
     return {
         # This file comes first: the driver is final when neutron.conf has the database (`server_driver`).
@@ -181,7 +180,6 @@ def agent_configuration(topology: Topology, address: str, *, kernel: bool, netwo
             "DEFAULT": {
                 "interface_driver": "openvswitch",
                 "dhcp_driver": "neutron.agent.linux.dhcp.Dnsmasq",
-                "dnsmasq_dns_servers": ",".join(topology.name_servers),
             }
         }
         files[AGENT_FILES[METADATA_AGENT]] = {

@@ -10,9 +10,8 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result
+from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result, TempestClient
 from nornir_stack.tasks.openstack.verification.configuration import PREFIX
-from nornir_stack.tasks.openstack.verification.tempest import Tempest
 
 _DELETE_SECONDS = 180.0
 # The projects and users in which tests run do not get our prefix (tempest/common/credentials_factory.py).
@@ -86,7 +85,7 @@ def remove_leftovers(task: Task, *, services: Collection[str]) -> Result[None]:
         RefusedError: A resource stays. Then the projects stay too, so that the next run finds it.
     """
     node = Node(task)
-    cloud, tempest = OpenStackClient(node), Tempest(node)
+    cloud, tempest = OpenStackClient(node), TempestClient(node)
     is_our_identity = partial(is_created_identity, earlier=tempest.read_earlier_identities())
     projects = cloud.read("projects", lambda c: list(c.identity.projects()), ignore_pending=True)
     admin_project = cloud.read("the project of this login", lambda c: c.current_project_id, ignore_pending=True)
@@ -119,7 +118,7 @@ def is_leftover(resource: Any, *, owners: Mapping[str, bool]) -> bool:
         resource: An object of openstacksdk.
         owners: For each project apart from the administrator's, whether it is Tempest's.
     """
-    owner = getattr(resource, "project_id", None) or getattr(resource, "owner_id", None)
+    owner = getattr(resource, "project_id", "") or getattr(resource, "owner_id", "")
     if owner in owners:
         return owners[owner]
     return (resource.name or "").startswith(f"{PREFIX}-")

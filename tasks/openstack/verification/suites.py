@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, TypeAlias
+
+from nornir_stack import TempestOutcome
 
 Suite: TypeAlias = Literal["smoke", "interop", "full"]
 # Tempest's folders, with the type of the service in the catalog. A service comes after those that its tests use.
@@ -21,20 +22,6 @@ SERVICES = {
     "scenario": "compute",
 }
 _INTEROP = Path(__file__).with_name("lists") / "interop-2020.06.txt"
-
-
-@dataclass(frozen=True)
-class Outcome:
-    """The result of one test. `reason` says why it failed or was skipped."""
-
-    test: str
-    status: Literal["passed", "failed", "skipped"]
-    reason: str = ""
-
-    @property
-    def name(self) -> str:
-        """The class and the name of the test."""
-        return ".".join(self.test.partition("[")[0].split(".")[-2:])
 
 
 def select_tests(tests: Iterable[str], suite: Suite, pattern: str) -> dict[str, list[str]]:
@@ -64,20 +51,20 @@ def service_of(test: str) -> str:
     return folder if folder in SERVICES else "compute"
 
 
-def format_counts(outcomes: Sequence[Outcome]) -> str:
+def format_counts(outcomes: Sequence[TempestOutcome]) -> str:
     """Count outcomes, as in `12 passed, 1 failed, 3 skipped`."""
     counts = Counter(outcome.status for outcome in outcomes)
     return f"{counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped"
 
 
-def describe_outcomes(suite: Suite, outcomes: Mapping[str, Sequence[Outcome]]) -> str:
+def describe_outcomes(suite: Suite, outcomes: Mapping[str, Sequence[TempestOutcome]]) -> str:
     """Return the totals, and a line for each service."""
     everything = [outcome for of_service in outcomes.values() for outcome in of_service]
     lines = [f"{f'{service}:':16}{format_counts(of_service)}" for service, of_service in outcomes.items()]
     return "\n".join([f"Tempest's suite {suite}: {format_counts(everything)}.", *lines])
 
 
-def outcome_problems(outcomes: Mapping[str, Sequence[Outcome]]) -> list[str]:
+def outcome_problems(outcomes: Mapping[str, Sequence[TempestOutcome]]) -> list[str]:
     """Return a problem for each cause of failures. A run in which no test passed proves nothing, so that is a problem too."""
     everything = [outcome for of_service in outcomes.values() for outcome in of_service]
     failed: dict[str, list[str]] = {}

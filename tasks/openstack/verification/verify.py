@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import re
-import socket
 from collections.abc import Mapping, Sequence
 from functools import partial
 from tempfile import TemporaryFile
 from typing import Any
-from urllib.parse import urlsplit
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, Run, Secret, UsageError, bind, chain
-from nornir_stack.connections.routes import RoutedDefaults
+from nornir_stack import (
+    Node,
+    OpenStackClient,
+    RefusedError,
+    Result,
+    Run,
+    Secret,
+    TempestClient,
+    TempestOutcome,
+    UsageError,
+    bind,
+    chain,
+)
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deployment.https import https_authority
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
@@ -25,20 +34,17 @@ from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Gu
 from nornir_stack.tasks.openstack.verification.leftovers import list_identities, remove_leftovers
 from nornir_stack.tasks.openstack.verification.suites import (
     SERVICES,
-    Outcome,
     Suite,
     describe_outcomes,
     outcome_problems,
     select_tests,
 )
-from nornir_stack.tasks.openstack.verification.tempest import Tempest
 from nornir_stack.tasks.system.authority import authority_certificate
 
-_CONNECT_SECONDS = 10.0
 _MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
 
 
-@chain("openstack.verify", hosts=CLOUD, needs=[OpenStackClient, Tempest])
+@chain("openstack.verify", hosts=CLOUD, needs=[OpenStackClient, TempestClient])
 def verify(run: Run, *, suite: Suite = "smoke", tests: str = "", image: str = "", flavor: str = "", user: str = "") -> None:
     """Test the cloud with Tempest, in projects that are removed afterwards.
 
@@ -46,7 +52,7 @@ def verify(run: Run, *, suite: Suite = "smoke", tests: str = "", image: str = ""
 
     Args:
         suite: `smoke` takes some minutes. `interop` is the list that OpenStack requires of every cloud, and takes about an hour.
-            `full` takes many hours, and also changes settings of the whole cloud for a while. Do not run it beside users.
+            `full` takes many hours, and also changes settings of the whole cloud for a while. Run it before users arrive.
         tests: A regular expression. Only the tests of the suite with such a name run.
         image: A public image that boots. By default, the first one of the inventory.
         flavor: A public flavor for this image. By default, the smallest one of the inventory.
@@ -75,10 +81,12 @@ def verify(run: Run, *, suite: Suite = "smoke", tests: str = "", image: str = ""
 
     clean = bind(remove_leftovers, services=tuple(features.services))
     prepare = bind(prepare_tempest, features=features, image=image, user=user, second_image=suite != "smoke")
-    run.stage("prepare", [clean, prepare], CLOUD)
-    for service, selected in plan.items():
-        run.stage(service, [bind(run_tests, service=service, tests=tuple(selected))], CLOUD)
-    run.stage("clean up", [clean], CLOUD, always=True)
+    try:
+        run.stage("prepare", [clean, prepare], CLOUD)
+        for service, selected in plan.items():
+            run.stage(service, [bind(run_tests, service=service, tests=tuple(selected))], CLOUD)
+    finally:
+        run.stage("clean up", [clean], CLOUD, always=True)
 
     results = run.read(bind(read_outcomes, services=tuple(plan)), CLOUD, name="outcomes")
     results.require_all()
@@ -111,29 +119,20 @@ def inspect_cloud(task: Task, *, image: str, flavor: str) -> Result[CloudFeature
     """
     node = Node(task)
     features = OpenStackClient(node).read("what the cloud offers", partial(read_features, image=image, flavor=flavor))
-    url = urlsplit(features.keystone)
-    names = task.host.defaults.names if isinstance(task.host.defaults, RoutedDefaults) else {}
-    target = (names.get(url.hostname or "", url.hostname), url.port or socket.getservbyname(url.scheme))
-    try:
-        socket.create_connection(target, _CONNECT_SECONDS).close()
-    except OSError as error:
-        raise RefusedError(
-            f"This machine does not reach {features.keystone}: {error}. Tempest cannot use a jump host. Run this command where"
-            " the users of the cloud are."
-        ) from None
+    TempestClient(node).require_reachable(features.keystone)
     return node.result(features)
 
 
 def list_tests(task: Task) -> Result[list[str]]:
     """List the tests of the installed Tempest."""
     node = Node(task)
-    return node.result(Tempest(node).list_tests())
+    return node.result(TempestClient(node).list_tests())
 
 
 def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: str, second_image: bool) -> Result[None]:
     """Create a second flavor, and a copy of the image if `second_image` is true. Then write Tempest's configuration."""
     node, inventory = Node(task), task.nornir.inventory
-    cloud, tempest = OpenStackClient(node), Tempest(node)
+    cloud, tempest = OpenStackClient(node), TempestClient(node)
     identities = cloud.read("projects and users", list_identities, ignore_pending=True)
     files = _authority_files(inventory)
     authority_file = str(tempest.folder / "ca.pem") if files else features.authority_file
@@ -176,13 +175,13 @@ def run_tests(task: Task, *, service: str, tests: Sequence[str]) -> Result[None]
     """Run tests of one service. A failed test does not fail this task, so that the other services are tested too."""
     node = Node(task)
     password = OpenStackClient(node).read("the login", lambda c: c.config.config["auth"]["password"], ignore_pending=True)
-    Tempest(node).run(service, tests, Secret(literal=password))
+    TempestClient(node).run(service, tests, Secret(literal=password))
     return node.result()
 
 
-def read_outcomes(task: Task, *, services: Sequence[str]) -> Result[tuple[dict[str, list[Outcome]], str]]:
+def read_outcomes(task: Task, *, services: Sequence[str]) -> Result[tuple[dict[str, list[TempestOutcome]], str]]:
     """Return the outcomes of the last run by service, and its folder. A dry run has no outcomes."""
     node = Node(task)
-    tempest = Tempest(node)
+    tempest = TempestClient(node)
     outcomes = {} if node.dry_run else {service: tempest.read_outcomes(service) for service in services}
     return node.result((outcomes, str(tempest.folder)))

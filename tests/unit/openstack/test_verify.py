@@ -8,13 +8,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Node, Result, Secret, bind
+from nornir_stack import Node, Result, Secret, TempestClient, TempestOutcome, bind
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, PublicNetwork
 from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers
-from nornir_stack.tasks.openstack.verification.suites import Outcome, interop_tags, outcome_problems, select_tests
-from nornir_stack.tasks.openstack.verification.tempest import Tempest
+from nornir_stack.tasks.openstack.verification.suites import interop_tags, outcome_problems, select_tests
 from tests.unit.fleets import fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import reasons
@@ -33,9 +32,9 @@ def test_tempest_fails_without_a_cloud(monkeypatch: pytest.MonkeyPatch, tmp_path
     """The installed Tempest has all tests of the Interop list. Each selected test gets an outcome, and no file the password."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
 
-    def run_identity(task: Task, *, port: int) -> Result[list[Outcome]]:
+    def run_identity(task: Task, *, port: int) -> Result[list[TempestOutcome]]:
         node = Node(task)
-        tempest = Tempest(node)
+        tempest = TempestClient(node)
         tests = select_tests(tempest.list_tests(), "interop", "")
         listed = str(tests)
         assert [tag for tag in interop_tags() if tag not in listed] == []
@@ -56,9 +55,9 @@ def test_tempest_fails_without_a_cloud(monkeypatch: pytest.MonkeyPatch, tmp_path
 
 
 def test_a_run_without_a_passed_test_fails() -> None:
-    skipped = Outcome("tempest.api.compute.Class.test_a[id-1]", "skipped", "Resize not available.")
+    skipped = TempestOutcome("tempest.api.compute.Class.test_a[id-1]", "skipped", "Resize not available.")
     assert outcome_problems({"compute": [skipped]}) == ["Tempest skipped all tests: Resize not available."]
-    assert outcome_problems({"compute": [skipped, Outcome("tempest.api.compute.Class.test_b", "passed")]}) == []
+    assert outcome_problems({"compute": [skipped, TempestOutcome("tempest.api.compute.Class.test_b", "passed")]}) == []
 
 
 @pytest.mark.parametrize(("free", "is_used"), [(19, False), (20, True)])

@@ -5,27 +5,50 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import socket
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING, Literal
+from urllib.parse import urlsplit
 
-from nornir_stack import Node, NornirStackError, Secret
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.routes import RoutedDefaults
+from nornir_stack.errors import NornirStackError, RefusedError
 from nornir_stack.paths import state_folder
-from nornir_stack.tasks.openstack.verification.suites import Outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from nornir_stack.node import Node
+    from nornir_stack.secret import Secret
 
 # -I: otherwise Python would import this module instead of the package tempest.
-_WORKER = (sys.executable, "-I", str(Path(__file__).with_name("worker.py")))
+_WORKER = (sys.executable, "-I", str(Path(__file__).with_name("tempest_worker.py")))
 _WORKERS = 3  # More help little, because the APIs of a small cloud have few processes.
 _STOP_SECONDS = 120.0
+_CONNECT_SECONDS = 10.0
 _PAUSE = 0.5
 _EARLIER = "earlier-identities.json"  # exists from the start of a run until it is cleaned up
 
 
-class Tempest(Client[None]):
+@dataclass(frozen=True)
+class TempestOutcome:
+    """The result of one of Tempest's tests. `reason` says why it failed or was skipped."""
+
+    test: str
+    status: Literal["passed", "failed", "skipped"]
+    reason: str = ""
+
+    @property
+    def name(self) -> str:
+        """The class and the name of the test."""
+        return ".".join(self.test.partition("[")[0].split(".")[-2:])
+
+
+class TempestClient(Client[None]):
     """Tempest, with a folder for the configuration, the logs and the outcomes of the last run against a cloud."""
 
     modules = ("tempest",)
@@ -37,6 +60,20 @@ class Tempest(Client[None]):
     def __init__(self, node: Node) -> None:
         super().__init__(node)
         self.folder = state_folder() / "verify" / node.name
+        defaults = self._host.defaults
+        self._names = dict(defaults.names) if isinstance(defaults, RoutedDefaults) else {}
+
+    def require_reachable(self, url: str) -> None:
+        """Raise RefusedError if Tempest could not connect to a URL."""
+        parts = urlsplit(url)
+        target = (self._names.get(parts.hostname or "", parts.hostname), parts.port or socket.getservbyname(parts.scheme))
+        try:
+            socket.create_connection(target, _CONNECT_SECONDS).close()
+        except OSError as error:
+            raise RefusedError(
+                f"This machine does not reach {url}: {error}. Tempest cannot use a jump host. Run this command where the users of"
+                " the cloud are."
+            ) from None
 
     def list_tests(self) -> list[str]:
         """Return the IDs of all tests."""
@@ -78,19 +115,17 @@ class Tempest(Client[None]):
         description = f"run {len(tests)} tests of {service}"
         self._gate.change(description, lambda: self._run(description, self.folder / service, tests, password))
 
-    def read_outcomes(self, service: str) -> list[Outcome]:
+    def read_outcomes(self, service: str) -> list[TempestOutcome]:
         """Return the outcomes of the last run."""
         outcomes = []
         for file in sorted((self.folder / service).glob("*.jsonl")):
-            outcomes += [Outcome(**json.loads(line)) for line in file.read_text().splitlines()]
+            outcomes += [TempestOutcome(**json.loads(line)) for line in file.read_text().splitlines()]
         return outcomes
 
     def _run(self, description: str, folder: Path, tests: Sequence[str], password: Secret) -> None:
-        defaults = self._host.defaults
-        names = dict(defaults.names) if isinstance(defaults, RoutedDefaults) else {}
         plan = folder / "taken" / "plan.json"
         plan.parent.mkdir(parents=True)
-        plan.write_text(json.dumps({"tests": list(tests), "names": names}))
+        plan.write_text(json.dumps({"tests": list(tests), "names": self._names}))
         # oslo.config reads options from the environment too, so no file has the password. It expands `$`.
         login = {"OS_AUTH__ADMIN_PASSWORD": password.reveal().replace("$", "$$")}
         environment = {**_environment(), "TEMPEST_CONFIG_DIR": str(self.folder), **login}

@@ -1,7 +1,7 @@
 """The process in which Tempest's tests run. Tempest has a global configuration, so it cannot share ours.
 
-    python worker.py list
-    python worker.py run PLAN OUTCOMES
+    python tempest_worker.py list
+    python tempest_worker.py run PLAN OUTCOMES
 
 PLAN is a JSON file with `tests` and `names`. Several workers share a plan: each takes the next class that no other has taken.
 After SIGTERM a worker finishes its test, and lets the class remove what it has created.
@@ -15,11 +15,13 @@ import socket
 import sys
 import traceback
 import unittest
-from collections.abc import Iterator, Mapping
 from importlib import import_module
 from itertools import groupby
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
 
 _REASON_LENGTH = 400
 
