@@ -90,7 +90,7 @@ def _write_inventory(cloud: Cloud) -> None:
     folder = cloud.folder
     changes = {
         "control1:": _HOST2,
-        "    ceph: {file_size: 20G}": "    openstack: {address: 172.16.99.1}\n    ceph: {file_size: 60G}",
+        "    ceph: {file_size: 20G}": "    openstack: {address: 172.16.99.1}\n    ceph: {file_size: 24G}",
         "          nic: ex1": "          nic: ex1\n          shared: true",
         "          allow_tcp:": f"          users: {{alice: !secret 'file:{folder}/alice'}}\n          allow_tcp:",
         "      flavors:": "      flavors:\n        larger: {vcpus: 1, ram: 256, disk: 1}",
