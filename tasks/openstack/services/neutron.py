@@ -116,7 +116,9 @@ def _driver_programs(topology: Topology) -> tuple[str, ...]:
 def _configuration(topology: Topology) -> Files:
     ml2 = _ML2[topology.network_driver]
     if topology.network_driver == "ovn":
-        ml2 = merge_sections(ml2, ovn_connections(topology, "neutron"), {"ovn": {"ovn_metadata_enabled": True}})
+        # Unless OVN owns the names of instances, it passes their IPv6 queries on. A name server that is down then hides them.
+        ovn: Section = {"ovn_metadata_enabled": True, "dns_records_ovn_owned": True}
+        ml2 = merge_sections(ml2, ovn_connections(topology, "neutron"), {"ovn": ovn})
     router = "ovn-router" if topology.network_driver == "ovn" else "router"
     return {
         # This file comes first: the driver is final when neutron.conf has the database (`server_driver`).
