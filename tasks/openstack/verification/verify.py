@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 from tempfile import TemporaryFile
 from typing import Any
@@ -42,6 +43,14 @@ from nornir_stack.tasks.openstack.verification.suites import (
 from nornir_stack.tasks.system.authority import authority_certificate
 
 _MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
+
+
+@dataclass(frozen=True)
+class TempestRun:
+    """The outcomes of the tests by service, and the folder on this machine that has their logs."""
+
+    outcomes: dict[str, list[TempestOutcome]]
+    folder: str
 
 
 @chain("openstack.verify", hosts=CLOUD, needs=[OpenStackClient, TempestClient])
@@ -90,11 +99,11 @@ def verify(run: Run, *, suite: Suite = "smoke", tests: str = "", image: str = ""
 
     results = run.read(bind(read_outcomes, services=tuple(plan)), CLOUD, name="outcomes")
     results.require_all()
-    ((outcomes, folder),) = results.values()
-    if outcomes:
-        run.conclude(describe_outcomes(suite, outcomes))
-        if problems := outcome_problems(outcomes):
-            run.refuse([*problems, f"{folder} has the details. To repeat one test, add tests=NAME."])
+    (result,) = results.values()
+    if result.outcomes:
+        run.conclude(describe_outcomes(suite, result.outcomes))
+        if problems := outcome_problems(result.outcomes):
+            run.refuse([*problems, f"{result.folder} has the details. To repeat one test, add tests=NAME."])
 
 
 def choose_guest(nova: NovaSettings, image: str, flavor: str) -> tuple[str, str]:
@@ -179,9 +188,9 @@ def run_tests(task: Task, *, service: str, tests: Sequence[str]) -> Result[None]
     return node.result()
 
 
-def read_outcomes(task: Task, *, services: Sequence[str]) -> Result[tuple[dict[str, list[TempestOutcome]], str]]:
-    """Return the outcomes of the last run by service, and its folder. A dry run has no outcomes."""
+def read_outcomes(task: Task, *, services: Sequence[str]) -> Result[TempestRun]:
+    """Return the results of the last run. A dry run has no outcomes."""
     node = Node(task)
     tempest = TempestClient(node)
     outcomes = {} if node.dry_run else {service: tempest.read_outcomes(service) for service in services}
-    return node.result((outcomes, str(tempest.folder)))
+    return node.result(TempestRun(outcomes, str(tempest.folder)))
