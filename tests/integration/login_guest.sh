@@ -62,3 +62,5 @@ END
 chmod +x root/init root/dhcp root/usr/bin/sudo root/etc/acpi/PWRF/00000080
 rm disk
 mkfs.ext4 -q -d root disk 64M
+# Before a live migration Nova inspects the kernel as if it were a disk. It takes the boot signature for a damaged partition table.
+printf '\0\0' | dd of=vmlinuz bs=1 seek=510 conv=notrunc status=none
