@@ -52,7 +52,9 @@ def observe_host(task: Task, *, folder: str, storage_host: str = "") -> Result[B
     if target.maintenance is None or not target.maintenance.member.in_service:
         return node.result(BackupInputs(target, store, root_can_log_in=False, password_id=password))
     galera, _ = get_member_settings(node)
-    output = node.read(sh(READ_SIZES, galera.datadir, label=f"size of {galera.datadir}"), timeout=SIZE_SECONDS).stdout
+    files = target.maintenance.member.files
+    names = (galera.datadir, files.tablespace, files.binlog_prefix.rpartition("/")[2])
+    output = node.read(sh(READ_SIZES, *names, label=f"size of {galera.datadir}"), timeout=SIZE_SECONDS).stdout
     data_bytes, root_can_log_in, binlogs = parse_sizes(output)
     return node.result(
         BackupInputs(

@@ -194,7 +194,7 @@ def prepare_to_join(node: Node, now: Member) -> None:
                 " The member then takes an SST."
             ) from None
     if now.prepared_xa and now.grastate is not None:
-        archive_grastate(node, lost=f"{now.prepared_xa} prepared XA transactions that exist only on {node.name}")
+        archive_grastate(node, now, lost=f"{now.prepared_xa} prepared XA transactions that exist only on {node.name}")
 
 
 def _kill_stale_sst(node: Node, now: Member) -> None:

@@ -34,12 +34,16 @@ def blocks_clients(declared: Iterable[str] = ()) -> str:
     )
 
 
-def client_blockers(variables: Mapping[str, str], free_bytes: int | None) -> tuple[str, ...]:
+def client_blockers(variables: Mapping[str, str], free_bytes: int | None, other_folders: Mapping[str, int]) -> tuple[str, ...]:
     """Return what stops clients, such as `read_only = ON`.
 
     Args:
         variables: These include the rows that `blocks_clients` selected. A server with `wsrep_on = OFF` is not a member at all.
         free_bytes: Free space on the disk with the data. None: unknown.
+        other_folders: Free space in the server's other folders.
     """
-    full = ("the data disk is full",) if free_bytes is not None and free_bytes < FULL_DISK_BYTES else ()
-    return (*(f"{name} = {value}" for name, value in variables.items() if name in _VARIABLES), *full)
+    blockers = [f"{name} = {value}" for name, value in variables.items() if name in _VARIABLES]
+    if free_bytes is not None and free_bytes < FULL_DISK_BYTES:
+        blockers.append("the data disk is full")
+    blockers += [f"the disk of {folder} is full" for folder, free in other_folders.items() if free < FULL_DISK_BYTES]
+    return tuple(blockers)

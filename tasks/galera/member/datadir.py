@@ -30,9 +30,10 @@ def save_state(task: Task) -> Result[str]:
     This does not copy the data.
     """
     node = Node(task)
-    galera, product = get_member_settings(node)
-    status = _read_wsrep_status(node) if read_member(node).wsrep else "no server answered\n"
-    save = sh(_SAVE_STATE, SAVED_STATES, galera.datadir, product.unit, label=f"save the member's state in {SAVED_STATES}")
+    _, product = get_member_settings(node)
+    now = read_member(node)
+    status = _read_wsrep_status(node) if now.wsrep else "no server answered\n"
+    save = sh(_SAVE_STATE, SAVED_STATES, now.files.state_folder, product.unit, label=f"save the member's state in {SAVED_STATES}")
     made = node.change(save, stdin=status, diff=f"+{SAVED_STATES}/<now>/", idempotent=True)
     return node.result(lambda: made.text)
 
@@ -54,7 +55,7 @@ def set_safe_to_bootstrap(node: Node, now: Member, *, safe: bool) -> None:
     """Set `safe_to_bootstrap` in grastate.dat. Galera refuses to bootstrap a member with 0."""
     if now.grastate is None or now.grastate.empty or now.grastate.safe_to_bootstrap is safe:
         return
-    path = f"{get_member_settings(node)[0].datadir}/grastate.dat"
+    path = now.files.grastate
     node.edit_lines(path, lambda lines: [re.sub(r"^(safe_to_bootstrap:\s*)\d+", rf"\g<1>{safe:d}", line) for line in lines])
 
 
@@ -97,14 +98,14 @@ def set_aside_gvwstate(task: Task) -> Result[None]:
     _require_down(node, now)
     if now.gvwstate is not None:
         invalidate_seqno(node, now)
-        path = f"{get_member_settings(node)[0].datadir}/gvwstate.dat"
+        path = now.files.gvwstate
         node.change("mv", "--", path, f"{path}.set-aside", diff=f"--- {path}\n+++ {path}.set-aside\n")
     return node.result()
 
 
-def archive_grastate(node: Node, *, lost: str = "") -> None:
+def archive_grastate(node: Node, now: Member, *, lost: str = "") -> None:
     """Rename grastate.dat, so that this member takes an SST. `lost` describes what the SST erases."""
-    path = f"{get_member_settings(node)[0].datadir}/grastate.dat"
+    path = now.files.grastate
     diff = (f"-{lost}\n" if lost else "") + f"--- {path}\n+++ {path}.given-up\n"
     node.change(
         "mv", "--", path, f"{path}.given-up", description=f"force an SST, which erases {lost}" if lost else "", diff=diff
@@ -125,7 +126,7 @@ def discard_state(task: Task, *, seen: Position, keep: bool = False) -> Result[N
     if keep and (now.has_data or now.grastate is not None):
         _archive_datadir(node)
     elif now.grastate is not None:
-        archive_grastate(node)
+        archive_grastate(node, now)
     forget_position(node)
     return node.result()
 
@@ -142,13 +143,13 @@ def stop_and_discard(task: Task, *, seen: Position, keep: bool = False) -> Resul
         return discard_state(task, seen=now.position, keep=keep)
     if now.position.uuid != seen.uuid:
         require_position(node, now.position, seen)
-    galera, product = get_member_settings(node)
+    _, product = get_member_settings(node)
     diff = f"-{node.name} in service\n-{seen}\n"
     if keep:
         _archive_datadir(node, *product.units, diff=diff)
         return node.result()
     label = f"stop {product.unit} and discard its state file"
-    run_while_progressing(node, sh(STOP_AND_DISCARD, f"{galera.datadir}/grastate.dat", *product.units, label=label), diff=diff)
+    run_while_progressing(node, sh(STOP_AND_DISCARD, now.files.grastate, *product.units, label=label), diff=diff)
     return node.result()
 
 

@@ -36,10 +36,12 @@ def read_disk_space(task: Task) -> Result[DiskSpace]:
     """Read a member's state, the size of its data, and the version of its program."""
     node = Node(task)
     datadir = get_member_settings(node)[0].datadir
-    found = parse_pairs(node.read(sh(_SCRIPT, datadir, label=f"size of {datadir}"), timeout=_SIZE_SECONDS).stdout)
+    member = read_member(node)
+    script = sh(_SCRIPT, datadir, member.files.tablespace, label=f"size of {datadir}")
+    found = parse_pairs(node.read(script, timeout=_SIZE_SECONDS).stdout)
     return node.result(
         DiskSpace(
-            member=read_member(node),
+            member=member,
             data_bytes=int(found.get("size") or 0) * 1024,
             program_version=parse_version(found.get("version")),
             mounted="mounted" in found,
@@ -118,6 +120,8 @@ def archive_blockers(seen: Survey[DiskSpace], name: str) -> list[str]:
     other = "Or run galera.recover backup_first=no, which overwrites the old data."
     if mine.mounted:
         return [f"{name}: the data directory is a mount point and cannot be renamed. Back up the data by hand. {other}"]
+    if outside := mine.member.files.outside:
+        return [f"{name}: an archive of the data directory would miss {join_words(outside)}. Back up the data by hand. {other}"]
     needed, free = _needed_bytes(seen, name), mine.member.free_bytes
     if free is None or free >= needed:
         return []

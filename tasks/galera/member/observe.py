@@ -104,7 +104,8 @@ def _read_member(node: Node, ask: Sequence[str]) -> Member:
     if member.unresponsive and (refused := node.read(_FORWARDING, exit_codes=None).text):
         error = f"{error}; sshd has {', '.join(refused.splitlines())}"
     answers = tuple((peers[peer], peer[1]) for peer in seen.answers)
-    return _with_remembered_position(node, replace(member, answers=answers, sql_error=error))
+    member = replace(member, answers=answers, sql_error=error, files=probe.find_files(seen, datadir))
+    return _with_remembered_position(node, member)
 
 
 def read_next_options(node: Node) -> dict[str, str]:

@@ -70,7 +70,7 @@ def invalidate_seqno(node: Node, now: Member) -> None:
     (galera/src/replicator_smm.cpp), and apply write sets again that the data already have.
     """
     if now.gvwstate and now.grastate and now.grastate.position.is_known:
-        path = f"{get_member_settings(node)[0].datadir}/grastate.dat"
+        path = now.files.grastate
         node.edit_lines(path, lambda lines: [re.sub(r"^(seqno:\s*)\d+", r"\g<1>-1", line) for line in lines])
 
 

@@ -15,6 +15,7 @@ from nornir_stack.tasks.galera.planning.member import (
     Gvwstate,
     Member,
     Position,
+    ServerFiles,
     Wsrep,
 )
 
@@ -22,7 +23,7 @@ from nornir_stack.tasks.galera.planning.member import (
 PROCESSES = read_script("processes.sh")
 SERVER_OPTIONS = read_script("server_options.sh")
 LONE_BOOTSTRAP = "/etc/nornir-stack/galera/wsrep-new-cluster"  # also in probe.sh. See setup/lone_member.py
-SCRIPT = PROCESSES + SERVER_OPTIONS + read_script("probe.sh")
+SCRIPT = PROCESSES + SERVER_OPTIONS + read_script("server_files.sh", "probe.sh")
 
 _SYSTEM_DATABASES = frozenset({"mysql", "sys", "performance_schema", "information_schema", "lost+found"})
 _NO = frozenset({"", "0", "no", "off", "false"})
@@ -71,6 +72,11 @@ class ProbeOutput:
     databases: tuple[str, ...] = ()
     other_datadir: str = ""
     options: tuple[str, ...] = ()
+    paths: Mapping[str, str] = field(default_factory=dict)
+    """Fields of `ServerFiles`, if the options set them."""
+    outside: tuple[str, ...] = ()
+    other_folders: Mapping[str, int] = field(default_factory=dict)
+    """The free bytes in the server's folders other than the data directory."""
     files: Mapping[str, ProbedFile] = field(default_factory=dict)
 
     def file_named(self, name: str) -> ProbedFile | None:
@@ -119,8 +125,27 @@ def parse_probe(output: bytes) -> ProbeOutput:
         ),
         other_datadir=found.get("elsewhere", [""])[0],
         options=tuple(found.get("option", ())),
+        paths=dict(line.split(" ", 1) for line in found.get("file", ())),
+        outside=tuple(found.get("outside", ())),
+        other_folders=dict(map(_parse_folder, found.get("folder", ()))),
         files=_parse_files(tail),
     )
+
+
+def _parse_folder(line: str) -> tuple[str, int]:
+    blocks, block_size, path = line.split(" ", 2)
+    return path, int(blocks) * int(block_size)
+
+
+def find_files(probe: ProbeOutput, datadir: str) -> ServerFiles:
+    """Return the paths of the server's files. Those that no option names are in the data directory."""
+    defaults = {
+        "tablespace": f"{datadir}/ibdata1",
+        "state_folder": datadir,
+        "binlog_prefix": f"{datadir}/mysql-bin",
+        "binlog_index": f"{datadir}/mysql-bin.index",
+    }
+    return ServerFiles(**(defaults | dict(probe.paths)), outside=probe.outside)
 
 
 def _parse_occupant(line: str) -> tuple[str, int, str]:
@@ -287,7 +312,7 @@ def build_member(
         in_bootstrap_mode=bootstrap_active
         or any("--wsrep-new-cluster" in argv or "--wsrep_new_cluster" in argv for argv in probe.argv),
         bootstrap_leftovers=find_bootstrap_leftovers(probe, options),
-        client_blockers=client_blockers(live, probe.free_bytes),
+        client_blockers=client_blockers(live, probe.free_bytes, probe.other_folders),
         desynced=live.get("wsrep_desync") == "ON",
         max_connections=int(live.get("max_connections", 0)),
         flush_log_at_commit=int(flush) if flush.isdigit() else None,

@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2154  # find_server_files sets $tablespace and $state_folder
 # Print all that a member's host shows without SQL. This changes nothing. It needs coreutils, util-linux, systemctl and ss.
 # Arguments: DATADIR UNIT BOOTSTRAP_UNIT MOUNT_POINT PEERS GROUPS (BOOTSTRAP_UNIT, MOUNT_POINT and PEERS can be empty)
 # PEERS: other servers to connect to, such as "10.0.0.2/4567 10.0.0.2/3306". This needs bash.
@@ -80,7 +80,15 @@ fi
 folder=$datadir
 while [ -n "$folder" ] && [ ! -d "$folder" ]; do folder=${folder%/*}; done
 stat -f -c 'free %a %S' -- "${folder:-/}"
-[ ! -e "$datadir/ibdata1" ] || echo "data ibdata1"
+options=$(server_options "$unit" "$groups")
+[ -z "$options" ] || printf '%s\n' "$options" | sed 's/^/option /'
+find_server_files "$datadir" "$options"
+# A tablespace in another folder remains when the data directory is emptied.
+has_data=
+if [ -e "$tablespace" ] && { [ "${tablespace%/*}" = "$datadir" ] || [ -d "$datadir/mysql" ]; }; then
+    has_data=yes
+    echo "data ${tablespace##*/}"
+fi
 [ ! -e "$datadir/sst_in_progress" ] || echo "marker sst_in_progress"
 for file in /run/mariadb-wsrep-new-cluster* /run/mysqld/wsrep-new-cluster* /run/mariadb/wsrep-new-cluster* \
     /var/lib/mysql/wsrep-new-cluster* "$datadir"/wsrep-new-cluster* /etc/nornir-stack/galera/wsrep-new-cluster
@@ -98,19 +106,16 @@ for folder in "$datadir"/*/; do
     echo "database ${folder##*/}"
 done
 
-options=$(server_options "$unit" "$groups")
-[ -z "$options" ] || printf '%s\n' "$options" | sed 's/^/option /'
-
 # Without data in DATADIR, look for data where the server or the packages put them: of a cluster member, or tables of people in their
 # databases. Skip this if DATADIR is empty because its data were archived.
-if [ ! -e "$datadir/ibdata1" ] && ! ls -d -- "$datadir".given-up-* >/dev/null 2>&1; then
+if [ -z "$has_data" ] && ! ls -d -- "$datadir".given-up-* >/dev/null 2>&1; then
     # Do not ask `mariadbd --verbose --help` for the folder: it writes to the data directory.
     {
         echo /var/lib/mysql
-        printf '%s\n' "$options" | sed -n 's/^--datadir=//p; s/^--loose[-_]datadir=//p; s/^--innodb[-_]data[-_]home[-_]dir=//p'
+        printf '%s\n' "$options" | sed -n 's/^--datadir=//p; s/^--loose[-_]datadir=//p'
     } | while IFS= read -r folder; do
         folder=${folder%/}
-        if [ "$(readlink -m -- "$folder")" != "$datadir" ] && [ -e "$folder/ibdata1" ] && {
+        if [ "$(readlink -m -- "$folder")" != "$datadir" ] && { [ -e "$folder/ibdata1" ] || [ -d "$folder/mysql" ]; } && {
             is_of_a_member "$folder" || has_tables "$folder"
         }; then
             echo "elsewhere $folder"
@@ -119,8 +124,8 @@ if [ ! -e "$datadir/ibdata1" ] && ! ls -d -- "$datadir".given-up-* >/dev/null 2>
 fi
 
 set --
-for file in grastate.dat gvwstate.dat mysqld-auto.cnf; do
-    [ ! -f "$datadir/$file" ] || set -- "$@" "$datadir/$file"
+for file in "$state_folder/grastate.dat" "$state_folder/gvwstate.dat" "$datadir/mysqld-auto.cnf"; do
+    [ ! -f "$file" ] || set -- "$@" "$file"
 done
 echo files
 if [ $# -gt 0 ]; then

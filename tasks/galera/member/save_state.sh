@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Copy a member's state files and journal to a new folder, with the wsrep status from standard input. Print the folder.
-# Arguments: PARENT DATADIR UNIT
+# Arguments: PARENT STATE_FOLDER UNIT
 umask 077
 folder=$1/$(date -u +%Y%m%dT%H%M%SZ)
 mkdir -p "$folder" || exit

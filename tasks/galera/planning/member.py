@@ -71,6 +71,37 @@ class Gvwstate:
 
 
 @dataclass(frozen=True)
+class ServerFiles:
+    """Where the options of a server put its files. All commands take their paths from here.
+
+    Attributes:
+        tablespace: The first file of InnoDB's system tablespace.
+        state_folder: The folder of grastate.dat and gvwstate.dat.
+        binlog_prefix: The path of the binary logs without their number.
+        binlog_index: The file that lists the binary logs.
+        outside: The options that keep data in other folders than the data directory, such as `innodb_data_home_dir=/srv/innodb`.
+    """
+
+    tablespace: str = ""
+    state_folder: str = ""
+    binlog_prefix: str = ""
+    binlog_index: str = ""
+    outside: tuple[str, ...] = ()
+
+    @property
+    def grastate(self) -> str:
+        return f"{self.state_folder}/grastate.dat"
+
+    @property
+    def gvwstate(self) -> str:
+        return f"{self.state_folder}/gvwstate.dat"
+
+    @property
+    def binlog_folder(self) -> str:
+        return self.binlog_prefix.rpartition("/")[0]
+
+
+@dataclass(frozen=True)
 class BootstrapLeftover:
     """Something that makes the next start of the server bootstrap a second cluster.
 
@@ -173,6 +204,7 @@ class Member:
     """`wsrep_cluster_address` in the configuration."""
     options: Mapping[str, str] = field(default_factory=dict, repr=False)
     """All options of the server's next start, as its files and its systemd unit set them."""
+    files: ServerFiles = field(default=ServerFiles(), repr=False)
     grastate: Grastate | None = None
     gvwstate: Gvwstate | None = None
     recovered_position: Position | None = None
@@ -180,7 +212,7 @@ class Member:
     prepared_xa: int = 0
     """The number of prepared XA transactions that `--wsrep-recover` found."""
     has_data: bool = False
-    """Whether the data directory contains `ibdata1`."""
+    """Whether the server has InnoDB's system tablespace."""
     databases: tuple[str, ...] = ()
     """Databases that users created."""
     in_bootstrap_mode: bool = False
