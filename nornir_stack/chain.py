@@ -236,6 +236,8 @@ class Chain:
             missing, the chain does not begin. The chains among its parts add theirs.
     """
 
+    locks = True  # see `chain`
+
     def __init__(
         self,
         name: str,
@@ -325,9 +327,16 @@ class FunctionChain(Chain):
     """A chain whose steps a function chooses while it runs. `chain` creates it."""
 
     def __init__(
-        self, name: str, function: Callable[[Run], None], hosts: Selector, needs: Sequence[type[Client[Any]]] = ()
+        self,
+        name: str,
+        function: Callable[[Run], None],
+        hosts: Selector,
+        needs: Sequence[type[Client[Any]]] = (),
+        *,
+        locks: bool = True,
     ) -> None:
         super().__init__(name, needs=needs)
+        self.locks = locks
         self.function = function
         self.hosts = hosts
 
@@ -340,7 +349,7 @@ class FunctionChain(Chain):
 
 
 def chain(
-    name: str = "", *, hosts: Selector, needs: Sequence[type[Client[Any]]] = ()
+    name: str = "", *, hosts: Selector, needs: Sequence[type[Client[Any]]] = (), locks: bool = True
 ) -> Callable[[Callable[Concatenate[Run, P], None]], Callable[P, Chain]]:
     """Make a chain of a function that reads hosts, refuses and runs stages. Its first parameter is a `Run`.
 
@@ -351,6 +360,7 @@ def chain(
         hosts: The hosts that the run locks before the function begins, so that no other run changes what it reads. Stages lock
             further hosts when they begin.
         needs: As for `Chain`. A chain that the function includes is only checked when it begins, unless its clients are here too.
+        locks: With False, a run of this chain takes no lock, so it also works during other runs. Use it only for checks.
 
     Raises:
         UsageError: The arguments of a call do not fit the function.
@@ -374,7 +384,7 @@ def chain(
             except TypeError as error:
                 raise UsageError(f"{name or function.__name__}: {error}") from None
             check_texts(function, given.arguments)
-            return FunctionChain(name or function.__name__, partial(function, **given.arguments), hosts, needs)
+            return FunctionChain(name or function.__name__, partial(function, **given.arguments), hosts, needs, locks=locks)
 
         # help() and the command line show these.
         create.__dict__["__signature__"] = signature

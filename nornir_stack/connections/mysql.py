@@ -273,11 +273,16 @@ class MySqlClient(Client["MySqlConnection"]):
         socket = (host.get_connection_parameters("mysql").extras or {}).get("socket")
         return (socket,) if socket else SOCKETS
 
-    def read(self, sql: str, *args: object, ignore_pending: bool = False) -> list[dict[str, Any]]:
-        """Return the rows of a statement that only reads, by column name."""
-        return self._read(
-            sql, lambda server, timeout: server.read(sql, args or None, timeout=timeout), ignore_pending=ignore_pending
-        )
+    def read(self, sql: str, *args: object, ignore_pending: bool = False, timeout: float | None = None) -> list[dict[str, Any]]:
+        """Return the rows of a statement that only reads, by column name.
+
+        After `timeout` seconds, raise TimedOutError. The next statement then has a new session.
+        """
+
+        def fetch(server: MySqlConnection, remaining: float | None) -> list[dict[str, Any]]:
+            return server.read(sql, args or None, timeout=self._gate.remaining(timeout) if timeout else remaining)
+
+        return self._read(sql, fetch, ignore_pending=ignore_pending)
 
     def change(self, sql: str, *args: object, description: str = "", diff: str = "", idempotent: bool = False) -> None:
         """Run a statement that changes something. In a dry run, only record it.

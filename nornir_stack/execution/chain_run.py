@@ -170,6 +170,7 @@ class ChainRun:
     lock_attempts: dict[str, None] = field(default_factory=dict)
     locked_hosts: set[str] = field(default_factory=set)
     shown_notes: set[str] = field(default_factory=set)
+    takes_locks: bool = True
     lock_timeout: float = 0.0
     background: list[_Background] = field(default_factory=list)
     answer: str = ""
@@ -199,6 +200,8 @@ class ChainRun:
 
     def lock(self, hosts: Iterable[str]) -> None:
         """Lock hosts, unless this run already has their locks. Wait for other runs, or raise LockedError or CancelledError."""
+        if not self.takes_locks:
+            return
         todo = [name for name in hosts if name not in self.locked_hosts]
         end = time.monotonic() + self.lock_timeout
         reported = ""
@@ -414,8 +417,7 @@ class ChainRun:
         self.emit("part", path, kind="stage", hosts=names)
         outcome = _StageOutcome(hosts=self._left_out_hosts(stage, names))
         acting = [name for name in names if name not in outcome.hosts]
-        if not self.state.dry_run:
-            self.lock(acting)  # a chain function can select hosts that it did not declare
+        self.lock(acting)  # a chain function can select hosts that it did not declare
 
         for number, batch in enumerate(self._batches(stage, acting, outcome.reasons)):
             if why := self._blocker_of(stage, path, batch, outcome, is_first=number == 0):

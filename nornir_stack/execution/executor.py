@@ -58,7 +58,8 @@ def execute(
     record = new_run(chain.name, dry_run=dry_run, job=job, inventory=inventory)
     state.run, state.answers = record.run, Answers()
     emit = Emitter((record.listener, *listeners))
-    run = ChainRun(HostRunner(nr, state), emit, only, locks.lock_owner(record.run, chain.name), lock_timeout=wait)
+    owner = locks.lock_owner(record.run, chain.name)
+    run = ChainRun(HostRunner(nr, state), emit, only, owner, takes_locks=chain.locks and not dry_run, lock_timeout=wait)
     started, clock = time.time(), time.monotonic()
     acting = tuple(name for name in wanted if not run.skip_reason(name))
     emit("run", chain=chain.name, run=record.run, dry_run=dry_run, hosts=acting)
@@ -66,9 +67,8 @@ def execute(
     with SignalHandler(state, emit):
         outside = IS_IN_RUN.set(True)
         try:
-            with nullcontext() if dry_run else inventory_lock(nr.inventory, run.owner, wait, state.stop.is_set):
-                if not dry_run:
-                    run.lock(acting)
+            with inventory_lock(nr.inventory, owner, wait, state.stop.is_set) if run.takes_locks else nullcontext():
+                run.lock(acting)
                 run.run_chain(chain, "")
         except Exception as problem:  # the report of what was done is more important than the error
             if not isinstance(problem, NornirStackError) and not run.stages:

@@ -49,6 +49,11 @@ class Run:
         """The whole inventory, even if the run is limited to some hosts."""
         return self._engine.nr.inventory
 
+    @property
+    def dry_run(self) -> bool:
+        """Whether this is a dry run. Stages need no test for that, because the engine sends none of their changes."""
+        return self._engine.state.dry_run
+
     def read(self, task: Callable[..., Result[T]] | BoundTask[T], hosts: Selector, *, name: str = "") -> Survey[T]:
         """Run a read-only task on hosts, even on those outside of the run's limit.
 
