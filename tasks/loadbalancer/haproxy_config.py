@@ -24,6 +24,7 @@ CHROOT = "/var/lib/haproxy"
 STATE_FILE = f"{CHROOT}/server-state"
 DATABASE_PORT = 3306
 METRICS_PORT = 8405  # the port in the examples of HAProxy's manual
+PEER_PORT = 8406  # load balancers with a common virtual IP ask each other here
 # The first words and the line that enclose our part of haproxy.cfg. Everything else in the file belongs to others.
 _BEGIN = "# Written by nornir_stack (loadbalancer.haproxy) from the inventory."
 _END = "# End of the part that nornir_stack wrote."
@@ -40,7 +41,6 @@ class Backend:
     Attributes:
         address: Address and port for clients.
         check: Address and port of the health endpoint.
-        ends_backup_sessions: When this server is up again, HAProxy ends the sessions on the servers that replaced it.
         tracked_listener: The listener whose health check this one uses, or '' if it has its own.
     """
 
@@ -49,7 +49,6 @@ class Backend:
     check: tuple[str, int]
     weight: int
     backup: bool = False
-    ends_backup_sessions: bool = False
     tracked_listener: str = ""
 
 
@@ -69,7 +68,6 @@ def list_backends(balancer: LoadBalancer, listener: Listener, inventory: Invento
             (str(address), listener.check_port),
             listener.weights.get(name, 1),
             backup=writer and position > 0,
-            ends_backup_sessions=writer and position < len(names) - 1,  # the last backend replaces no other
         )
         for position, (name, address) in enumerate(addresses.items())
     )
@@ -104,6 +102,7 @@ def render_config(host: Host, inventory: Inventory, foreign: str = "", before: s
         "begin": _BEGIN,
         "end": _END,
         "sets_globals": not foreign or (f"\n    chroot {CHROOT}\n" in before and not _GLOBAL.search(foreign)),
+        "peer_check": endpoint(mine.address, PEER_PORT) if mine.keepalived and mine.address else "",
         "metrics_port": METRICS_PORT,
         "metrics_clients": _metrics_clients(inventory, foreign),
         "has_socket": any(line.split()[:3] == ["stats", "socket", mine.stats_socket] for line in foreign.splitlines()),

@@ -6,7 +6,7 @@ import csv
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import ClassVar, Literal, TypeAlias
 
 from nornir.core.task import Task
@@ -34,6 +34,7 @@ class BackendState:
         check_result: The result of the last health check.
         sessions: Open sessions.
         total_sessions: Sessions since the start of HAProxy.
+        id: HAProxy's number of the backend in its listener.
     """
 
     listener: str
@@ -46,6 +47,7 @@ class BackendState:
     check_result: str
     sessions: int
     total_sessions: int
+    id: int = field(default=0, compare=False)
 
     @property
     def is_up(self) -> bool:
@@ -60,6 +62,7 @@ class HaproxyState:
     Attributes:
         running: Whether HAProxy answers at its socket.
         declared: Pairs of listener and backend in the inventory.
+        last_writers: Pairs of a single-writer listener and the backend of its last connection.
     """
 
     COLUMNS: ClassVar = ("running", "statuses")
@@ -67,6 +70,18 @@ class HaproxyState:
     running: bool
     backends: tuple[BackendState, ...]
     declared: tuple[tuple[str, str], ...]
+    last_writers: tuple[tuple[str, str], ...] = ()
+
+    @property
+    def writers(self) -> list[str]:
+        """The backend that gets the next connection of each single-writer listener: the last one while it is up, else the first."""
+        writers = []
+        for listener in dict.fromkeys(backend.listener for backend in self.backends if backend.backup):
+            in_order = sorted(self.backends, key=lambda backend: backend.backup)
+            usable = [backend.name for backend in in_order if backend.listener == listener and backend.is_up]
+            last = [name for name in usable if (listener, name) in self.last_writers]
+            writers += (last or usable)[:1]
+        return writers
 
     @property
     def statuses(self) -> list[str]:
@@ -90,7 +105,13 @@ def backend_status(task: Task) -> Result[HaproxyState]:
             break
         node.gate.wait(_CHECK_PAUSE, "the result of a health check")
         output = read_socket(node, mine, _SHOW_BACKENDS)
-    return node.result(HaproxyState(output is not None, () if output is None else parse_backends(output), declared))
+    if output is None:
+        return node.result(HaproxyState(running=False, backends=(), declared=declared))
+    last_writers = []
+    for listener in sorted(_writer_listeners(mine)):
+        table = read_socket(node, mine, f"show table {listener}") or ""
+        last_writers += [(listener, name) for name in re.findall(r"\bserver_(?:key|name)=(\S+)", table)]
+    return node.result(HaproxyState(True, parse_backends(output), declared, tuple(last_writers)))
 
 
 def _hides_a_reason(output: str) -> bool:
@@ -134,6 +155,8 @@ def set_server(task: Task, *, server: str, state: AdminState) -> Result[tuple[st
             target = f"{backend.listener}/{server}"
             lines = [f"set server {target} state {state}"]
             if state == "drain" and backend.listener in _writer_listeners(mine):
+                # HAProxy would still send connections to a drained server that is in the table.
+                lines.append(f"clear table {backend.listener} data.server_id eq {backend.id}")
                 lines.append(f"shutdown sessions server {target}")
             change_state(node, mine, lines, diff=f"--- {target}\n+++ {target}\n-{backend.state}\n+{state}\n")
     return node.result(tuple(backend.listener for backend in found))
@@ -210,6 +233,7 @@ def parse_backends(output: str) -> tuple[BackendState, ...]:
             check_result=_check_result(row),
             sessions=int(row["scur"] or 0),
             total_sessions=int(row["stot"] or 0),
+            id=int(row.get("sid") or 0),
         )
         for row in rows
         if row["type"] == "2"

@@ -10,7 +10,7 @@ from typing import cast
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, RefusedError, Result, Survey, read_script, settings_of, sh
-from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
+from nornir_stack.tasks.loadbalancer.haproxy_config import PEER_PORT, render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
     ALIVE_SCRIPT,
     CONFIG,
@@ -41,9 +41,11 @@ _STATUS = read_script("keepalived_status.sh")
 def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     """Install and configure keepalived, which shares the virtual IP between load balancers.
 
-    keepalived sends VRRP only to the declared peers. It releases the virtual IP as soon as HAProxy does not answer. A reload keeps
-    the virtual IP where it is. If the router ID or the secret changes, a standby load balancer stops keepalived until the next
-    run. Otherwise both would take the address.
+    keepalived sends VRRP only to the declared peers. It releases the virtual IP as soon as HAProxy does not answer, or if only
+    a peer has backends. A reload keeps the virtual IP where it is.
+
+    If the router ID or the secret changes, a standby load balancer stops keepalived until the next run. Otherwise both would
+    take the address.
 
     Args:
         join: False does not start keepalived if it is stopped.
@@ -88,7 +90,13 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
 
 
 def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpProbe) -> None:
-    values = {"stats_socket": mine.stats_socket, "own": pair.own, "unit": get_family(node).unit("haproxy")}
+    values: dict[str, object] = {
+        "stats_socket": mine.stats_socket,
+        "own": pair.own,
+        "peers": list(pair.peers.values()),
+        "peer_port": PEER_PORT,
+        "unit": get_family(node).unit("haproxy"),
+    }
     for path in (ALIVE_SCRIPT, RELEASE_SCRIPT):
         node.write_file(path, render_template(path.rpartition("/")[2], values), mode="0755", ignore_pending=True)
     values = {
@@ -103,9 +111,9 @@ def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpPr
 
 
 def open_to_peers(task: Task, *, peers: Sequence[str]) -> Result[None]:
-    """Allow VRRP (IP protocol 112) from the peers in the firewall."""
+    """Allow VRRP (IP protocol 112) from the peers in the firewall, and their question whether this host has backends."""
     node = Node(task)
-    opened = firewall(task, purpose="vrrp", ports=["vrrp"], sources=peers)
+    opened = firewall(task, purpose="vrrp", ports=["vrrp", f"{PEER_PORT}/tcp"], sources=peers)
     return node.skipped(opened.skipped) if opened.skipped else node.result()
 
 

@@ -38,8 +38,8 @@ class Listener:
     """A port of the virtual IP and its backends.
 
     Attributes:
-        mode: `balanced` distributes connections over all backends. `single-writer` sends all connections to the first backend
-            that is up, in declared order.
+        mode: `balanced` distributes connections over all backends. `single-writer` sends all connections to one backend,
+            and moves them to the first one that is up only if that backend fails.
         weights: Weight by host. The default weight is 1, and 0 excludes a backend.
         allow_donors: True keeps a Galera member in service while it sends an SST.
     """

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from tests.integration.bank import Bank
 
 _PORT = 3307
+FORGET_WRITER = "echo clear table writes | socat - /run/haproxy/admin.sock"  # the first member then takes the writes again
 
 
 class Served(Life):

@@ -24,6 +24,7 @@ from nornir_stack.tasks.galera.status import METRICS_FILE, status
 from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.cluster_lab import CONFIG, DATADIR, DB, PASSWORD, inside, measured, primaries
 from tests.integration.life import Life, refusal, well
+from tests.integration.served import FORGET_WRITER
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -97,6 +98,7 @@ def cluster(life: Balanced) -> Iterator[Balanced]:
     life.whole()
     if life.out_of_service():
         well(life.run(rolling_restart()))
+    inside(life.lab, "lb1", FORGET_WRITER)
     yield life
     life.everywhere("rm -f /etc/mysql/mariadb.conf.d/zzz-bad.cnf")
 

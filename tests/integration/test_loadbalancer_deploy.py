@@ -38,6 +38,7 @@ from nornir_stack.tasks.web.page import page
 from nornir_stack.text import parse_pairs
 from tests import CASES_DIR
 from tests.integration.conftest import nornir
+from tests.integration.served import FORGET_WRITER
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -201,6 +202,7 @@ def described(task: Task) -> Result[str]:
 
 def wait_all_up(nr: Nornir) -> None:
     machine.wait_for(lambda: not haproxy_problems(value(nr, "lb1", backend_status)), 60, "all members up")
+    on(nr, "lb1", FORGET_WRITER)
 
 
 def test_a_second_run_changes_nothing(deployed: Nornir) -> None:
@@ -248,10 +250,10 @@ def test_a_stopped_member_gets_no_traffic_and_comes_back(deployed: Nornir) -> No
     wait_all_up(deployed)
 
 
-def test_the_writer_fails_over_with_its_sessions_and_back(deployed: Nornir) -> None:
+def test_the_writer_fails_over_and_stays_there(deployed: Nornir) -> None:
     """When the writer is drained, all connections go to the second member.
 
-    When the writer returns, HAProxy closes the connections to the second member.
+    They stay there when the first one returns, because it may fail again. The drain of another member does not move them.
     """
     on(deployed, "db1", "touch /run/galera-health.drained")
     try:
@@ -261,10 +263,13 @@ def test_the_writer_fails_over_with_its_sessions_and_back(deployed: Nornir) -> N
         assert ask(held) == "db2"
     finally:
         on(deployed, "db1", "rm -f /run/galera-health.drained")
+    wait_until(deployed, lambda now: now["writes", "db1"].is_up, "db1 up")
+    for state in ("drain", "ready"):
+        run(deployed, "lb1", set_server, server="db3", state=state)
+    assert ask(held) == "db2"
+    assert through(deployed, "writes").answered == ("db2",) * 6
+    assert value(deployed, "lb1", backend_status).writers == ["db2"]
     wait_all_up(deployed)
-    with pytest.raises(pymysql.MySQLError):
-        ask(held)
-    assert through(deployed, "writes").answered == ("db1",) * 6
 
 
 @pytest.mark.parametrize(

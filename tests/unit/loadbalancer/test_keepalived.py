@@ -135,8 +135,21 @@ def test_what_keepalived_is_told() -> None:
 def test_no_virtual_ip_without_the_own_address(present: str, code: int) -> None:
     """A load balancer without its own address would not receive the packets of its peer. Its check fails, although HAProxy runs."""
     programs = f'ip() {{ [ "$6" != {present} ] || echo "2: eth0 inet $6/24"; }}; socat() {{ echo "Name: HAProxy"; }}\n'
-    script = render_template("haproxy-alive", {"own": "10.0.0.21", "stats_socket": "/run/haproxy/admin.sock"})
-    assert subprocess.run(["sh", "-c", programs + script], check=False).returncode == code
+    assert run_alive_check(programs) == code
+
+
+def run_alive_check(programs: str) -> int:
+    values = {"own": "10.0.0.21", "stats_socket": "/run/haproxy/admin.sock", "peers": ["10.0.0.22"], "peer_port": 8406}
+    return subprocess.run(["sh", "-c", programs + render_template("haproxy-alive", values)], check=False).returncode
+
+
+@pytest.mark.parametrize(
+    ("own", "peer", "code"), [("200", "200", 0), ("503", "200", 1), ("503", "503", 0), ("503", "", 0), ("", "200", 0)]
+)
+def test_the_virtual_ip_goes_to_the_peer_with_backends(own: str, peer: str, code: int) -> None:
+    """A load balancer gives up the address only if it has no backends, and the other one has some."""
+    socat = f'case "$*" in *.21:8406*) echo "HTTP/1.1 {own}" ;; *.22:8406*) echo "HTTP/1.1 {peer}" ;; *) echo Name ;; esac'
+    assert run_alive_check(f"ip() {{ echo inet; }}; socat() {{ {socat}; }}\n") == code
 
 
 def test_the_virtual_ip_is_announced_regularly() -> None:
