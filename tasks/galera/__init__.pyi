@@ -7,6 +7,7 @@ from .backup import backup as backup
 from .change_address import change_address as change_address
 from .deploy import deploy as deploy
 from .enable_tls import enable_tls as enable_tls
+from .evict import evict as evict
 from .health_endpoint import HealthAnswer as HealthAnswer
 from .health_endpoint import check_health as check_health
 from .health_endpoint import drain as drain

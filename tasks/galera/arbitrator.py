@@ -10,11 +10,13 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, bind, chain, hosts, role, settings_of
 from nornir_stack.tasks.galera.member.datadir import clear_bootstrap_leftovers
 from nornir_stack.tasks.galera.member.declared import DB, member_addresses
+from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import Arbitrator, product_on
 from nornir_stack.tasks.galera.planning.health import agreement_problems
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.stalls import member_link_problems
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.certificates import (
     find_authority,
@@ -47,7 +49,9 @@ def deploy_arbitrator(run: Run) -> None:
     arbitrators = run.read(observe_garbd, ARBITRATOR, name="arbitrators")
     for name, votes in expected_votes(arbitrators).items():
         is_counted = Check(member_status, partial(missing_arbitrators, votes=votes), DB, timeout=AGREE_SECONDS)
-        run.stage(name, [bind(deploy_garbd, authority=authority)], hosts(name), after=is_counted)
+        # New settings restart garbd, which may be the relay between two members.
+        may_restart = Check(inspect_member, member_link_problems, DB) if arbitrators.get(name) else None
+        run.stage(name, [bind(deploy_garbd, authority=authority)], hosts(name), before=may_restart, after=is_counted)
 
 
 def observe_garbd(task: Task) -> Result[bool]:

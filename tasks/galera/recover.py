@@ -8,10 +8,11 @@ from functools import partial
 
 from nornir_stack import ConnectReason, Run, Survey, chain
 from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import Blocked, Decision, StartPlan
-from nornir_stack.tasks.galera.planning.recovery import plan_recovery
+from nornir_stack.tasks.galera.planning.recovery import plan_recovery, plan_unblocking
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
@@ -29,7 +30,8 @@ def recover(
     shows each possible result of `--wsrep-recover`, because that command writes and cannot run.
 
     Load balancers need no change: each member answers their health checks with 503 until it is Synced. The run stops a member that
-    serves clients only if you discard its data, or if it still runs in bootstrap mode.
+    serves clients only if you discard its data, if it still runs in bootstrap mode, or if its full disk blocks all writes. It turns
+    off a `wsrep_desync` that a backup has left.
 
     Args:
         lost: Members that are lost. Data that exists only there is lost. The run stops if one of them is alive.
@@ -47,13 +49,13 @@ def recover(
         final_checks=(check_replication(lost),),
         confirm=confirm,
     )
-    start_members(run, "recover", context)
+    start_members(run, "recover", context, observe=inspect_member)
     conclude_with_members(run, lost)
 
 
 def plan_recover(survey: Survey[Member], *, lost: tuple[str, ...], keep_data_of: str | None) -> Decision:
     """Plan the recovery. A cluster without any data is blocked, because its members are not prepared."""
-    plan = plan_recovery(survey, lost=lost, keep=keep_data_of)
+    plan = plan_unblocking(survey) or plan_recovery(survey, lost=lost, keep=keep_data_of)
     if isinstance(plan, StartPlan) and plan.target and plan.target.new_cluster:
         return Blocked(
             "No member has a cluster UUID or a database, so there is nothing to recover. Run galera.deploy.",

@@ -8,6 +8,7 @@ from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result,
 from nornir_stack.tasks.galera.member.datadir import archive_grastate, set_safe_to_bootstrap
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.disk_space import start_blockers
+from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.member.observe import (
     get_member_settings,
     read_member,
@@ -26,6 +27,7 @@ from nornir_stack.tasks.galera.member.time_limits import REMERGE_SECONDS
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
+from nornir_stack.tasks.galera.planning.stalls import must_be_killed
 from nornir_stack.tasks.loadbalancer.settings import check_ports
 from nornir_stack.text import join_words
 
@@ -91,6 +93,26 @@ def stop(task: Task) -> Result[None]:
     elif now.running:
         stop_service(node, *product.units)
     return node.result()
+
+
+def evict_member(task: Task) -> Result[None]:
+    """Drain and stop this member. Kill its server if a normal stop would hang."""
+    node = Node(task)
+    _, product = get_member_settings(node)
+    diff = f"-{node.name} serves clients"
+    if must_be_killed(inspect_member(task).value):
+        description = f"kill {product.unit}, which would not finish a normal stop"
+        node.change(sh(_KILL, *product.units), description=description, diff=diff, idempotent=True)
+    else:
+        run_while_progressing(node, command("systemctl", "stop", *product.units), diff=diff, drained=True)
+    return node.result()
+
+
+def resync(task: Task) -> Result[Member]:
+    """Return this member to flow control. Wait until it has caught up."""
+    node = Node(task)
+    MySqlClient(node).change("SET GLOBAL wsrep_desync = OFF", idempotent=True)
+    return node.result(lambda: wait_for_transition(node))
 
 
 def wait_until_settled(task: Task, *, has_primary: bool = True) -> Result[Member]:

@@ -33,7 +33,9 @@ def save_state(task: Task) -> Result[str]:
     _, product = get_member_settings(node)
     now = read_member(node)
     status = _read_wsrep_status(node) if now.wsrep else "no server answered\n"
-    save = sh(_SAVE_STATE, SAVED_STATES, now.files.state_folder, product.unit, label=f"save the member's state in {SAVED_STATES}")
+    save = sh(
+        _SAVE_STATE, SAVED_STATES, now.files.state_folder, product.unit, label=f"save the member's state in {SAVED_STATES}"
+    )
     made = node.change(save, stdin=status, diff=f"+{SAVED_STATES}/<now>/", idempotent=True)
     return node.result(lambda: made.text)
 

@@ -14,11 +14,13 @@ from nornir_stack import DatabaseError, MySqlClient, Node, Result, Size, Survey,
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.disk_space import stale_sst_message
-from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
+from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.probe import PROCESSES
 from nornir_stack.tasks.galera.planning.health import as_synced, deployment_problems, describe_state
 from nornir_stack.tasks.galera.planning.member import DONOR, Member
-from nornir_stack.text import parse_pairs
+from nornir_stack.tasks.galera.planning.stalls import stalled_members, stop_risks
+from nornir_stack.text import join_words, parse_pairs
 
 _NANOSECONDS = 1e9
 _MAINTENANCE_SECONDS = 8 * 3600  # A member may be drained for a working day. After that it was probably forgotten.
@@ -27,7 +29,7 @@ _GCACHE_SIZE = re.compile(r"\bgcache\.size = (\w+)")
 _COUNTERS = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_flow_control_paused_ns', 'wsrep_local_cert_failures',"
     " 'wsrep_replicated', 'wsrep_replicated_bytes', 'wsrep_received_bytes', 'wsrep_local_recv_queue',"
-    " 'wsrep_local_send_queue', 'Uptime', 'Threads_connected')"
+    " 'wsrep_local_send_queue', 'wsrep_flow_control_sent', 'wsrep_flow_control_requested', 'Uptime', 'Threads_connected')"
 )
 _OPTIONS = "SHOW GLOBAL VARIABLES LIKE 'wsrep_provider_options'"
 
@@ -54,6 +56,8 @@ class Counters:
     """Bytes of all write sets since the start of the server: its own, and those of other members."""
     gcache_size: int = 0
     """Bytes of write sets that the server keeps for an IST. 0: unknown."""
+    sends_flow_control: bool = False
+    """Whether this member has asked the others to pause."""
 
 
 @dataclass(frozen=True)
@@ -103,7 +107,7 @@ def metrics(task: Task, *, window: float = 2.0) -> Result[MemberMetrics]:
     """
     node = Node(task)
     galera, product = get_member_settings(node)
-    member = read_member(node)
+    member = inspect_member(task).value
     before = time.time()
     script = sh(_SCRIPT, galera.datadir, product.unit, DRAIN_FLAG, BACKUP_UNIT, label="read disk and clock")
     found = parse_pairs(node.read(script).stdout)
@@ -169,6 +173,7 @@ def count_between(first: Mapping[str, str], last: Mapping[str, str], window: flo
         uptime=int(last.get("Uptime", 0)),
         connections=int(last.get("Threads_connected", 0)),
         written=int(last.get("wsrep_replicated_bytes", 0)) + int(last.get("wsrep_received_bytes", 0)),
+        sends_flow_control=difference("wsrep_flow_control_sent") > 0 or last.get("wsrep_flow_control_requested") == "true",
     )
 
 
@@ -193,7 +198,10 @@ def metric_problems(seen: Survey[MemberMetrics], *, thresholds: Thresholds, lost
     ignored = frozenset(lost) | seen.skipped
     judged = {name: as_synced(one.member) if is_busy_donor(one, thresholds) else one.member for name, one in seen.items()}
     members = Survey(judged, seen.missing, seen.hosts, ignored, seen.connect_reasons)
-    problems = deployment_problems(members, lost=tuple(ignored))
+    problems = stop_risks(members)
+    if not stalled_members(members):
+        problems += _flow_control_problems(seen, thresholds)
+    problems += deployment_problems(members, lost=tuple(ignored))
     for name, one in seen.items():
         problems += _member_problems(name, one, thresholds)
     offsets = {name: one.clock_offset for name, one in seen.items()}
@@ -201,6 +209,19 @@ def metric_problems(seen: Survey[MemberMetrics], *, thresholds: Thresholds, lost
         ahead, behind = max(offsets, key=offsets.__getitem__), min(offsets, key=offsets.__getitem__)
         problems.append(f"The clock of {ahead} is {offsets[ahead] - offsets[behind]:.1f} s ahead of {behind}.")
     return problems
+
+
+def _flow_control_problems(seen: Survey[MemberMetrics], thresholds: Thresholds) -> list[str]:
+    """Name the slow members. A pause stops all members, so its length does not tell which one is slow."""
+    counters = {name: one.counters for name, one in seen.items() if one.counters}
+    paused = max((counted.flow_control for counted in counters.values()), default=0)
+    if paused <= thresholds.flow_control:
+        return []
+    effect = f"flow control paused replication for {paused:.0%} of the time"
+    slow = [name for name, counted in counters.items() if counted.sends_flow_control]
+    if len(slow) == 1:
+        return [f"{slow[0]} is too slow: {effect}. Reduce its load, or run galera.evict member={slow[0]}."]
+    return [f"Clients write faster than {join_words(slow) or 'the members'} can apply: {effect}."]
 
 
 def is_busy_donor(one: MemberMetrics, thresholds: Thresholds) -> bool:
@@ -235,8 +256,6 @@ def _member_problems(name: str, one: MemberMetrics, thresholds: Thresholds) -> l
             f"{name}: all {one.member.max_connections} connections are in use (max_connections). New clients are refused."
         )
     is_donor = one.member.wsrep is not None and one.member.wsrep.state == DONOR
-    if one.counters.flow_control > thresholds.flow_control:
-        problems.append(f"{name}: flow control paused replication for {one.counters.flow_control:.0%} of the time.")
     if one.counters.receive_queue > thresholds.receive_queue and not is_donor:
         problems.append(f"{name}: {one.counters.receive_queue} write sets wait to be applied (wsrep_local_recv_queue).")
     if one.counters.certification_failures > thresholds.certification_failures:

@@ -7,12 +7,12 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, settings_of, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.galera.member import probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses
 from nornir_stack.tasks.galera.member.vendors import Product, product_on
-from nornir_stack.tasks.galera.planning.member import ZERO_UUID, Member, Position, with_recovered_position
+from nornir_stack.tasks.galera.planning.member import DONOR, ZERO_UUID, Member, Position, with_recovered_position
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.facts import facts
 
@@ -27,6 +27,7 @@ _FORWARDING = sh(
     "/usr/sbin/sshd -T 2>/dev/null | grep -xE 'disableforwarding yes|allow(tcp|streamlocal)forwarding (no|remote)'",
     label="read which forwarding sshd refuses",
 )
+RUNNING_BACKUPS = read_script("running_backups.sh")
 _STATE = "galera.member"
 _OPTIONS = "galera.options"
 _RECOVERED = "galera.recovered"
@@ -105,7 +106,16 @@ def _read_member(node: Node, ask: Sequence[str]) -> Member:
         error = f"{error}; sshd has {', '.join(refused.splitlines())}"
     answers = tuple((peers[peer], peer[1]) for peer in seen.answers)
     member = replace(member, answers=answers, sql_error=error, files=probe.find_files(seen, datadir))
-    return _with_remembered_position(node, member)
+    return _with_remembered_position(node, replace(member, is_idle_donor=_is_idle_donor(node, member)))
+
+
+def _is_idle_donor(node: Node, member: Member) -> bool:
+    if member.wsrep is None or member.wsrep.state != DONOR or member.sst_processes:
+        return False
+    if node.read(sh(RUNNING_BACKUPS, label="list the running backups")).text:
+        return False
+    status, _, _ = _read_wsrep(node)  # a backup or an IST may have ended meanwhile
+    return status is not None and status.get("wsrep_local_state") == str(DONOR)
 
 
 def read_next_options(node: Node) -> dict[str, str]:

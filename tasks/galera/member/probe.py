@@ -353,6 +353,7 @@ def build_wsrep(status: Mapping[str, str], variables: Mapping[str, str]) -> Wsre
         local_index=_number(status, "wsrep_local_index", -1),
         receive_queue=_number(status, "wsrep_local_recv_queue", 0),
         cached_from=_number(status, "wsrep_local_cached_downto", 0),
+        weight=_number(status, "wsrep_cluster_weight", 0),
     )
 
 

@@ -35,6 +35,7 @@ from nornir_stack.tasks.galera.planning.plan import (
     StartPlan,
     Wait,
 )
+from nornir_stack.tasks.galera.planning.stalls import idle_donor_problem
 from nornir_stack.text import join_words
 
 
@@ -82,7 +83,8 @@ def find_blocker(seen: Survey[Member], lost: Sequence[str]) -> Blocked | Wait | 
     if busy:
         states = "; ".join(describe_state(host, seen[host]) for host in busy)
         return Wait(tuple(busy), f"{states}. No other member is changed until this ends.")
-    return None
+    idle = [idle_donor_problem(host, member) for host, member in seen.items() if member.is_idle_donor]
+    return Blocked(" ".join(idle)) if idle else None
 
 
 def plan_join(seen: Survey[Member], group: Sequence[str], hosts: Sequence[str], keep: str | None = None) -> Decision:

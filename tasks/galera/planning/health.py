@@ -14,6 +14,7 @@ from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version
 from nornir_stack.tasks.galera.planning.components import membership_problems, primary_components, unknown_state_problems
 from nornir_stack.tasks.galera.planning.member import DONOR, SYNCED, Member, Wsrep
+from nornir_stack.tasks.galera.planning.stalls import idle_donor_problem, stop_risks
 from nornir_stack.text import join_words
 
 
@@ -56,6 +57,8 @@ def readiness_problems(seen: Survey[Member], name: str) -> list[str]:
 def _sync_problems(host: str, member: Member) -> list[str]:
     if member.synced and not member.upgrading_tables:
         return []
+    if member.is_idle_donor:
+        return [idle_donor_problem(host, member)]
     return [_please_wait(host, member) if member.synced else f"{describe_state(host, member)}, not Synced."]
 
 
@@ -65,7 +68,8 @@ def _please_wait(host: str, member: Member) -> str:
 
 def is_in_transition(member: Member) -> bool:
     """Return whether other members must be left alone until this one finishes: it is starting, or a donor."""
-    return member.starting or (member.wsrep is not None and member.wsrep.state == DONOR)
+    is_donor = member.wsrep is not None and member.wsrep.state == DONOR
+    return member.starting or (is_donor and not member.is_idle_donor)
 
 
 def transition_problems(seen: Survey[Member]) -> list[str]:
@@ -144,7 +148,7 @@ def agreement_problems(seen: Survey[Member]) -> list[str]:
 
 
 def health_problems(seen: Survey[Member], *, lost: Sequence[str] = ()) -> list[str]:
-    """Say why no member may be stopped or restarted: a member is down, unknown or not Synced, or the members disagree."""
+    """Say why the cluster is not healthy: a member is down, unknown or not Synced, or the members disagree."""
     problems = unknown_state_problems(seen, lost)
     problems += [f"{host} is down." for host, member in seen.items() if not member.running and host not in lost]
     if not any(member.running for _, member in seen.items()):
@@ -152,12 +156,17 @@ def health_problems(seen: Survey[Member], *, lost: Sequence[str] = ()) -> list[s
     return problems + agreement_problems(seen)
 
 
+def stop_problems(seen: Survey[Member], *, lost: Sequence[str] = ()) -> list[str]:
+    """Say why no member may be stopped: the cluster is not healthy, does not commit, or depends on a relay."""
+    return health_problems(seen, lost=lost) + stop_risks(seen)
+
+
 def interruption_problems(seen: Survey[Member], *, names: Sequence[str]) -> list[str]:
     """Say why members may not be cut off now: another one does not serve, so the cluster could lose its quorum.
 
     A member that does not run can be cut off at any time.
     """
-    return health_problems(seen) if any(name in seen and seen[name].running for name in names) else []
+    return stop_problems(seen) if any(name in seen and seen[name].running for name in names) else []
 
 
 def client_problems(seen: Survey[Member]) -> list[str]:

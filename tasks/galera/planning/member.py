@@ -141,6 +141,8 @@ class Wsrep:
     """Write sets that wait to be applied (`wsrep_local_recv_queue`)."""
     cached_from: int = 0
     """The first write set in the gcache (`wsrep_local_cached_downto`). -1: the gcache is empty. 0: the server does not report it."""
+    weight: int = 0
+    """The votes of all members and arbitrators in the component (`wsrep_cluster_weight`). 0: the server does not report it."""
 
     def can_send_ist(self, seqno: int) -> bool:
         """Return whether the gcache still has all write sets after `seqno`, as far as the server reports it.
@@ -168,6 +170,17 @@ class Wsrep:
         """The number of arbitrators in the cluster: members without a client address."""
         listed = sum(bool(entry) for entry in self.incoming_addresses)
         return max(self.size - listed, 0) if listed else 0
+
+
+@dataclass(frozen=True)
+class Session:
+    """A row of the server's process list. `statement` has only its first words, because values may be secrets."""
+
+    id: int
+    user: str
+    seconds: int
+    state: str = ""
+    statement: str = ""
 
 
 @dataclass(frozen=True)
@@ -222,6 +235,14 @@ class Member:
     """What stops clients or their writes, although the member is in service, such as `read_only = ON`."""
     desynced: bool = False
     """Whether `wsrep_desync` is ON: a backup runs, or was killed. The member is then in the state of a donor."""
+    is_idle_donor: bool = False
+    """Whether the member is in the state of a donor, although no SST and no backup runs. This state does not end by itself."""
+    is_stalled: bool = False
+    """Whether the server has stopped to apply writes. Only `inspect_member` reads this field and the next two."""
+    sessions: tuple[Session, ...] = field(default=(), repr=False)
+    """The busy sessions of a stalled server, the oldest first."""
+    links: frozenset[tuple[int, int]] = field(default=frozenset(), repr=False)
+    """The local and the remote port of the server's TCP connections, without those of its clients."""
     max_connections: int = 0
     """0: no server answered."""
     flush_log_at_commit: int | None = None

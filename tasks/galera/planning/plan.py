@@ -52,6 +52,22 @@ class Stop:
 
 
 @dataclass(frozen=True)
+class Evict:
+    """Stop `member`, which keeps the others from committing, then plan again."""
+
+    member: str
+    reasons: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Resync:
+    """Set `wsrep_desync = OFF` on `members`, then plan again."""
+
+    members: tuple[str, ...]
+    reasons: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class BootstrapTarget:
     """The member that may become the Primary component, as long as its position is still `position`."""
 
@@ -99,4 +115,4 @@ class StartPlan:
     losses: tuple[str, ...] = ()
 
 
-Decision: TypeAlias = "Blocked | NoChange | Wait | RecoverPositions | Stop | Promote | StartPlan"
+Decision: TypeAlias = "Blocked | NoChange | Wait | RecoverPositions | Stop | Evict | Resync | Promote | StartPlan"

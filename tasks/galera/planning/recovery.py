@@ -31,11 +31,14 @@ from nornir_stack.tasks.galera.planning.plan import (
     Blocked,
     BootstrapTarget,
     Decision,
+    Evict,
     Promote,
     RecoverPositions,
+    Resync,
     StartPlan,
     Stop,
 )
+from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, full_disks, stall_problems, stalled_members
 from nornir_stack.text import join_words
 
 # From this MariaDB on, pc.bootstrap cannot be set as a provider option while the server runs (MDEV-32800). Where the
@@ -62,6 +65,25 @@ def plan_recovery(seen: Survey[Member], *, lost: Sequence[str] = (), keep: str |
     if any(seen[host].non_primary for host in hosts):
         return _plan_non_primary(seen, hosts, keep)
     return _plan_all_down(seen, hosts, keep)
+
+
+def plan_unblocking(seen: Survey[Member]) -> Blocked | Evict | Resync | None:
+    """Plan for running members that hold up the others.
+
+    A full disk and a forgotten desync do not end by themselves. A lock may, so the operator decides about that.
+    """
+    stalled = stalled_members(seen)
+    for host in stalled:
+        if full := full_disks(seen[host]):
+            reason = f"{host} blocks all writes, because {full[0]}."
+            if blockers := eviction_blockers(seen, host):
+                return Blocked(" ".join([reason, *blockers, "Delete files there, or extend the disk."]))
+            return Evict(host, (f"{reason} It will be stopped, so that the others can commit.",))
+    if stalled:
+        return Blocked(" ".join(stall_problems(seen)))
+    desynced = tuple(host for host, member in seen.items() if member.is_idle_donor and member.desynced)
+    reasons = tuple(f"{host} has wsrep_desync = ON, but no backup runs there. This will be turned off." for host in desynced)
+    return Resync(desynced, reasons) if desynced else None
 
 
 def _option_conflict(

@@ -9,6 +9,7 @@ from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import agreement_problems
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.stalls import stop_risks
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState, haproxy_problems
 from nornir_stack.text import join_words
@@ -96,17 +97,9 @@ def writer_last(seen: Survey[RollingTarget], names: Iterable[str]) -> list[str]:
 
 
 def current_writers(seen: Survey[RollingTarget]) -> list[str]:
-    """List the members that get all traffic of a single-writer listener now.
-
-    HAProxy uses the first server that is up, and backup servers after all others.
-    """
-    writers = []
-    for target in seen.values():
-        servers = target.haproxy.backends if target.haproxy else ()
-        for listener in dict.fromkeys(server.listener for server in servers if server.backup):
-            up = [server for server in servers if server.listener == listener and server.is_up]
-            writers += [server.name for server in sorted(up, key=lambda server: server.backup)[:1]]
-    return list(dict.fromkeys(writers))
+    """List the members that get all traffic of a single-writer listener now."""
+    balancers = [target.haproxy for target in seen.values() if target.haproxy]
+    return list(dict.fromkeys(writer for balancer in balancers for writer in balancer.writers))
 
 
 def left_drained(seen: Survey[RollingTarget]) -> list[str]:
@@ -136,6 +129,7 @@ def stop_blockers(seen: Survey[RollingTarget], name: str, *, waiting: Collection
     problems = seen.missing_problems()
     problems += [f"{host} is down." for host, member in members.items() if not member.running and host not in ignored]
     problems += agreement_problems(members)
+    problems += stop_risks(members, leaving=[name])
     problems += [
         f"A backup is running on {host} ({join_words(target.maintenance.backups)})."
         for host, target in seen.items()

@@ -8,6 +8,7 @@ from functools import partial
 from nornir_stack import Check, RefusedError, Run, Selector, Stage, Survey, chain, hosts
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
 from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.planning.health import (
@@ -32,7 +33,7 @@ def is_complete(lost: Sequence[str] = (), *, timeout: float = AGREE_SECONDS) -> 
 
 def guard(names: Sequence[str]) -> Check[Member]:
     """Check that these members may be cut off for a moment, one after the other. The engine asks this (`interrupts_host`)."""
-    return Check(member_status, partial(interruption_problems, names=tuple(names)), DB, timeout=AGREE_SECONDS)
+    return Check(inspect_member, partial(interruption_problems, names=tuple(names)), DB, timeout=AGREE_SECONDS)
 
 
 def has_joined(*names: str) -> Check[Member]:

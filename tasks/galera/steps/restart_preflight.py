@@ -9,7 +9,8 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
+from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.member.observe import RUNNING_BACKUPS, get_member_settings
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.setup.lost_clients import lost_clients, read_server_use
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade
@@ -19,7 +20,7 @@ from nornir_stack.text import parse_lists
 
 # Configuration files, and folders with `*.cnf` in them: my.cnf(5), on Red Hat and on Debian.
 _CONFIG = ("/etc/my.cnf", "/etc/my.cnf.d", "/etc/mysql")
-_PROBE = read_script("restart_preflight.sh")
+_PROBE = RUNNING_BACKUPS + read_script("restart_preflight.sh")
 
 
 @dataclass(frozen=True)
@@ -74,7 +75,7 @@ def observe_maintenance(task: Task, *, upgrade: bool = False) -> Result[MemberMa
     node = Node(task)
     _, product = get_member_settings(node)
     text = node.read(sh(_PROBE, product.unit, DRAIN_FLAG, *_CONFIG, label="read the age of the server")).stdout
-    member = read_member(node)
+    member = inspect_member(task).value
     found = parse_maintenance(text, member)
     if member.in_service:  # options also change if somebody used SET GLOBAL
         found = replace(found, lost_clients=tuple(lost_clients(read_server_use(node), member.options)))

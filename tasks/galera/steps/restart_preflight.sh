@@ -11,11 +11,6 @@ echo "started $(( now - ${up%.*} + ${start:-0} / 1000000 ))"
 exe=$(readlink "/proc/$pid/exe" 2>/dev/null)
 case $exe in *' (deleted)') echo "replaced $exe";; esac
 [ ! -e "$flag" ] || echo drained
-for process in /proc/[0-9]*; do
-    IFS= read -r name 2>/dev/null <"$process/comm" || continue
-    case $name in mariadb-backup|mariabackup|xtrabackup|mariadb-dump|mysqldump|mydumper) echo "backup $name";; esac
-done
-! systemctl is-active --quiet nornir-stack-backup.service || echo "backup galera.backup"
 # Only files with a group of the server count. Clients and tools read the others.
 find -L "$@" -type f -name '*.cnf' -exec grep -lE '^[[:space:]]*\[(mysqld|mariadbd?|server|galera)(-[0-9.]+)?\]' {} + 2>/dev/null |
     while IFS= read -r path; do stat -L -c 'config %Y %n' -- "$path"; done

@@ -17,17 +17,19 @@ from nornir_stack.tasks.galera.member.disk_space import (
     stale_sst_message,
     start_blockers,
 )
+from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.position import recover_position, rollback_prepared_xa
-from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS, EXPEL_SECONDS, SETTLE_SECONDS
+from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS, DONOR_SECONDS, EXPEL_SECONDS, SETTLE_SECONDS
 from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import Version, newer_donors, parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.health import (
-    health_problems,
     promotion_problems,
+    removal_problems,
     settling_problems,
     stale_membership_problems,
+    stop_problems,
     transition_problems,
 )
 from nornir_stack.tasks.galera.planning.join_groups import donor_problems, join_groups
@@ -35,13 +37,16 @@ from nornir_stack.tasks.galera.planning.member import UNDEFINED, Member
 from nornir_stack.tasks.galera.planning.plan import (
     Blocked,
     Decision,
+    Evict,
     NoChange,
     Promote,
     RecoverPositions,
+    Resync,
     StartPlan,
     Stop,
     Wait,
 )
+from nornir_stack.tasks.galera.planning.stalls import eviction_blockers
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages, nothing_is_alive
 from nornir_stack.tasks.galera.steps.checks import has_joined, is_ready, members_except
 from nornir_stack.text import join_words
@@ -125,6 +130,8 @@ def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
         raise RefusedError("No progress: the last step did not change the cluster's state. Compare the members.", run=_COMPARE)
     if isinstance(plan, StartPlan):
         return _build_start_chain(plan, survey, context)
+    if isinstance(plan, Evict):  # first, because a full disk has no room for saved states
+        return Chain("evict", eviction_stage(plan.member), context.plan_next(plan), reasons=plan.reasons)
     reasons = (*plan.reasons, *getattr(plan, "outcomes", ()), *getattr(plan, "losses", ()))
     return Chain(
         "next step",
@@ -133,6 +140,13 @@ def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
         context.plan_next(plan),
         reasons=reasons,
     )
+
+
+def eviction_stage(name: str) -> Stage:
+    """Stop a member that holds up the others, if they can continue without it."""
+    is_safe = Check(inspect_member, partial(eviction_blockers, name=name), DB)
+    has_left = Check(member_status, partial(removal_problems, name=name), DB, timeout=EXPEL_SECONDS)
+    return Stage(f"evict {name}", [actions.evict_member], hosts(name), before=is_safe, after=has_left)
 
 
 def _wait_stage(plan: Wait, survey: Survey[Member]) -> Stage:
@@ -154,12 +168,14 @@ def _stop_seekers(survey: Survey[Member], plan: Wait) -> Decision:
 
 
 def _step_parts(
-    plan: RecoverPositions | Stop | Promote, survey: Survey[Member], context: PlanContext
+    plan: RecoverPositions | Stop | Resync | Promote, survey: Survey[Member], context: PlanContext
 ) -> list[Stage | Plan[Member]]:
     if isinstance(plan, RecoverPositions):
         return [Stage("recover positions", [recover_position], hosts(*plan.members))]
     if isinstance(plan, Stop):
         return [Stage("stop", [actions.stop], hosts(*plan.members))]
+    if isinstance(plan, Resync):
+        return [Stage("resync", [actions.resync], hosts(*plan.members))]
     promote = partial(_plan_promotion, plan=plan, lost=context.lost)
     observe = nothing_is_alive(survey, context.lost).observe
     return [*_remerge_stages(survey), Plan(f"promote {plan.target.host}", observe, promote, DB)]
@@ -338,7 +354,7 @@ def build_stages(plan: StartPlan, survey: Survey[Member], lost: tuple[str, ...],
     for names in join_groups(plan, survey):
         found += _join_stages(names, plan, survey)
     for name in plan.restart_without_bootstrap:
-        healthy = Check(member_status, partial(health_problems, lost=lost), DB)
+        healthy = Check(inspect_member, partial(stop_problems, lost=lost), DB, timeout=DONOR_SECONDS)
         is_first = plan.target is not None and plan.target.host == name
         restart = bind(actions.restart_without_bootstrap, bootstrapped=is_first)
         found.append(Stage(f"restart {name} normally", [restart], hosts(name), before=healthy, after=has_joined(name)))

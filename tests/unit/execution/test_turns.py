@@ -32,6 +32,7 @@ NO_TURN = {
     "galera.backups.binlog_stream.stop_receiver": "The sender repeats what the receiver missed.",
     "galera.health_endpoint.health_endpoint": "The socket is closed for a moment. HAProxy drops a member only after several failures.",
     "galera.member.actions.restart_without_bootstrap": "The Galera chains choose the order, even if the cluster is not healthy.",
+    "galera.member.actions.evict_member": "As above.",
     "galera.member.service.start_service": "As above.",
     "galera.member.service.stop_service": "As above.",
     "loadbalancer.keepalived.remove_keepalived": "The virtual IP is not shared any longer, so no other host could take it.",

@@ -16,9 +16,10 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from nornir_stack import DatabaseError
+from nornir_stack import DatabaseError, TimedOutError
 from nornir_stack.secret import reveal
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
+from nornir_stack.tasks.galera.heartbeat import USER
 from tests.unit.galera.shorthand import uuid
 from tests.unit.scripted import Reply
 
@@ -73,6 +74,9 @@ class Server:
         maintenance: More lines of the probe of a restart.
         recovery: Replaces the answer of `--wsrep-recover`.
         is_filtered: Other members cannot connect to its ports.
+        cut_from: The members to which it has no direct connection.
+        is_stalled: It does not apply writes.
+        has_backup: As a donor, it runs a backup.
     """
 
     cluster: Cluster
@@ -100,6 +104,9 @@ class Server:
     can_start: bool = True
     replicates: bool = True
     is_filtered: bool = False
+    cut_from: set[str] = field(default_factory=set)
+    is_stalled: bool = False
+    has_backup: bool = True
     starts: int = 0
 
     def begin(self, line: str) -> None:
@@ -192,6 +199,8 @@ class Server:
         answer("read the options of the next start", lambda _: _print_options(self.next_options))
         answer("read the configuration as the server does", lambda sent: _print_options(_options(reveal(sent.stdin).decode())))
         answer("read the clients' connections")
+        answer("list the server's connections", self._list_links)
+        answer("list the running backups", lambda _: "backup mariadb-backup" * self.has_backup)
         answer("cat /proc/uptime", "1000.00 0.00")
         answer("list the programs on the health ports")
         answer("wait for mariadb-upgrade", lambda _: self.cluster.note_detail(self.name, "wait for mariadb-upgrade"))
@@ -246,6 +255,13 @@ class Server:
         if self.in_bootstrap_mode:
             lines.append("argv mariadbd\t--wsrep-new-cluster")
         return lines
+
+    def _list_links(self, _: Command) -> str:
+        """Print a connection to each other member and arbitrator. The port 12 is that of db1 towards db2."""
+        others = [other for other in self.cluster.primary_members if other is not self]
+        linked = [other.name[-1] for other in others if other.name not in self.cut_from and self.name not in other.cut_from]
+        linked += ["9"] * self.cluster.arbitrator_votes
+        return "".join(f"0 0 here:{self.name[-1]}{other} there:{other}{self.name[-1]}\n" for other in linked)
 
     def _probe_maintenance(self, _: Command) -> str:
         flag = ["drained"] if DRAIN_FLAG in self.host.files else []
@@ -363,6 +379,12 @@ class Server:
             self.sql(table, list)
         self.sql("SET GLOBAL", list)
         self.sql("SET SESSION", list)
+        self.sql(
+            "SHOW GRANTS", lambda: [{"grants": f"GRANT SELECT, INSERT, UPDATE ON `nornir_stack`.`heartbeat` TO `{USER}`@`%`"}]
+        )
+        self.sql("AS causal_read", self._read_causally)
+        self.sql("SET GLOBAL wsrep_desync = OFF", self._resync)
+        self.sql("FROM nornir_stack.heartbeat", lambda: [{"value": "the stored password"}])
         self.sql("FROM mysql.user", lambda: [{"User": "mysql"}])
         self.sql("SHOW GLOBAL VARIABLES", self._show_variables)
         self.sql("SHOW GLOBAL STATUS LIKE 'wsrep", self._show_status)
@@ -402,6 +424,14 @@ class Server:
                 "wsrep_local_index": addresses.index(f"{self.name}:3306"),
             }
         )
+
+    def _read_causally(self) -> None:
+        if self.is_stalled:
+            raise TimedOutError("no answer within 5 s")
+
+    def _resync(self) -> None:
+        self.state, self.variables["wsrep_desync"] = "synced", "OFF"
+        self._note("resync")
 
     def _roll_back(self) -> None:
         self.prepared_xa -= 1

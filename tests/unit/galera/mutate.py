@@ -38,18 +38,19 @@ if TYPE_CHECKING:
 
 PACKAGE = "nornir_stack.tasks.galera"
 PAGE = Path(__file__).parent / "mutation.md"
-DECIDED = ("planning_plan", "planning_cases", "health", "recover", "interruptions")
+DECIDED = ("planning_plan", "planning_cases", "health", "recover", "stalls", "interruptions")
 # A module's tests, those first that are likeliest to fail soon; "states" is a sample of all states.
 RULES = {
     "member": ("member", "planning_cases", "health", "probe", "states"),
     "probe": ("probe_parser", "probe"),
     "plan": DECIDED,
     "components": (*DECIDED, "alive", "states"),
-    "health": ("health", "planning_cases", "recover", "rolling_restart", "interruptions", "states"),
+    "health": ("health", "planning_cases", "recover", "rolling_restart", "stalls", "interruptions", "states"),
     "divergence": (*DECIDED, "states"),
     "bootstrap": (*DECIDED, "states"),
     "recovery": (*DECIDED, "states"),
-    "restart_order": ("rolling_restart", "restart_order"),
+    "restart_order": ("rolling_restart", "restart_order", "stalls"),
+    "stalls": ("stalls",),
     "donors": ("donors",),
 }
 SWAPS: dict[type, type] = {

@@ -17,7 +17,8 @@ A member is a state and its details: `synced A 118`, `down A 118 flag`, `crashed
     gone                          unreachable                                 xa=2 flush=0 unmounted uninstalled garbd options
     cached=7                      the first write set in its gcache           upgrading      mariadb-upgrade runs
     written=86400                 when grastate.dat was written               desynced       wsrep_desync = ON, as in a backup
-    skipped                       the inventory skips the host
+    skipped                       the inventory skips the host                idle           a donor without SST or backup
+    stalled full                  does not apply writes; its disk is full     innodb_home=/x innodb_data_home_dir
 """
 
 from __future__ import annotations
@@ -27,10 +28,20 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.planning.member import ZERO_UUID, BootstrapLeftover, Grastate, Gvwstate, Member, Position, Wsrep
+from nornir_stack.tasks.galera.planning.member import (
+    ZERO_UUID,
+    BootstrapLeftover,
+    Grastate,
+    Gvwstate,
+    Member,
+    Position,
+    ServerFiles,
+    Wsrep,
+)
 from nornir_stack.tasks.galera.planning.plan import (
     Blocked,
     Decision,
+    Evict,
     NoChange,
     Promote,
     RecoverPositions,
@@ -132,6 +143,10 @@ def details(made: Member, words: list[str], given: Mapping[str, str]) -> Member:
         made = replace(made, grastate=replace(made.grastate, written=int(given["written"])))
     if "gvwstate" in words:
         made = replace(made, gvwstate=Gvwstate(200, uuid("D"), "3 x 12", (uuid("D"), uuid("E"))))
+    if "innodb_home" in given:
+        made = replace(made, files=ServerFiles(outside=(f"innodb_data_home_dir={given['innodb_home']}",)))
+    blockers = ("the data disk is full",) if "full" in words else ()
+    made = replace(made, is_idle_donor="idle" in words, is_stalled="stalled" in words, client_blockers=blockers)
     if "gvbroken" in words:
         made = replace(made, gvwstate=Gvwstate(0))
     if "recovered" in given:
@@ -162,6 +177,7 @@ def told(decision: Decision) -> str:
         return "refuse" if isinstance(decision, Blocked) else "nothing"
     if isinstance(decision, Promote):
         return f"promote {decision.target.host} at {short(decision.target.position)}"
+    assert not isinstance(decision, Evict), "only plan_unblocking evicts"
     if not isinstance(decision, StartPlan):
         verb = {Wait: "wait", RecoverPositions: "recover", Stop: "stop"}[type(decision)]
         return " ".join((verb, *decision.members))

@@ -47,7 +47,7 @@ def test_the_server_selects_what_stops_clients(server: Server) -> None:
     assert ask(server, condition) == {"skip_networking": "ON", "wsrep_on": "OFF"}
     for change in ("read_only = ON", "wsrep_reject_queries = ALL", "tx_read_only = ON"):
         ask(server, f"SET GLOBAL {change}")
-        assert change in client_blockers(ask(server, condition), None)
+        assert change in client_blockers(ask(server, condition), None, {})
     assert "read_only" not in ask(server, f"SHOW GLOBAL VARIABLES WHERE {blocks_clients(['Read-Only'])}")
 
 
@@ -120,7 +120,7 @@ def test_a_backup_that_was_killed_leaves_a_desynced_member() -> None:
 def test_a_read_only_member_is_not_healthy() -> None:
     """`galera.status` and the checks after a deployment report it. It does not prevent the restart of another member."""
     seen = cluster({"db1": "synced A 9", "db2": "synced A 9"})
-    blocked = replace(seen["db1"], client_blockers=client_blockers({"version": "11", "read_only": "ON"}, FULL_DISK_BYTES))
+    blocked = replace(seen["db1"], client_blockers=client_blockers({"version": "11", "read_only": "ON"}, FULL_DISK_BYTES, {}))
     seen = replace(seen, answers={**seen, "db1": blocked})
     assert client_problems(seen) == ["db1 is in service, but refuses clients or their writes: read_only = ON."]
     assert deployment_problems(seen) == client_problems(seen)

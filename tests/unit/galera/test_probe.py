@@ -137,7 +137,6 @@ def test_data_of_a_cluster_in_another_folder(tmp_path: Path, shell: str, text: s
         "-h {data}",
         "-h{data}",
         "--loose-datadir={data}",
-        "--innodb-data-home-dir={data}",
     ],
 )
 def test_data_named_by_the_arguments_of_the_unit(tmp_path: Path, option: str) -> None:

@@ -1,0 +1,185 @@
+"""A member that holds up the others, and members that depend on a relay: what the commands say, refuse and repair."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import Survey, TimedOutError, bind, hosts
+from nornir_stack.tasks import galera as commands
+from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.planning.member import Member, Session
+from nornir_stack.tasks.galera.planning.plan import Blocked, Evict, Resync
+from nornir_stack.tasks.galera.planning.recovery import plan_recovery, plan_unblocking
+from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, link_problems, stall_problems
+from nornir_stack.tasks.system.services import restart_service
+from tests.unit.galera.shorthand import cluster
+from tests.unit.galera.test_rolling_restart import WELL
+
+if TYPE_CHECKING:
+    from nornir_stack import Chain
+    from tests.unit.galera.model_cluster import NewCluster
+
+APPLIER = Session(2, "system user", 6, "Waiting for table metadata lock", "INSERT INTO beat VALUES")
+DUMP = Session(31, "root", 7, "Sending data", "SELECT * FROM beat")
+ALTER = Session(40, "app", 9, "copy to tmp table", "ALTER TABLE orders FORCE")
+PLANNED_STOPS = {
+    "restart": lambda: commands.rolling_restart(members=["db2"]),
+    "removal": lambda: commands.remove_member(member="db2"),
+}
+
+
+def changed(rows: dict[str, str], **members: dict[str, object]) -> Survey[Member]:
+    survey = cluster(rows)
+    answers = {host: replace(member, **members.get(host, {})) for host, member in survey.items()}  # type: ignore[arg-type]
+    return replace(survey, answers=answers)
+
+
+@pytest.mark.parametrize("name", PLANNED_STOPS)
+def test_the_relay_is_not_stopped(galera: NewCluster, name: str) -> None:
+    """db2 relays between db1 and db3, which would both lose the quorum."""
+    model = galera()
+    model["db1"].cut_from = {"db3"}
+    chain: Chain = PLANNED_STOPS[name]()
+    assert "db1 and db3 do not reach each other" in model.refuse(chain)
+
+
+@pytest.mark.parametrize("name", PLANNED_STOPS)
+def test_no_stop_while_the_cluster_does_not_commit(galera: NewCluster, name: str) -> None:
+    model = galera()
+    model["db3"].is_stalled = True
+    assert "db3 does not apply writes" in model.refuse(PLANNED_STOPS[name]())
+
+
+def test_the_guard_of_the_role_looks_too(galera: NewCluster) -> None:
+    """The engine asks it before any task interrupts a member."""
+    model = galera()
+    model["db1"].cut_from = {"db3"}
+    assert "do not reach each other" in model.site.refusal(bind(restart_service, unit="mariadb"), on=hosts("db2"))
+
+
+def test_the_pause_after_a_crash_is_not_a_stall(galera: NewCluster) -> None:
+    """db1 still lists db3, but the connection is gone. Its first causal read takes too long."""
+    model = galera()
+    model["db1"].cut_from = {"db3"}
+    answers = [TimedOutError("no answer"), None]
+
+    def read_causally() -> None:
+        if error := answers.pop(0):
+            raise error
+
+    model["db1"].sql("AS causal_read", read_causally)
+    assert not model.site.run(inspect_member, on=hosts("db1")).value(inspect_member, "db1").is_stalled
+
+
+def test_a_member_with_a_broken_link_may_leave(galera: NewCluster) -> None:
+    model = galera()
+    model["db1"].cut_from = {"db3"}
+    model.succeed(commands.remove_member(member="db3", backup_first=False))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "problems"),
+    [
+        ({(1, 2), (3, 9)}, {(2, 1), (4, 9)}, []),
+        ({(1, 2)}, {(2, 1), (4, 9)}, ["db1 and an arbitrator"]),
+        ({(3, 9)}, {(4, 9)}, ["db1 and db2"]),
+        ({(1, 7), (3, 9)}, {(2, 8), (4, 9)}, []),  # behind a NAT
+        (set(), set(), []),  # ss is not allowed to show them
+    ],
+)
+def test_links_next_to_an_arbitrator(first: set[object], second: set[object], problems: list[str]) -> None:
+    members = changed(dict.fromkeys(("db1", "db2"), "synced A 9 garbd"), db1={"links": first}, db2={"links": second})
+    assert [problem.partition(" do not reach")[0] for problem in link_problems(members)] == problems
+
+
+@pytest.mark.parametrize(
+    ("line", "sessions", "text"),
+    [
+        (
+            "stalled full",
+            (),
+            "db3 does not apply writes, because the data disk is full. Delete files there, or run galera.evict",
+        ),
+        (
+            "stalled",
+            (DUMP, APPLIER),
+            "session 31 of root has run 'SELECT * FROM beat' for 7 s. If it holds a lock, end it with 'KILL 31'",
+        ),
+        ("stalled", (APPLIER,), "db3 does not apply writes (Waiting for table metadata lock). An idle session"),
+        ("stalled", (ALTER,), "db3: session 40 of app has run 'ALTER TABLE orders FORCE' for 9 s. No member commits"),
+        ("stalled", (replace(ALTER, state=APPLIER.state), DUMP), "'KILL 31'"),
+    ],
+)
+def test_the_cause_of_a_stall(line: str, sessions: tuple[Session, ...], text: str) -> None:
+    (problem,) = stall_problems(changed({**WELL, "db3": f"synced A 9 {line}"}, db3={"sessions": sessions}))
+    assert text in problem
+
+
+@pytest.mark.parametrize(
+    ("members", "blocker"),
+    [
+        (cluster({**WELL, "db3": "gone"}), "No answer from db3"),
+        (cluster(dict.fromkeys(WELL, "synced A 9 stalled")), "no member would serve"),
+        (cluster({**WELL, "db2": "down A 9", "db3": "synced A 9 stalled"}), "would lose the quorum"),
+        (cluster({**WELL, "db2": "receiving 0"}), "db2 is joining"),
+        (changed(WELL, db1={"sessions": (ALTER,)}), "Wait until it ends"),
+        (
+            changed(WELL, db3={"is_stalled": True, "options": {"wsrep_provider_options": "pc.weight=2"}}),
+            "would lose the quorum",
+        ),
+    ],
+)
+def test_an_eviction_that_would_not_help(members: Survey[Member], blocker: str) -> None:
+    assert blocker in " ".join(eviction_blockers(members, "db3"))
+
+
+@pytest.mark.parametrize(("is_stalled", "action"), [(True, "db3: kill"), (False, "db3: stop while drained")])
+def test_an_eviction(galera: NewCluster, is_stalled: bool, action: str) -> None:
+    """Only a server whose stop would hang is killed. A second run changes nothing."""
+    model = galera()
+    model["db3"].is_stalled = is_stalled
+    for _ in range(2):
+        model.succeed(commands.evict(member="db3"))
+    assert model.actions == [action]
+
+
+def test_an_eviction_looks_again(galera: NewCluster) -> None:
+    """db2 fails after the first look."""
+    model = galera()
+    model["db3"].is_stalled = True
+    model.when("step evict db3", model["db2"].crash)
+    assert "would lose the quorum" in model.refuse(commands.evict(member="db3"))
+    assert "lb1 is not a member" in model.refuse(commands.evict(member="lb1"))
+
+
+@pytest.mark.parametrize(
+    ("rows", "kind"),
+    [
+        ({"db3": "synced A 9 stalled full"}, Evict),
+        ({"db2": "down A 9", "db3": "synced A 9 stalled full"}, Blocked),
+        ({"db3": "synced A 9 stalled"}, Blocked),
+        ({"db3": "synced A 9 full"}, type(None)),
+        ({"db3": "donor A 9 desynced idle"}, Resync),
+        ({"db3": "donor A 9 desynced"}, type(None)),
+        ({"db3": "donor A 9 idle"}, type(None)),
+    ],
+)
+def test_what_a_recovery_does_first(rows: dict[str, str], kind: type) -> None:
+    assert isinstance(plan_unblocking(cluster({**WELL, **rows})), kind)
+
+
+def test_nothing_waits_for_a_read_lock() -> None:
+    plan = plan_recovery(cluster({**WELL, "db1": "donor A 9 idle", "db3": "down A 8"}))
+    assert isinstance(plan, Blocked)
+    assert "A session may hold a read lock" in plan.reason
+
+
+def test_a_forgotten_desync_is_turned_off(galera: NewCluster) -> None:
+    model = galera("donor A 9", "synced A 9", "down A 8")
+    model["db1"].variables["wsrep_desync"] = "ON"
+    model["db1"].has_backup = False
+    model.succeed(commands.recover())
+    assert model.actions == ["db1: resync", "db3: start"]
