@@ -69,7 +69,7 @@ JOBS = (
         name="status",
         summary="status of the database cluster and of Ceph",
         steps=(
-            Step("check", "galera.status", role="db", solution="galera.recover"),
+            Step("run", "galera.status", role="db", solution="galera.recover"),  # it commits a row, and takes no lock
             Step("check", "ceph.status", role="ceph"),
         ),
         calendar="*:0/5",

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from nornir_stack import RefusedError, Run, Survey, bind, chain
+from nornir_stack.tasks.galera.heartbeat import create_heartbeat
 from nornir_stack.tasks.galera.member.declared import DB, get_vendor
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status, member_status_for_start
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
@@ -118,7 +119,7 @@ def _sync_databases(run: Run) -> None:
     writer = first_synced(members)
     versions = [parse_version(member.version) for member in members.values()]
     has_parsec = all(version and version.release >= PARSEC_RELEASE for version in versions)
-    run.stage("write", [bind(sync_accounts, has_parsec=has_parsec)], writer)
+    run.stage("write", [bind(sync_accounts, has_parsec=has_parsec), create_heartbeat], writer)
     for remarks in run.read(account_differences, writer, name="differences").values():
         run.explain(remarks)
 

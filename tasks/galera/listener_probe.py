@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import Literal
 
 import pymysql
 from nornir.core.task import Task
+from pymysql.cursors import Cursor
 
 from nornir_stack import (
     ConnectError,
@@ -17,6 +19,7 @@ from nornir_stack import (
     Node,
     NornirStackError,
     Result,
+    Secret,
     Survey,
     TimedOutError,
     UsageError,
@@ -26,7 +29,7 @@ from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.loadbalancer.haproxy_config import find_listener, list_backends
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 
-_SECONDS = 10
+CLIENT_SECONDS = 10
 _NAMES = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_node_name', 'wsrep_node_address', 'hostname')"
 
 
@@ -177,23 +180,31 @@ def host_pattern_matches(pattern: str, address: str) -> bool:
     return re.fullmatch(expression, address, re.IGNORECASE) is not None
 
 
-def _connected_member(node: Node, target: tuple[str, int], login: User, names: dict[str, str]) -> str:
-    """Return the member that answers. An adopted cluster may use other names, so its address identifies it."""
+@contextmanager
+def connect_as(node: Node, target: tuple[str, int], user: str, password: Secret) -> Iterator[Cursor]:
+    """Log in from this host, as an application would. Raise the errors of PyMySQL, OSError or ConnectError."""
     socket = node.connection.open_socket(target)
     try:
         client = MySqlClient.new_link(
-            user=login.name,
-            password=login.password.reveal(),
-            connect_timeout=_SECONDS,
-            read_timeout=_SECONDS,
-            write_timeout=_SECONDS,
+            user=user,
+            password=password.reveal(),
+            autocommit=True,
+            connect_timeout=CLIENT_SECONDS,
+            read_timeout=CLIENT_SECONDS,
+            write_timeout=CLIENT_SECONDS,
         )
-        socket.settimeout(_SECONDS)
+        socket.settimeout(CLIENT_SECONDS)
         client.connect(socket)
         with client, client.cursor() as cursor:
-            cursor.execute(_NAMES)
-            variables = dict(cursor.fetchall())
+            yield cursor
     finally:
         socket.close()
+
+
+def _connected_member(node: Node, target: tuple[str, int], login: User, names: dict[str, str]) -> str:
+    """Return the member that answers. An adopted cluster may use other names, so its address identifies it."""
+    with connect_as(node, target, login.name, login.password) as cursor:
+        cursor.execute(_NAMES)
+        variables = dict(cursor.fetchall())
     address = str(variables.get("wsrep_node_address", "")).partition(":")[0]
     return names.get(address) or str(variables.get("wsrep_node_name") or variables["hostname"])

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
+from nornir_stack.tasks.galera.clients import ClientView, client_path_problems, describe_effect, describe_writes, login_warnings
+from nornir_stack.tasks.galera.heartbeat import read_heartbeat_password, try_as_client
 from nornir_stack.tasks.galera.list_backups import local_backups, place_problems
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.ist_window import describe_ist_window
@@ -22,12 +25,16 @@ from nornir_stack.tasks.galera.member.metrics import (
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import describe_state
+from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, stalled_members
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
+from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.text import join_words
 
 METRICS_FILE = "galera.prom"
 
 
-@chain("galera.status", hosts=DB)
+@chain("galera.status", hosts=DB, locks=False)
 def status(
     run: Run,
     *,
@@ -41,9 +48,10 @@ def status(
     window: float = 2.0,
     textfile: str = "",
 ) -> None:
-    """Check the health of all members. Fail with exit code 1 and a sentence for each problem.
+    """Check that clients can write, and the health of members and load balancers. Fail with a sentence for each problem.
 
-    `nornir-stack check galera.status` needs no lock, so it works during other runs. Exit code 3 means warnings: the newest backup is
+    The run commits a row to a table of the library, through the virtual IP. A dry run only logs in there, and asks each member
+    whether it applies writes. Both take no lock, so they work during other runs. Exit code 3 means warnings: the newest backup is
     only on its member, binary logs are no longer copied, or the time for an IST is short.
 
     Args:
@@ -60,8 +68,8 @@ def status(
     thresholds = Thresholds(flow_control, receive_queue, certification_failures, disk_free, clock, join)
     if textfile:  # first, because a problem ends the chain
         states = run.read(bind(read_status, window=window), DB, name="metrics")
-        problems = count_problems(states, thresholds=thresholds, lost=lost)
-        write = bind(write_metrics, folder=textfile, problems=problems, window=window)
+        count = count_problems(states, thresholds=thresholds, lost=lost)
+        write = bind(write_metrics, folder=textfile, problems=count, window=window)
         # If a member cannot write, for example on a full disk, the checks must still follow.
         run.stage("write", [write], hosts(*states) - hosts(*lost), max_failures=len(states))
 
@@ -69,11 +77,13 @@ def status(
     run.warn(place_problems(stores))
 
     members = run.read(bind(metrics, window=window), DB, name="members")
-    if members.hosts and metric_problems(members, thresholds=thresholds, lost=lost):
-        available = _available_members(members)
-        down = [name for name in members.hosts if name not in available]
-        run.conclude(describe_effect(members), is_outage=not available, down=down)
-    require_health(members, thresholds=thresholds, lost=lost)
+    run.refuse([] if members.hosts else [NO_MEMBERS])
+    view = _look_as_client(run, members)
+    run.warn(login_warnings(view))
+    if problems := metric_problems(members, thresholds=thresholds, lost=lost) + client_path_problems(view):
+        down = [name for name in members.hosts if name not in view.available]
+        run.conclude(describe_effect(view), is_outage=view.is_outage, down=down)
+        raise explain_problems(view, problems, lost=lost)
     health = describe_health(members, thresholds)
     run.explain(health)
     ist_window, is_too_short = _ist_window(members)
@@ -84,7 +94,24 @@ def status(
 
     lines = {name: format_metrics(member) for name, member in members.items()}
     run.stage("summary", [bind(show_summary, lines=lines)], hosts(*lines))  # the report ends with these lines
-    run.conclude(" ".join(health))
+    run.conclude(" ".join([describe_writes(view), *health]))
+
+
+def _look_as_client(run: Run, measured: Survey[MemberMetrics]) -> ClientView:
+    """Read the load balancers, and connect from them as a client. If none answers, the members do that."""
+    members = Survey({name: one.member for name, one in measured.items()}, measured.missing, measured.hosts, measured.skipped)
+    view = ClientView(members, commits=not run.dry_run)
+    if LOADBALANCER.resolve(run.inventory):
+        view = replace(view, balancers=run.read(backend_status, LOADBALANCER, name="load balancers"))
+    if not view.available:
+        return view
+    passwords = run.read(read_heartbeat_password, hosts(*view.available), name="login")
+    password = next(filter(None, passwords.values()), None)
+    if password is None:
+        return view
+    of_members = [name for name, state in view.balancers.items() if any(backend in members for _, backend in state.declared)]
+    attempt = bind(try_as_client, password=password, commits=view.commits)
+    return replace(view, attempts=run.read(attempt, hosts(*(of_members or view.available)), name="clients"))
 
 
 def read_status(task: Task, *, window: float) -> Result[tuple[MemberMetrics, BackupStore]]:
@@ -107,17 +134,26 @@ def _ist_window(survey: Survey[MemberMetrics]) -> tuple[str, bool]:
     return describe_ist_window(member.counters for member in survey.values() if member.counters)
 
 
-def require_health(survey: Survey[MemberMetrics], *, thresholds: Thresholds, lost: Sequence[str]) -> None:
-    """Raise RefusedError if the cluster has problems. The message begins with the members that still serve clients."""
-    if not survey.hosts:
-        raise RefusedError(NO_MEMBERS)
-    problems = metric_problems(survey, thresholds=thresholds, lost=lost)
-    if problems:
-        advice = _start_advice(survey, lost)
-        silent = [name for name in survey.unreachable if name not in lost]
-        boot = [f"Start {join_words(silent)} or repair the connection first, and then run galera.recover."] if silent else []
-        text = "\n".join([_describe_service(survey), *problems, *boot, *advice])
-        raise RefusedError(text, run="galera.recover" if advice else "")
+def explain_problems(view: ClientView, problems: Sequence[str], *, lost: Sequence[str]) -> RefusedError:
+    """Return the error for a cluster with problems. It begins with the members that serve clients, and ends with the remedy."""
+    members = view.members
+    advice = _start_advice(members, lost)
+    silent = [name for name in members.unreachable if name not in lost]
+    boot = [f"Start {join_words(silent)} or repair the connection first, and then run galera.recover."] if silent else []
+    service = [] if view.is_outage and view.available else [_describe_service(members)]
+    return RefusedError("\n".join([*service, *problems, *boot, *advice]), run=_remedy(view, has_stopped=bool(advice)))
+
+
+def _remedy(view: ClientView, *, has_stopped: bool) -> str:
+    members = view.members
+    for name in stalled_members(members):
+        if not eviction_blockers(members, name):
+            return f"galera.evict member={name}"
+    is_left_desynced = any(member.is_idle_donor and member.desynced for member in members.values())
+    if has_stopped or is_left_desynced:
+        return "galera.recover"
+    is_path_broken = view.is_outage and view.available and not stalled_members(members)
+    return "loadbalancer.deploy" if is_path_broken and view.balancers.hosts else ""
 
 
 def describe_health(survey: Survey[MemberMetrics], thresholds: Thresholds) -> list[str]:
@@ -130,34 +166,15 @@ def describe_health(survey: Survey[MemberMetrics], thresholds: Thresholds) -> li
     return [first, *donors, *ignored]
 
 
-def describe_effect(survey: Survey[MemberMetrics]) -> str:
-    """Say what the problems of a cluster mean for its clients, the severity first."""
-    available = _available_members(survey)
-    if not available:
-        return (
-            "Database down: no member is known to serve clients."
-            if survey.missing
-            else "Database down: no member serves clients."
-        )
-    if len(available) < len(survey.hosts):
-        return f"Database degraded: clients have {len(available)} of {len(survey.hosts)} members."
-    return "Database at risk: all members serve clients, but there are problems."
-
-
-def _available_members(survey: Survey[MemberMetrics]) -> list[str]:
-    """List the members that answer queries. A donor does."""
-    return [name for name, one in survey.items() if one.member.in_service and not one.member.client_blockers]
-
-
-def _describe_service(survey: Survey[MemberMetrics]) -> str:
+def _describe_service(survey: Survey[Member]) -> str:
     """Say which members serve clients now. This decides how urgent a problem is."""
-    serving = [name for name, one in survey.items() if one.member.synced and not one.member.client_blockers]
+    serving = [name for name, member in survey.items() if member.synced and not member.client_blockers]
     return f"Members that serve clients: {join_words(serving) or ('unknown' if survey.missing else 'none')}."
 
 
-def _start_advice(survey: Survey[MemberMetrics], lost: Sequence[str]) -> list[str]:
+def _start_advice(survey: Survey[Member], lost: Sequence[str]) -> list[str]:
     """Say in one sentence how to start all members that are down."""
-    down = [name for name, one in survey.items() if not one.member.running and name not in lost]
+    down = [name for name, member in survey.items() if not member.running and name not in lost]
     if not down:
         return []
     it, name = ("it", down[0]) if len(down) == 1 else ("a member", "MEMBER")

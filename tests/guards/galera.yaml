@@ -70,6 +70,9 @@ dangerous:
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_recover_guards.py
+  tasks/galera/evict.py:
+    danger: Stops or kills a member that serves clients.
+    tests: [tests/unit/galera/test_stalls.py]
   tasks/galera/recover.py:
     danger: Bootstraps a cluster, and gives up the data of members.
     tests:
@@ -176,4 +179,5 @@ dangerous:
     danger: Makes a server bootstrap at each start.
     tests: [tests/unit/galera/test_lone_member.py]
 harmless:
+  tasks/galera/heartbeat.py: Only creates its own tables and its own user.
   tasks/galera/status.py: Only writes its own file of metrics.

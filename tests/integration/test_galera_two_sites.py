@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator
+from nornir_stack.tasks.galera.status import status
 from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.cluster_lab import inside, primaries
 from tests.integration.life import well
@@ -59,6 +60,7 @@ def test_one_site_is_cut_off(boot: Callable[..., Lab], tmp_path_factory: pytest.
     assert {"gmcast.segment = 2", "gcs.fc_limit = 64", "evs.suspect_timeout = PT6S", f"gcache.size = {16 << 20}"} <= set(
         options
     )
+    well(cluster.run(status(disk_free=0)))  # members of different segments have direct connections too
     cut_off(cluster, HERE, THERE)
     cut_off(cluster, THERE, HERE)
     assert well(cluster.form()).changed == ()

@@ -22,6 +22,7 @@ def build_site(scripted: Script, balancers: list[str]) -> Cluster:
     cluster.site["web1"].answer("load the page", LOADED)
     for text in ("information_schema.SCHEMATA", "nornir_stack.accounts", "SELECT 1 FROM `shop`"):
         cluster.site["db1"].answer_sql(text, [])
+    cluster.site["db1"].answer_sql("SELECT plugin, authentication_string", [])
     cluster.site["db1"].answer_sql("SELECT User FROM mysql.user", [{"User": "mysql"}])
     return cluster
 

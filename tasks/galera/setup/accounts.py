@@ -59,7 +59,7 @@ def sync_accounts(task: Task, *, has_parsec: bool = True) -> Result[tuple[str, .
     _load_plugins(sql, [name for name in _LIBRARIES if any(user.plugin == name for user in galera.users)])
     record_accounts(sql, galera.users)
     for user in galera.users:
-        _sync_user(sql, accounts, user)
+        sync_user(sql, accounts, user)
     return node.result(tuple(f"{user.name}@{user.host}" for user in galera.users))
 
 
@@ -107,6 +107,17 @@ def _ensure_socket_login(sql: MySqlClient) -> None:
         sql.change(f"GRANT {_SST_GRANTS} TO mysql@localhost", idempotent=True)
 
 
+def read_first_value(sql: MySqlClient, column: str, table: str) -> list[str] | None:
+    """Return a list with the first value in a table of the library, or None if the table does not exist."""
+    try:
+        rows = sql.read(f"SELECT {column} AS value FROM {table} LIMIT 1", ignore_pending=True)  # noqa: S608  constants
+    except DatabaseError as error:
+        if error.code in NO_TABLE:
+            return None
+        raise
+    return [str(row["value"]) for row in rows]
+
+
 def quote_identifier(name: str) -> str:
     """Return an identifier in backticks."""
     return "`" + name.replace("`", "``") + "`"
@@ -125,7 +136,7 @@ def require_hashes_accepted(sql: MySqlClient, accounts: Accounts) -> None:
 def _sync_root(sql: MySqlClient, accounts: Accounts, password: Secret) -> None:
     """Let root log in without a password by the socket, and with the password by TCP to 127.0.0.1."""
     if not accounts.has_several_logins:
-        _sync_user(sql, accounts, User(name="root", host="127.0.0.1", password=password, grants=(f"ALL ON *.*{_WITH_OPTION}",)))
+        sync_user(sql, accounts, User(name="root", host="127.0.0.1", password=password, grants=(f"ALL ON *.*{_WITH_OPTION}",)))
         return
     wanted = native_hash(password.reveal())
     rows = sql.read("SELECT Priv FROM mysql.global_priv WHERE User = 'root' AND Host = 'localhost'", ignore_pending=True)
@@ -156,7 +167,8 @@ def _load_plugins(sql: MySqlClient, plugins: Collection[str]) -> None:
         sql.change(f"INSTALL SONAME '{_LIBRARIES[plugin]}'")
 
 
-def _sync_user(sql: MySqlClient, accounts: Accounts, user: User) -> None:
+def sync_user(sql: MySqlClient, accounts: Accounts, user: User) -> None:
+    """Create a user, or give it its password and the grants that it lacks."""
     label = f"{user.name}@{user.host}"
     rows = sql.read(
         "SELECT plugin, authentication_string AS way, ssl_type FROM mysql.user WHERE User = %s AND Host = %s",

@@ -12,7 +12,7 @@ run_by:
     - nornir-stack lab up -i
     - ip address; ip route
     - 0 3 * * * root cd /srv/cloud && /opt/nornir-stack/bin/nornir-stack check galera.deploy --quiet
-    - "*/5 * * * * root cd /srv/cloud && /opt/nornir-stack/bin/nornir-stack check galera.status --quiet"
+    - "*/5 * * * * root cd /srv/cloud && /opt/nornir-stack/bin/nornir-stack run galera.status --quiet"
     - ls /var/backups/site/
     - tar -tzf
     - tar -xzf

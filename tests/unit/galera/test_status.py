@@ -20,7 +20,9 @@ from nornir_stack.reports.headline import headline
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
+from nornir_stack.tasks.galera.clients import ClientView
 from nornir_stack.tasks.galera.deploy import deploy
+from nornir_stack.tasks.galera.heartbeat import Attempt
 from nornir_stack.tasks.galera.member import observe
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.metrics import (
@@ -38,7 +40,7 @@ from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.galera.schema_check import Schema, schema_problems
-from nornir_stack.tasks.galera.status import METRICS_FILE, describe_health, format_prometheus, require_health, status
+from nornir_stack.tasks.galera.status import METRICS_FILE, describe_health, explain_problems, format_prometheus, status
 from nornir_stack.text import parse_pairs
 from tests.unit.fleets import fleet
 from tests.unit.galera.model_cluster import steps
@@ -68,6 +70,11 @@ def watched(rows: dict[str, str] | None = None, **more: MemberMetrics) -> Survey
     return Survey({**fine, **more}, members.missing, members.hosts)
 
 
+def error_of(seen: Survey[MemberMetrics]) -> RefusedError:
+    members = Survey({name: one.member for name, one in seen.items()}, seen.missing, seen.hosts)
+    return explain_problems(ClientView(members), metric_problems(seen, thresholds=LIMITS), lost=())
+
+
 def strained(**words: float) -> MemberMetrics:
     return MemberMetrics(cluster(WELL)["db2"], 100, 50, 0.0, replace(FINE, **words))  # type: ignore[arg-type]
 
@@ -89,6 +96,7 @@ def measured(galera: NewCluster, monkeypatch: pytest.MonkeyPatch) -> Callable[[S
         module = sys.modules[describe_health.__module__]
         monkeypatch.setattr(module, "metrics", metrics)
         monkeypatch.setattr(module, "local_backups", lambda task: Node(task).result(BackupStore()))
+        monkeypatch.setattr(module, "try_as_client", lambda task, **_: Node(task).result((Attempt("10.0.0.100:3306"),)))
         return galera().site
 
     return build
@@ -123,7 +131,7 @@ def test_how_long_a_member_may_be_away(
     """The smallest gcache and the average rate of the longest running member decide. Less than 10 minutes is a warning after an hour."""
     longest = strained(written=written, uptime=uptime, gcache_size=256 << 20)
     site = measured(watched(db2=longest, db3=strained(written=10**12, uptime=60, gcache_size=128 << 20)))
-    members = site.run(status()).stage("members")
+    members = site.run(status()).stage("clients")
     assert (members.decided[1:], members.warnings) == (((), (said,)) if "only" in said else ((said,), ()))
 
 
@@ -161,6 +169,7 @@ def test_metrics_in_one_line(one: MemberMetrics, said: str) -> None:
         (watched({**WELL, "db3": "down A 8"}), "db3 is down"),
         (watched({**WELL, "db3": "gone"}), "No answer from db3"),
         (watched(db2=strained(flow_control=0.11)), "flow control paused replication for 11% of the time"),
+        (watched(db2=strained(flow_control=0.5, sends_flow_control=True)), "db2 is too slow: flow control paused"),
         (watched(db2=strained(receive_queue=101)), "101 write sets wait to be applied"),
         (watched(db2=strained(certification_failures=11)), "11 transactions failed certification in 2 s"),
         (watched(db2=replace(strained(), disk_free=9)), "db2: only 9% of the data disk is free"),
@@ -178,10 +187,8 @@ def test_metrics_in_one_line(one: MemberMetrics, said: str) -> None:
     ],
 )
 def test_values_beyond_a_limit(seen: Survey[MemberMetrics], said: str) -> None:
-    """A value just beyond its limit fails the run, and the error has the problem."""
+    """A value just beyond its limit is a problem."""
     assert said in " ".join(metric_problems(seen, thresholds=LIMITS))
-    with pytest.raises(RefusedError, match="db"):
-        require_health(seen, thresholds=LIMITS, lost=())
 
 
 @pytest.mark.parametrize(
@@ -194,19 +201,17 @@ def test_values_beyond_a_limit(seen: Survey[MemberMetrics], said: str) -> None:
 def test_a_message_at_night_says_what_still_works(down: list[str], serving: str, start: str, ignore: str) -> None:
     """The message begins with the members that serve clients. It ends with the commands that start or ignore the others."""
     seen = watched({**WELL, **dict.fromkeys(down, "down A 8")})
-    with pytest.raises(RefusedError) as caught:
-        require_health(seen, thresholds=LIMITS, lost=())
-    first, *_, last = str(caught.value).splitlines()
+    error = error_of(seen)
+    first, *_, last = str(error).splitlines()
     assert first == f"Members that serve clients: {serving}."
     assert last.startswith(start)
     assert ignore in last
-    assert caught.value.run == "galera.recover"
+    assert error.run == "galera.recover"
 
 
 def test_unreachable_members_may_serve_clients() -> None:
     """If only SSH fails, the message does not claim an outage of the database."""
-    with pytest.raises(RefusedError, match=r"^Members that serve clients: unknown\."):
-        require_health(watched(dict.fromkeys(WELL, "gone")), thresholds=LIMITS, lost=())
+    assert str(error_of(watched(dict.fromkeys(WELL, "gone")))).startswith("Members that serve clients: unknown.")
 
 
 @pytest.mark.parametrize(
@@ -349,11 +354,11 @@ def test_prometheus_metrics() -> None:
 def test_metrics_are_written_before_a_problem_ends_the_run(measured: Callable[[Survey[MemberMetrics]], Site]) -> None:
     """Each member that answers writes the number of problems in the cluster: here db3, which does not answer."""
     site = measured(watched({**WELL, "db3": "gone"}))
-    assert steps(site.run(status())) == ["backups", "members"]
+    assert steps(site.run(status())) == ["backups", "members", "load balancers", "login", "clients"]
     for name in WELL:
         site[name].folders.add("/srv/metrics")
     report = site.run(status(textfile="/srv/metrics"))
-    assert (report.exit_code, steps(report)) == (1, ["metrics", "write", "backups", "members"])
+    assert (report.exit_code, steps(report)[:4]) == (1, ["metrics", "write", "backups", "members"])
     path = f"/srv/metrics/{METRICS_FILE}"
     assert sorted(site.changes) == [f"db1: write {path}", f"db2: write {path}"]
     assert 'galera_status_problems{cluster="test",member="db1"} 1\n' in site["db1"].files[path]
