@@ -144,6 +144,7 @@ PROOFS = (
         on_hosts("galera_rolling_restart", "galera_other_releases", "galera_upgrade", "galera_change_address"),
     ),
     Proof("galera-backups", CLUSTER, on_hosts("galera_backup", "galera_under_load"), data=("tasks/system/transfer.py",)),
+    Proof("galera-incidents", CLUSTER, on_hosts("galera_status", "galera_restore_lineage")),
     Proof(
         "galera-debian-12",
         (*CLUSTER, "networking"),

@@ -67,6 +67,7 @@ def backup(
     included. If the inventory has `galera.backup_bucket`, the backup is copied to it. `galera.backup_password` encrypts it.
 
     From then on, the member copies its binary logs every ten seconds to the bucket, or to the storage host if there is no bucket.
+    While it does not, the other members copy theirs.
 
     Args:
         incremental: Back up only changes since the last backup. If that is not possible, the backup is full.
@@ -113,7 +114,7 @@ def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: st
     """Decide which backups expire after the planned one, which are copied to the bucket, and where the binary logs go."""
     stores = stores_after(survey, plan)
     expired: dict[str, tuple[str, ...]] = {}
-    for host, old in expired_backups(stores, keep_full=keep_full, keep_days=keep_days):
+    for host, old in expired_backups(stores, keep_full=keep_full, keep_days=keep_days, origin=plan.origin):
         expired[host] = (*expired.get(host, ()), old.label)
 
     store = stores[plan.storage_host]
@@ -122,7 +123,7 @@ def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: st
     stream = _choose_stream(survey, plan, folder=folder, to_bucket=bucket is not None)
     if bucket is None:
         return Aftercare(expired, uploads=(), expired_copies=(), stream=stream)
-    copies = expired_backups(Survey({BUCKET: bucket}), keep_full=keep_full, keep_days=keep_days)
+    copies = expired_backups(Survey({BUCKET: bucket}), keep_full=keep_full, keep_days=keep_days, origin=plan.origin)
     return Aftercare(
         expired,
         uploads=tuple(copy.label for copy in needed),
@@ -160,7 +161,8 @@ def _choose_stream(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: st
     if plan.member == plan.storage_host and not to_bucket:
         return None
     others = tuple(name for name, one in rolling_targets(survey).items() if one.maintenance and name != plan.member)
-    return BinlogStream(plan.member, plan.storage_host, plan.label, folder, others, to_bucket)
+    standbys = {name: survey[name].binlogs[-1][0] for name in others if survey[name].binlogs}
+    return BinlogStream(plan.member, plan.storage_host, plan.label, folder, others, to_bucket, standbys)
 
 
 def bucket_after(store: BackupStore, copied: Sequence[Backup]) -> BackupStore | None:
@@ -206,28 +208,33 @@ def backup_chain(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str,
 
 
 def plan_backup_before_change(
-    survey: Survey[BackupInputs], *, folder: str, storage_host: str, avoid: Sequence[str] = ()
+    survey: Survey[BackupInputs], *, folder: str, storage_host: str, avoid: Sequence[str] = (), precedes_restore: bool = False
 ) -> Chain:
     """Build the chain of a full backup before a change that replaces data."""
     try:
         plan = choose_source(survey, storage_host=storage_host, avoid=avoid)
     except RefusedError as error:
         raise RefusedError(f"{error} {_WITHOUT_BACKUP}") from None
-    return backup_chain(survey, plan, folder=folder, remedy=_WITHOUT_BACKUP)
+    return backup_chain(survey, replace(plan, precedes_restore=precedes_restore), folder=folder, remedy=_WITHOUT_BACKUP)
 
 
-def backup_before_change(*, folder: str = FOLDER, storage_host: str = "", avoid: Sequence[str] = ()) -> Chain:
+def backup_before_change(
+    *, folder: str = FOLDER, storage_host: str = "", avoid: Sequence[str] = (), precedes_restore: bool = False
+) -> Chain:
     """Return a full backup as a part of another chain.
 
     Args:
         avoid: Use these members only if no other can take or store the backup.
+        precedes_restore: Mark the backup, so that `until=latest` does not bring its data back.
     """
 
     @chain("backup first", hosts=backup_hosts(storage_host))
     def steps(run: Run) -> None:
         run.refuse(product_blockers(run.inventory, _WITHOUT_BACKUP))
         survey = _read_hosts(run, "backup", folder=folder, storage_host=storage_host)
-        full_backup = plan_backup_before_change(survey, folder=folder, storage_host=storage_host, avoid=tuple(avoid))
+        full_backup = plan_backup_before_change(
+            survey, folder=folder, storage_host=storage_host, avoid=tuple(avoid), precedes_restore=precedes_restore
+        )
         run.explain(full_backup.reasons)
         run.include(full_backup)
 

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
 from nornir_stack.tasks.galera.backups.binlogs import format_time
-from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket
+from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket, provide_rclone
 from nornir_stack.tasks.galera.backups.catalog import (
     FOLDER,
     Backup,
@@ -20,9 +20,14 @@ from nornir_stack.tasks.galera.backups.catalog import (
     read_store,
     restore_chain,
 )
+from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
+from nornir_stack.tasks.galera.backups.lineage import timeline_problems
 from nornir_stack.tasks.galera.backups.observe import product_blockers
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
 from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.text import join_words
 
 _UNITS = {"m": 60, "h": 3600, "d": 86400}
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs
@@ -31,8 +36,8 @@ _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the b
 def list_backups(*, folder: str = FOLDER, storage_host: str = "", max_age: str = "") -> Chain:
     """List the backups with their host, kind, age and size, and the times that can be restored.
 
-    With `max_age` this is a check for cron: it fails with exit code 1 if the newest usable backup is older, or if the stored binary
-    logs after it end more than an hour ago.
+    With `max_age` this is a check for cron: it fails with exit code 1 if the newest usable backup is older, if the stored binary
+    logs after it end more than an hour ago, or if no backup is from the present cluster.
     `nornir-stack check galera.list_backups` needs no lock.
 
     Args:
@@ -41,18 +46,34 @@ def list_backups(*, folder: str = FOLDER, storage_host: str = "", max_age: str =
         max_age: Maximum age of the newest backup, such as 26h or 2d.
     """
     max_seconds = parse_age(max_age) if max_age else None
-    places = hosts(storage_host) if storage_host else DB
 
-    @chain("galera.list_backups", hosts=places)
+    @chain("galera.list_backups", hosts=hosts(storage_host) if storage_host else DB)
     def steps(run: Run) -> None:
         run.refuse(product_blockers(run.inventory))
-        stores = add_bucket(run.read(bind(list_store, folder=folder), places, name="backups"))
-        lines = describe_windows(find_windows(stores)) + describe_backups(stores)
-        if max_seconds is not None and (problems := age_problems(stores, max_seconds)):
+        members: Survey[Member] = run.read(member_status, DB, name="members") if max_age else Survey()
+        stores = read_stores(run, folder=folder, storage_host=storage_host)
+        password = password_id(get_password(run.inventory))
+        usable = replace(stores, answers={place: _with_password(store, password) for place, store in stores.items()})
+        lines = describe_windows(find_windows(usable)) + describe_backups(stores, password)
+        uuids = [member.position.uuid for member in members.values() if member.in_service]
+        if max_seconds is not None and (problems := age_problems(usable, max_seconds) or timeline_problems(usable, uuids)):
             run.refuse([*problems, *lines])
         run.explain(lines or [f"{', '.join(stores.hosts)}: no backups."])
 
     return steps()
+
+
+def read_stores(run: Run, *, folder: str, storage_host: str) -> Survey[BackupStore]:
+    """Read the backups on the storage host or on the members, and in the bucket."""
+    places = hosts(storage_host) if storage_host else DB
+    stores = run.read(bind(list_store, folder=folder), places, name="backups")
+    if provide_rclone(run, stores):
+        stores = run.read(bind(list_store, folder=folder), places, name="backups")
+    return add_bucket(stores)
+
+
+def _with_password(store: BackupStore, password: str) -> BackupStore:
+    return replace(store, backups=tuple(backup for backup in store.backups if backup.password_id in {"", password}))
 
 
 def list_store(task: Task, *, folder: str) -> Result[BackupStore]:
@@ -95,23 +116,33 @@ def place_problems(survey: Survey[BackupStore]) -> list[str]:
     return [text] if host == backup.member else []
 
 
-def describe_backups(survey: Survey[BackupStore]) -> list[str]:
-    """Return a line for each backup, newest first, then a line for each unfinished or unreadable one."""
+def describe_backups(survey: Survey[BackupStore], password: str = "") -> list[str]:
+    """Return a line for each backup, newest first, then those of other clusters, and unfinished or unreadable ones.
+
+    Args:
+        password: Identifies the declared password.
+    """
     rows = sorted(((one, host) for host, store in survey.items() for one in store.backups), key=lambda row: row[0].label)
     lines = [
         f"{host} {one.label}: {one.kind} backup of {one.cluster} from {one.member}, {format_age(survey[host].now - one.finished)}"
-        f" old, {format_size(one.size)}, {one.uuid}:{one.seqno}, {_restorability(one, survey[host])}."
+        f" old, {format_size(one.size)}, {one.uuid}:{one.seqno}, {_restorability(one, survey[host], password)}."
         for one, host in reversed(rows)
     ]
+    for host, store in survey.items():
+        lines += [
+            f"{host} {one.label}: from another cluster with this name, on {join_words(one.members)}." for one in store.foreign
+        ]
     lines += [f"{host}: {name} is unfinished and not usable." for host, store in survey.items() for name in store.unfinished]
     lines += [f"{host}: {problem}." for host, store in survey.items() for problem in store.unreadable]
     return lines + survey.missing_problems()
 
 
-def _restorability(one: Backup, store: BackupStore) -> str:
+def _restorability(one: Backup, store: BackupStore, password: str) -> str:
+    if one.password_id not in {"", password}:
+        return "not restorable with the declared galera.backup_password"
     if restore_chain(one, store.backups) is None:
         return f"not restorable, because {one.base} or a backup before it is missing"
-    return "verified"
+    return "verified, taken before a restore" if one.precedes_restore else "verified"
 
 
 def age_problems(survey: Survey[BackupStore], max_seconds: int) -> list[str]:
@@ -129,9 +160,9 @@ def age_problems(survey: Survey[BackupStore], max_seconds: int) -> list[str]:
 def stream_problems(survey: Survey[BackupStore], newest: str = "") -> list[str]:
     """Return a problem if the stream of binary logs after the newest backup has stopped."""
     found = [
-        (label, time, store.now - time)
-        for _, store in survey.items()
-        for label, time in store.streamed.items()
+        (label, store.streamed_until(label), store.now - store.streamed_until(label))
+        for store in survey.values()
+        for label in store.streamed
         if newest in {"", label}
     ]
     label, time, age = max(found, default=("", 0, 0))

@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from functools import partial
 
 from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts
-from nornir_stack.tasks.galera.backup import plan_backup_before_change
+from nornir_stack.tasks.galera.backup import backup as take_backup
+from nornir_stack.tasks.galera.backup import backup_before_change
+from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
 from nornir_stack.tasks.galera.backups.binlogs import parse_time
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, FOLDER
 from nornir_stack.tasks.galera.backups.observe import backup_hosts
-from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import (
     LATEST,
-    RestoreInputs,
     RestorePlan,
     RestoreRequest,
     decide_restore,
@@ -30,6 +30,7 @@ from nornir_stack.tasks.galera.backups.restore_run import (
     transfer_stages,
 )
 from nornir_stack.tasks.galera.backups.run import install_tools
+from nornir_stack.tasks.galera.list_backups import read_stores
 from nornir_stack.tasks.galera.member.datadir import stop_and_discard
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
@@ -68,12 +69,13 @@ def restore(
 
     The data is verified and prepared next to the data directory while the cluster still serves clients. Then all members stop. One gets
     the restored data and is bootstrapped with a new cluster UUID, and the others join by SST. The old data of that member stays on its
-    disk. An interrupted run can simply be started again. After a completed restore, the same command changes nothing.
+    disk. At the end a new backup protects the restored cluster. An interrupted run can simply be started again. After a completed
+    restore, the same command restores again if the data has changed since.
 
     Args:
         backup: Label of the backup, as `galera.list_backups` shows it.
         until: Restore transactions before this time, such as "2026-11-24 18:00:00". The time is UTC, or has an offset (+01:00).
-            `latest` restores the newest backup and all binary logs after it.
+            `latest` restores the last known state of this cluster. It never returns to data that an earlier restore has replaced.
         replace_cluster: Name of the cluster whose data may be replaced. It is required if members have data.
         folder: Folder of the backups.
         storage_host: Host that stores the backups, if that is not a member. Backups in the bucket are always found.
@@ -101,16 +103,14 @@ def restore(
             run.explain(plan.reasons)
             run.include(check_replication(request.lost))
             return
-        first_backup = None
-        if plan.backup_first:  # this can refuse too
-            first_backup = plan_backup_before_change(_backup_inputs(survey), folder=folder, storage_host=storage_host)
         run.explain(plan.reasons)
 
         members = member_survey(survey)
         for stage in lost_member_stages(request.lost):
             run.include(stage)
-        if first_backup:
-            run.include(first_backup)
+        if plan.backup_first:
+            place = "" if plan.is_foreign else storage_host  # a test system keeps out of the store of its source
+            run.include(backup_before_change(folder=folder, storage_host=place, precedes_restore=True))
         # An interrupted run continues after the phase that it reached.
         if not plan.phase:
             _prepare_stopped_members(run, members, request.lost)
@@ -118,14 +118,11 @@ def restore(
         if plan.phase != "placed":
             run.include(replace_chain(plan, members, request.lost))
         _start_cluster(run, plan, members, request.lost)
+        _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
+        run.stage("mark as complete", [mark_complete], hosts(plan.member))
         conclude_with_members(run, request.lost)
 
     return steps()
-
-
-def _backup_inputs(survey: Survey[RestoreInputs]) -> Survey[BackupInputs]:
-    inputs = {host: state.inputs for host, state in survey.items()}
-    return Survey(inputs, survey.missing, survey.hosts, connect_reasons=survey.connect_reasons)
 
 
 def _prepare_stopped_members(run: Run, members: Survey[Member], lost: Sequence[str]) -> None:
@@ -153,7 +150,7 @@ def fetch_stages(plan: RestorePlan, *, folder: str) -> list[Stage]:
     paths = [f"{one.label}/{name}" for one in plan.backups for name in (f"{DATA}*", "files.sha256")]
     paths += [f"{path}*" for path in plan.binlogs.stored]
     if plan.binlogs.stream:
-        paths.append(plan.binlogs.stream)
+        paths.append(plan.binlogs.parts)
     identity = new_tls_identity()
     stages = transfer_stages(plan.storage_host, plan.member, "backup", identity, folder=folder, paths=tuple(paths))
     stages += decrypt_stages(plan.member, plan.sources)
@@ -170,8 +167,10 @@ def replace_chain(plan: RestorePlan, members: Survey[Member], lost: Sequence[str
     stops = [Stage(f"stop {host}", [bind(stop_and_discard, seen=one.position)], hosts(host)) for host, one in old.items()]
     all_stopped = Check(member_status, running_problems, DB)
     swap = Stage("replace data directory", [swap_datadir], hosts(plan.member), before=all_stopped)
+    # Otherwise the logs of the new cluster could continue a backup of the old one.
+    end_streams = Stage("stop streams", [stop_stream], members_except(lost))
     unfinished = "The restore is incomplete. Run galera.restore again with the same parameters to continue."
-    return Chain("replace", *stops, swap, uninterruptible=True, unfinished=unfinished)
+    return Chain("replace", *stops, end_streams, swap, uninterruptible=True, unfinished=unfinished)
 
 
 def running_problems(survey: Survey[Member]) -> list[str]:
@@ -195,4 +194,15 @@ def _start_cluster(run: Run, plan: RestorePlan, members: Survey[Member], lost: t
     )
     start_members(run, "join", context)
     run.stage("in service", [enable_service], members_except(lost))
-    run.stage("mark as complete", [mark_complete], hosts(plan.member))
+
+
+def _protect_cluster(run: Run, plan: RestorePlan, *, folder: str, storage_host: str) -> None:
+    """Take the first backup of the new timeline, unless the cluster is only a copy of one that still runs."""
+    if plan.is_foreign:
+        stores = read_stores(run, folder=folder, storage_host=storage_host)
+        if any(store.is_streaming(backup.label) for store in stores.values() for backup in store.foreign):
+            copy = "The other cluster still stores its binary logs here, so this one is a copy and gets no backup."
+            run.explain([f"{copy} If you need one, run galera.backup."])
+            return
+    unfinished = "The data is restored and in service, but it has no backup yet. Run galera.restore again to continue."
+    run.include(Chain("protect", take_backup(folder=folder, storage_host=storage_host), unfinished=unfinished))

@@ -8,6 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, read_script
 from nornir_stack.tasks.galera.backups.catalog import FOLDER, Backup
+from nornir_stack.tasks.galera.backups.lineage import timeline_problems
 from nornir_stack.tasks.galera.backups.observe import backup_hosts
 from nornir_stack.tasks.galera.backups.private_restore import (
     PrivateRestore,
@@ -16,6 +17,7 @@ from nornir_stack.tasks.galera.backups.private_restore import (
     remove_staging,
 )
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
+from nornir_stack.tasks.galera.backups.restore_plan import backup_places, first_replaceable, member_survey
 from nornir_stack.tasks.galera.backups.restore_run import (
     PRIVATE_SERVER,
     UNIT,
@@ -58,7 +60,11 @@ def test_restore(*, folder: str = FOLDER, storage_host: str = "") -> Chain:  # n
 
     @chain("galera.test_restore", hosts=backup_hosts(storage_host))
     def steps(run: Run) -> None:
-        plan = choose_private_restore(read_restore_inputs(run, folder=folder, storage_host=storage_host))
+        survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
+        plan = choose_private_restore(survey)
+        members = member_survey(survey)
+        first_replaceable(survey, list(members))  # as the real restore does
+        run.warn(timeline_problems(backup_places(survey), [members[plan.member].position.uuid]))
         run.explain([f"Restore {plan.label} on {plan.place} to a private server on {plan.member}."])
         run.include(_query_and_compare(plan, folder=folder))
         run.conclude(f"The backup {plan.label} can be restored.")

@@ -36,6 +36,9 @@ dangerous:
   tasks/galera/backups/restore_plan.py:
     danger: Holds the refusals and the confirmation of a restore.
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
+  tasks/galera/backups/lineage.py:
+    danger: Decides whose data a restore brings.
+    tests: [tests/unit/galera/test_lineage.py]
   tasks/galera/backups/binlogs.py:
     danger: Decides whether binary logs continue a backup without a gap.
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]

@@ -27,8 +27,9 @@ from nornir_stack.tasks.galera.restore_database import restore_database
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from tests import ROOT
 from tests.integration.backup_lab import HOME, LOST_SECONDS, S3_KEY, STORE, WIPE, Kept, s3_bucket
-from tests.integration.cluster_lab import DATADIR, DB, changed_between, inside, measured
+from tests.integration.cluster_lab import DATADIR, DB, PASSWORD, changed_between, inside, measured
 from tests.integration.life import refusal, well
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -290,8 +291,8 @@ def test_database_beside_the_present_one(cluster: Kept) -> None:
 def test_all_members_lost_under_load(cluster: Kept) -> None:
     """All members and their disks are lost while clients write. The storage host has all commits but those of the last seconds.
 
-    The copy of the binary logs continues after a restart of the member. If the member is lost, the next backup comes from another one,
-    and the gap has a name. A second run of the restore changes nothing.
+    The copy of the binary logs continues after a restart of the member. If the member is lost, the next backup comes from another one.
+    A second run of the restore changes nothing.
     """
     well(cluster.run(backup(storage_host=STORE)))
     with cluster.bank() as bank:
@@ -309,7 +310,7 @@ def test_all_members_lost_under_load(cluster: Kept) -> None:
     cluster.everywhere(f"{WIPE} {FOLDER}")
     listed = " ".join(well(cluster.run(list_backups(storage_host=STORE, max_age="1h"))).stage("backups").decided)
     measured(listed)
-    assert (listed.count("Each time from"), listed.count("Gap from ")) == (2, 1)
+    assert "Each time from" in listed
     label = cluster.labels()[-1]
     assert cluster.manifest(label)["member"] != "db3"
 
@@ -364,7 +365,10 @@ def test_copies_in_a_bucket(cluster: Kept) -> None:
     cluster.insert("three")
     written = time.time()
     wait_for(lambda: cluster.streamed("db3") > written, 60, "the binary logs in the bucket")
-    cluster.everywhere(f"{WIPE} {FOLDER}")
+    cluster.everywhere(f"{WIPE} {FOLDER}; dpkg --remove rclone")
+    (cluster.folder / "password").write_text("mistyped")
+    assert "but with another password" in reasons(cluster.run(restore(until="latest")))
+    (cluster.folder / "password").write_text(PASSWORD)
     report = well(cluster.run(restore(until="latest")))
     assert f"{label} on bucket" in " ".join(report.stage("preflight").decided)
     assert set(cluster.rows(ROWS).values()) == {"old\none\nthree\ntwo\n"}
@@ -423,7 +427,7 @@ def test_point_in_time(cluster: Kept) -> None:
         wait_for(lambda: not inside(cluster.lab, "db2", "systemctl is-active mariadb; :").startswith("active"), 200, "a stop")
         started.kill()
         started.communicate()
-    assert len(cluster.labels()) == 2, "a backup was taken first"
+    assert cluster.manifest(cluster.labels()[-1])["precedes_restore"]
     report = well(cluster.run(restore(until=when, storage_host=STORE, replace_cluster="t", member="db1")))
     measured(f"second half of a restore: {report.duration:.1f} s")
     assert label in " ".join(report.stage("preflight").decided)

@@ -1,15 +1,15 @@
 """Copy the binary logs of a member to the store of its newest backup, while the server writes them.
 
-The logs are in the folder of the backup that they continue, so both expire together. Only the member of the backup can continue
-it, because each member numbers its logs itself. The next backup starts a new stream.
+The logs are in the folder of the backup that they continue, so both expire together. The next backup starts a new stream. The other
+members are standbys: they copy their own logs while the member of the backup is silent. `binlogs` explains how these fit.
 """
 
 from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
 from nornir.core.task import Task
@@ -17,11 +17,11 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, Run, Secret, Stage, bind, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.binlogs import next_binlog
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access
-from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest
+from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest, read_store
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password
 from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.observe import find_datadir
+from nornir_stack.tasks.galera.member.observe import read_last_member
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transfer import new_tls_identity
@@ -70,8 +70,9 @@ class BinlogStream:
         storage_host: The host with the backup.
         label: The backup.
         folder: Folder of the backups.
-        others: Members whose streams end.
+        others: The other members. Their old streams end.
         to_bucket: Stream to the bucket, not to the storage host.
+        standbys: Those of the others that can take over, each with the binary log that it wrote when the backup began.
     """
 
     member: str
@@ -80,6 +81,7 @@ class BinlogStream:
     folder: str
     others: tuple[str, ...]
     to_bucket: bool
+    standbys: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -105,8 +107,8 @@ def start_stream(run: Run, stream: BinlogStream) -> None:
     if not source.logs:
         return
     if source.other_cluster and not stream.to_bucket:
-        text = f"{host} already receives the binary logs of the cluster {source.other_cluster!r}, so those of {stream.member} stay there."
-        run.explain([f"{text} Use galera.backup_bucket."])
+        text = f"{host} already receives the binary logs of another cluster ({source.other_cluster})"
+        run.explain([f"{text}, so those of {stream.member} stay there. Use galera.backup_bucket."])
         return
     for stage in stream_stages(stream, source):
         run.include(stage)
@@ -122,62 +124,74 @@ def read_logs(task: Task, *, folder: str, label: str) -> Result[StreamInputs]:
 
 
 def _other_cluster(node: Node, folder: str) -> str:
-    """Return the name of another cluster whose binary logs this host receives, or ''."""
-    received = received_cluster(node.read_file(_script(RECEIVER)) or "")
-    return "" if received == PurePosixPath(cluster_folder(node, folder)).name else received
+    """Return the name of another cluster whose binary logs this host receives, or ''. A living cluster may have our name."""
+    target = receiver_target(node.read_file(_script(RECEIVER)) or "")
+    if target is None:
+        return ""
+    label, home = target.parent.name, target.parents[1]
+    if home.name != PurePosixPath(cluster_folder(node, folder)).name:
+        return home.name
+    store = read_store(node, str(home.parent))
+    is_foreign = any(backup.label == label for backup in store.foreign)
+    return home.name if is_foreign and store.is_streaming(label) else ""
 
 
-def received_cluster(script: str) -> str:
-    """Return the name of the cluster in the script of the receiver, or ''. Its first argument is FOLDER/CLUSTER/LABEL/stream."""
+def receiver_target(script: str) -> PurePosixPath | None:
+    """Return the folder in the script of the receiver. It is the first argument: FOLDER/CLUSTER/LABEL/stream."""
     words = next((shlex.split(line) for line in script.splitlines() if line.startswith("set -- ")), [])
-    return PurePosixPath(words[2]).parts[-3] if words else ""
+    return PurePosixPath(words[2]) if words else None
 
 
 def stream_stages(stream: BinlogStream, source: StreamInputs) -> list[Stage]:
     """Build the stages that start a stream after the last log of the backup. The old streams end last, so that there is no gap."""
     host, label = stream.storage_host, stream.label
-    log = next_binlog(source.logs[-1])
+    logs = {stream.member: next_binlog(source.logs[-1]), **stream.standbys}
     stages = []
     if stream.to_bucket:
-        start = bind(stream_to_bucket, label=label, log=log)
+        start = bind(stream_to_bucket, label=label, member=stream.member, logs=logs)
     else:
         identity = new_tls_identity(source.address, days=_IDENTITY_DAYS)
         receive = bind(receive_binlogs, folder=stream.folder, label=label, identity=identity)
         stages.append(Stage("receive binary logs", [receive], hosts(host)))
-        start = bind(stream_to_host, storage_host=host, label=label, log=log, identity=identity)
+        start = bind(stream_to_host, storage_host=host, label=label, member=stream.member, logs=logs, identity=identity)
     stages.append(Stage("stream binary logs", [start], hosts(stream.member)))
-    if stream.others:
-        stages.append(Stage("stop other streams", [stop_stream], hosts(*stream.others)))
+    if stream.standbys:
+        stages.append(Stage("standby streams", [start], hosts(*stream.standbys)))
+    if stopped := [name for name in stream.others if name not in stream.standbys]:
+        stages.append(Stage("stop other streams", [stop_stream], hosts(*stopped)))
     return stages
 
 
-def stream_to_bucket(task: Task, *, label: str, log: str) -> Result[None]:
-    """Copy the binary logs of this member to the bucket from now on. Return when all present ones are there.
+def stream_to_bucket(task: Task, *, label: str, member: str, logs: Mapping[str, str]) -> Result[None]:
+    """Copy the binary logs of this member to the bucket from now on, or be ready to.
 
     Args:
         label: The backup that they continue.
-        log: The first log after those in the backup.
+        member: The member of this backup. Its task returns when all present logs are in the bucket.
+        logs: The first log to copy, by member.
     """
     node = Node(task)
     access, secrets = bucket_access(node)
-    _start_stream(node, (f"/{label}/{STREAM}", label, log), RCLONE, access=access, secrets=secrets)
+    what = (f"/{label}/{STREAM}", label, logs[node.name])
+    _start_stream(node, what, RCLONE, access=access, secrets=secrets, is_standby=node.name != member)
     return node.result()
 
 
-def stream_to_host(task: Task, *, storage_host: str, label: str, log: str, identity: Secret) -> Result[None]:
-    """Copy the binary logs of this member to the storage host from now on. Return when all present ones are there.
+def stream_to_host(
+    task: Task, *, storage_host: str, label: str, member: str, logs: Mapping[str, str], identity: Secret
+) -> Result[None]:
+    """Copy the binary logs of this member to the storage host, as `stream_to_bucket` does.
 
     Args:
         storage_host: The host with the backup. It runs `receive_binlogs`.
-        label: The backup that they continue.
-        log: The first log after those in the backup.
         identity: TLS key and certificate of both hosts.
     """
     node = Node(task)
     url = f"https://{_endpoint(transfer_address(task.nornir.inventory, storage_host))}"
     # rclone finds the key in the same file: text before a PEM block is permitted (RFC 7468, section 2).
     secrets = Secret(literal=f"{get_password(task.nornir.inventory)}\n{identity.reveal()}")
-    _start_stream(node, ("", label, log), STORAGE_HOST, access=(url, _secrets(UNIT)), secrets=secrets)
+    what = ("", label, logs[node.name])
+    _start_stream(node, what, STORAGE_HOST, access=(url, _secrets(UNIT)), secrets=secrets, is_standby=node.name != member)
     return node.result()
 
 
@@ -227,23 +241,27 @@ def read_stream(node: Node) -> BackupStore:
     return BackupStore(now=int(now), streamed=streamed)
 
 
-def _start_stream(node: Node, what: tuple[str, str, str], store: str, *, access: Sequence[str], secrets: Secret) -> None:
-    """Start to copy binary logs, and wait until all present ones are in the store.
+def _start_stream(
+    node: Node, what: tuple[str, str, str], store: str, *, access: Sequence[str], secrets: Secret, is_standby: bool
+) -> None:
+    """Start to copy binary logs. Unless the member is a standby, wait until all present ones are in the store.
 
     Args:
         node: The member.
-        what: The folder in the store, the backup, and the first log after it.
+        what: The folder in the store, the backup, and the first log to copy.
         store: A script that sets `$store`.
         access: Its arguments.
         secrets: Its standard input.
     """
+    files = read_last_member(node).files
     packages(node.task, present=("rclone",))
-    values = (*access, *what, find_datadir(node), POSITION)
+    values = (*access, *what, files.binlog_folder, files.binlog_index, POSITION, node.name if is_standby else "")
     description = "Copies the binary logs of this Galera member to the store of its backups"
     node.make_directory(POSITION.rpartition("/")[0])
     _start_service(node, UNIT, store + STREAM_BINLOGS, values, description=description, secrets=secrets)
-    wait = sh(_WAIT, UNIT, POSITION, what[1], label="wait until the binary logs are in the store")
-    node.change(wait, timeout=_START_SECONDS, idempotent=True)
+    if not is_standby:
+        wait = sh(_WAIT, UNIT, POSITION, what[1], label="wait until the binary logs are in the store")
+        node.change(wait, timeout=_START_SECONDS, idempotent=True)
 
 
 def _start_service(node: Node, unit: str, script: str, values: Sequence[str], *, description: str, secrets: Secret) -> None:

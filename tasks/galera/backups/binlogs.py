@@ -1,7 +1,8 @@
 """Find the binary logs that extend a backup to a point in time, and check them.
 
-Only the logs of the backup's own member continue it, because each member numbers its logs itself. Each file begins with the
-GTIDs of all files before it (MariaDB's Gtid_list event). This proves that one file follows another.
+Each member numbers its logs itself. Each file begins with the GTIDs of all files before it (MariaDB's Gtid_list event), which proves
+that one file follows another. The logs of another member also continue a backup: in all logs, the Xid of a commit is its Galera seqno
+(sql/handler.cc). So a restore applies the backup's own logs up to their last commit, and the other member's after that commit.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
 
 from nornir_stack import UsageError, read_script
@@ -18,6 +19,8 @@ from nornir_stack.tasks.galera.backups.catalog import LOGS, STREAM, Backup, Back
 READ_BINLOGS = read_script("read_binlogs.sh")
 _TIME = re.compile(r"^#(\d{6}) +(\d+:\d+:\d+) ", re.MULTILINE)
 _GTID = re.compile(r"(\d+)-\d+-(\d+)")
+NO_END = 1 << 60
+_CLOCK_SECONDS = 60  # by which the clocks of two hosts may differ
 GtidState = dict[int, int]
 """The last sequence number of each GTID domain."""
 
@@ -91,6 +94,11 @@ def binlog_gap(backup: Backup, logs: Sequence[Binlog]) -> str:
         return f"the binary log {backup.binlog or '(none)'} is missing, at which {backup.label} ends."
     if dict(logs[0].gtids_at_offset) != parse_gtids(backup.gtid):
         return f"{backup.binlog} is not the log at which {backup.label} ends (GTID {backup.gtid or 'none'})."
+    return sequence_gap(logs)
+
+
+def sequence_gap(logs: Sequence[Binlog]) -> str:
+    """Return why these logs of one member do not follow each other, or '' if they do."""
     for one, following in itertools.pairwise(logs):
         is_next = binlog_number(following.name) == binlog_number(one.name) + 1
         if not is_next or dict(one.gtids_after) != dict(following.gtids_before):
@@ -129,11 +137,20 @@ class BinlogSources:
         stored: Paths of logs that backups include.
         live: The first log that comes from the member itself, or ''.
         stream: The folder with the parts of all later logs, or ''.
+        other_member: The member of `live` or `stream`, if that is not the member of the backup.
+        end: The time before which the logs have all commits, in seconds since 1970. `NO_END` for those of a serving member.
     """
 
     stored: tuple[str, ...] = ()
     live: str = ""
     stream: str = ""
+    other_member: str = ""
+    end: int = field(default=0, compare=False)
+
+    @property
+    def parts(self) -> str:
+        """The folder with the parts of the stream."""
+        return f"{self.stream}/parts.{self.other_member}" if self.other_member else f"{self.stream}/parts"
 
     @property
     def labels(self) -> frozenset[str]:
@@ -141,8 +158,50 @@ class BinlogSources:
         return frozenset(path.partition("/")[0] for path in self.stored)
 
 
+@dataclass(frozen=True)
+class LiveLogs:
+    """The binary logs that a member has now.
+
+    Attributes:
+        created: The time of each log's creation, oldest first.
+        end: As in `BinlogSources`.
+    """
+
+    created: Mapping[str, int] = field(default_factory=dict)
+    end: int = 0
+
+
+def choose_binlogs(backup: Backup, store: BackupStore, live: Mapping[str, LiveLogs], until: int = NO_END) -> BinlogSources:
+    """Return the logs that reach a time, or else those that reach furthest. Prefer those of the backup's own member.
+
+    Args:
+        live: By member. These members must have the backup's cluster UUID.
+    """
+    own_logs = live.get(backup.member, LiveLogs())
+    own = find_binlogs(backup, store, tuple(own_logs.created))
+    if own.live:
+        own = replace(own, end=max(own_logs.end, find_binlogs(backup, store).end))
+    return max([own, *_find_others(backup, store, live)], key=lambda sources: min(sources.end, until))
+
+
+def _find_others(backup: Backup, store: BackupStore, live: Mapping[str, LiveLogs]) -> list[BinlogSources]:
+    if not backup.members or backup.binlog not in backup.logs:  # an old backup may have no commit in its logs
+        return []
+    stored = tuple(f"{backup.label}/{LOGS}/{name}" for name in backup.logs[backup.logs.index(backup.binlog) :])
+    sources = []
+    for member, logs in live.items():
+        # After an SST, the first log of a member is younger than the backup.
+        early = [name for name, created in logs.created.items() if created < backup.finished]
+        before = [name for name in early if logs.created[name] < backup.started - _CLOCK_SECONDS]
+        if early and member != backup.member:
+            sources.append(BinlogSources(stored, live=before[-1] if before else early[0], other_member=member, end=logs.end))
+    for member, end in store.standby_streams.get(backup.label, {}).items():
+        sources.append(BinlogSources(stored, stream=f"{backup.label}/{STREAM}", other_member=member, end=end))
+    return sources
+
+
 def find_binlogs(backup: Backup, store: BackupStore, live: Sequence[str] = ()) -> BinlogSources:
-    """Find the logs that continue a backup.
+    """Find the logs of a backup's own member that continue it.
 
     They are in later backups of the same member and cluster UUID, then on the member. If the member is lost, they are in the
     folder to which it streamed them.
@@ -174,7 +233,8 @@ def _add_stream(found: BinlogSources, store: BackupStore) -> BinlogSources:
     used = [one for one in store.backups if one.label in found.labels]
     last = max(used, key=lambda one: store.streamed.get(one.label, 0), default=None)
     if last is None or store.streamed.get(last.label, 0) < max(one.finished for one in used):
-        return found
-    end = binlog_number(last.logs[-1])
-    stored = tuple(path for path in found.stored if binlog_number(path) <= end)
-    return BinlogSources(stored, stream=f"{last.label}/{STREAM}")
+        # A later backup includes the logs up to its start, or some more.
+        return replace(found, end=max((one.started for one in used), default=0))
+    last_number = binlog_number(last.logs[-1])
+    stored = tuple(path for path in found.stored if binlog_number(path) <= last_number)
+    return BinlogSources(stored, stream=f"{last.label}/{STREAM}", end=store.streamed[last.label])

@@ -8,23 +8,32 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Command, Node, RefusedError, Result, Secret, read_script, settings_of, sh
-from nornir_stack.tasks.galera.backups.catalog import BackupStore, cluster_folder, parse_manifest
+from nornir_stack import Command, Node, RefusedError, Result, Run, Secret, hosts, read_script, settings_of, sh
+from nornir_stack.tasks.galera.backups.catalog import (
+    BackupStore,
+    cluster_folder,
+    declared_addresses,
+    parse_manifest,
+    parse_standby_streams,
+    separate_foreign,
+)
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.settings import BackupBucket, Galera
+from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
+from nornir_stack.text import parse_lists
 
-_LIST_SECONDS = 60.0
+_LIST_SECONDS = 90.0
 _NO_COMMAND = 127  # the shell's exit code if a program is not installed
 _NO_FOLDER = 3  # rclone's exit code before the first upload
-_STREAMED = re.compile(r"^streamed (\S+) (\d+)\n", re.MULTILINE)
+_WORD_LINES = re.compile(r"^(?:streamed|standby|folder) .*\n", re.MULTILINE)
 RCLONE = READ_PASSWORD + read_script("bucket.sh")
 _LIST = read_script("list_bucket.sh")
 UPLOAD = read_script("upload.sh")
@@ -48,6 +57,15 @@ def install_rclone(task: Task) -> Result[None]:
     return node.result()
 
 
+def provide_rclone(run: Run, stores: Mapping[str, BackupStore]) -> bool:
+    """Install rclone if no host can list the bucket without it, as after the loss of all hosts. Return whether to read again."""
+    lacking = [host for host, store in stores.items() if store.bucket and store.bucket.needs_rclone]
+    if not lacking or len(lacking) < len(stores):
+        return False
+    run.stage("install rclone", [hosts_file, install_rclone], hosts(*lacking))  # the file may have the name of the mirror
+    return True
+
+
 def list_bucket(node: Node) -> BackupStore | None:
     """List the copies in the declared bucket. Return None if there is no declared bucket.
 
@@ -57,20 +75,22 @@ def list_bucket(node: Node) -> BackupStore | None:
         return None
     done = node.read(_rclone(node, _LIST, label="list the backups in the bucket"), timeout=_LIST_SECONDS, exit_codes=None)
     if done.exit_code == _NO_COMMAND:
-        command = f"nornir-stack run system.packages present=rclone --limit {node.name}"
-        return BackupStore(unreadable=(f"rclone is not installed on {node.name}. Run: {command}",))
+        return BackupStore(unreadable=(f"rclone is not installed on {node.name}",), needs_rclone=True)
     if done.exit_code not in {0, _NO_FOLDER}:
         reason = (done.stderr.strip() or "no answer").splitlines()[-1]
         return BackupStore(unreadable=(f"{node.name} cannot read the bucket: {reason}",))
-    return parse_bucket(done.stdout)
+    name = cluster_folder(node, "/").lstrip("/")
+    return separate_foreign(parse_bucket(done.stdout, name), declared_addresses(node.task.nornir.inventory))
 
 
-def parse_bucket(text: str) -> BackupStore:
-    """Parse the time in seconds since 1970, and the files that follow it: manifests, and how far binary logs are copied."""
+def parse_bucket(text: str, cluster: str) -> BackupStore:
+    """Parse the output of list_bucket.sh: the time in seconds since 1970, manifests, and lines that begin with a word."""
     now, _, files = text.partition("\n")
-    streamed = {label: int(time) for label, time in _STREAMED.findall(files)}
-    manifests = _STREAMED.sub("", files)
+    values = parse_lists("".join(_WORD_LINES.findall(files)))
+    manifests = _WORD_LINES.sub("", files)
     found, unreadable = [], []
+    if any(re.fullmatch(rf"{re.escape(cluster)}(\.[0-9a-f]{{12}})?/", folder) for folder in values["folder"]):
+        unreadable.append(f"The bucket has backups of '{cluster}', but with another password. Check galera.backup_password")
     for one in re.split(r"(?<=^\})\n", manifests, flags=re.MULTILINE):
         if one.strip():
             try:
@@ -78,7 +98,13 @@ def parse_bucket(text: str) -> BackupStore:
             except ValueError as error:
                 unreadable.append(str(error))
     backups = tuple(sorted(found, key=lambda one: one.label))
-    return BackupStore(backups, unreadable=tuple(unreadable), now=int(now), streamed=streamed)
+    return BackupStore(
+        backups,
+        unreadable=tuple(unreadable),
+        now=int(now),
+        streamed={label: int(time) for label, time in map(str.split, values["streamed"])},
+        standby_streams=parse_standby_streams(values["standby"]),
+    )
 
 
 def upload_backups(task: Task, *, folder: str, labels: Sequence[str]) -> Result[None]:

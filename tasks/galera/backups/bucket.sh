@@ -5,5 +5,5 @@ IFS= read -r RCLONE_CONFIG_STORE_SECRET_ACCESS_KEY
 export LC_ALL=C RCLONE_CONFIG=/dev/null RCLONE_S3_NO_CHECK_BUCKET=true
 export RCLONE_CONFIG_STORE_TYPE=s3 RCLONE_CONFIG_STORE_PROVIDER=Other RCLONE_CONFIG_STORE_SECRET_ACCESS_KEY
 export RCLONE_CONFIG_STORE_ENDPOINT="$1" RCLONE_CONFIG_STORE_REGION="$2" RCLONE_CONFIG_STORE_ACCESS_KEY_ID="$3"
-store=store:$4; shift 4
+place=$4 store=store:$4; shift 4
 if [ -n "$password" ]; then use_crypt "$store"; store=crypt:; fi

@@ -6,10 +6,13 @@ begins with a dot.
 
 from __future__ import annotations
 
+import itertools
 import json
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field, fields
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, Literal
+
+from nornir.core.inventory import Inventory
 
 from nornir_stack import Node, Survey, UsageError, read_script, settings_of, sh
 from nornir_stack.tasks.galera.member.declared import DB
@@ -24,6 +27,9 @@ BUCKET = "bucket"
 FULL: Literal["full"] = "full"
 INCREMENTAL: Literal["incremental"] = "incremental"
 _FORMAT = 2  # 1 was not compressed
+# Older manifests do not have these.
+_LATER_FIELDS = {"unpacked_size": 0, "password_id": "", "members": (), "origin": "", "precedes_restore": False}
+_ALIVE_SECONDS = 60  # a member reports every ten seconds
 _READ_STORE = read_script("read_store.sh")
 
 
@@ -41,6 +47,9 @@ class Backup:
         checksum: SHA-256 of the list of all files' checksums.
         unpacked_size: Size of the data after unpacking, or 0 if the backup is not compressed.
         password_id: Identifies the password that encrypts the backup, or ''.
+        members: The addresses of the declared members. They tell clusters with the same name apart.
+        origin: Equal in all backups of a cluster, also after restores. See origin.py.
+        precedes_restore: The backup has the data that a restore was about to replace.
     """
 
     label: str
@@ -64,6 +73,9 @@ class Backup:
     checksum: str
     unpacked_size: int = 0
     password_id: str = ""
+    members: tuple[str, ...] = ()
+    origin: str = ""
+    precedes_restore: bool = False
 
     def as_json(self) -> str:
         """Return the text of the manifest."""
@@ -75,10 +87,14 @@ class BackupStore:
     """The backups in a folder of a host, oldest first.
 
     Attributes:
+        backups: Those of this cluster. All rules apply only to them.
+        foreign: Those of other clusters with the same name, such as the source of a test system.
         unreadable: Problems with manifests.
         now: The host's clock, in seconds since 1970.
         bucket: The copies in S3-compatible storage, as this host sees them. None if the inventory declares no bucket.
         streamed: Backups that binary logs continue, with the time before which all commits are in these logs.
+        standby_streams: The same times by backup and member, for the logs that other members have copied in place of the backup's.
+        needs_rclone: The host cannot list the bucket, because rclone is missing.
     """
 
     backups: tuple[Backup, ...] = ()
@@ -88,6 +104,17 @@ class BackupStore:
     now: int = 0
     bucket: BackupStore | None = None
     streamed: Mapping[str, int] = field(default_factory=dict)
+    standby_streams: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    foreign: tuple[Backup, ...] = ()
+    needs_rclone: bool = False
+
+    def streamed_until(self, label: str) -> int:
+        """Return how far any member has copied its binary logs after a backup, or 0."""
+        return max([self.streamed.get(label, 0), *self.standby_streams.get(label, {}).values()])
+
+    def is_streaming(self, label: str) -> bool:
+        """Return whether the cluster of a backup is alive: it still copies its binary logs."""
+        return self.now - self.streamed_until(label) < _ALIVE_SECONDS
 
 
 def cluster_folder(node: Node, folder: str) -> str:
@@ -103,7 +130,48 @@ def cluster_folder(node: Node, folder: str) -> str:
 def read_store(node: Node, folder: str) -> BackupStore:
     """Read the backups in a folder of this host."""
     folder = cluster_folder(node, folder)
-    return parse_store(node.read(sh(_READ_STORE, folder, label=f"list the backups in {folder}")).stdout)
+    store = parse_store(node.read(sh(_READ_STORE, folder, label=f"list the backups in {folder}")).stdout)
+    return separate_foreign(store, declared_addresses(node.task.nornir.inventory))
+
+
+def declared_addresses(inventory: Inventory) -> tuple[str, ...]:
+    """Return the addresses of all members."""
+    return tuple(str(settings_of(inventory.hosts[name], Galera).address) for name in DB.resolve(inventory))
+
+
+def group_by_cluster(backups: Iterable[Backup]) -> list[list[Backup]]:
+    """Group backups by their cluster. A restore changes the UUID, and a move the addresses, so one of both must be common."""
+    groups: list[list[Backup]] = []
+    for backup in backups:
+        related = [group for group in groups if any(_are_related(backup, other) for other in group)]
+        groups = [group for group in groups if group not in related]
+        groups.append([*itertools.chain(*related), backup])
+    return groups
+
+
+def _are_related(first: Backup, second: Backup) -> bool:
+    return first.uuid == second.uuid or not set(first.members).isdisjoint(second.members)
+
+
+def separate_foreign(store: BackupStore, addresses: Collection[str]) -> BackupStore:
+    """Move the backups of other clusters to `foreign`. A backup that names no members counts as one of this cluster."""
+    foreign: set[Backup] = set()
+    for group in group_by_cluster(store.backups):
+        if all(backup.members and set(backup.members).isdisjoint(addresses) for backup in group):
+            foreign.update(group)
+    return replace(
+        store,
+        backups=tuple(backup for backup in store.backups if backup not in foreign),
+        foreign=tuple(backup for backup in store.backups if backup in foreign),
+    )
+
+
+def parse_standby_streams(lines: Iterable[str]) -> dict[str, dict[str, int]]:
+    """Parse lines with a label, a member and a time."""
+    streams: dict[str, dict[str, int]] = {}
+    for label, member, time in map(str.split, lines):
+        streams.setdefault(label, {})[member] = int(time)
+    return streams
 
 
 def parse_store(text: str) -> BackupStore:
@@ -123,16 +191,20 @@ def parse_store(text: str) -> BackupStore:
         free_bytes=blocks * block_size,
         now=int(values["now"][0]),
         streamed={label: int(time) for label, time in map(str.split, values["streamed"])},
+        standby_streams=parse_standby_streams(values["standby"]),
     )
 
 
 def parse_manifest(data: Mapping[str, Any]) -> Backup:
     """Create a backup from its manifest. Raise ValueError if the format is unknown."""
-    data = {"unpacked_size": 0, "password_id": "", **data}  # older manifests do not have these
+    data = {**_LATER_FIELDS, **data}
     names = {one.name for one in fields(Backup)}
     if data.get("format") not in {1, _FORMAT} or not names <= set(data):
         raise ValueError(f"the manifest of {data.get('label', 'a backup')} has an unknown format")
-    values: dict[str, Any] = {name: data[name] for name in names} | {"logs": tuple(data["logs"])}
+    values: dict[str, Any] = {name: data[name] for name in names} | {
+        "logs": tuple(data["logs"]),
+        "members": tuple(data["members"]),
+    }
     return Backup(**values)
 
 
@@ -153,7 +225,7 @@ def add_bucket(stores: Survey[BackupStore]) -> Survey[BackupStore]:
     seen = [one.bucket for _, one in stores.items() if one.bucket]
     if not seen:
         return stores
-    bucket = max(seen, key=lambda one: len(one.backups))
+    bucket = max(seen, key=lambda one: (not one.needs_rclone, len(one.backups) + len(one.foreign)))
     return Survey({**dict(stores.items()), BUCKET: bucket}, stores.missing, (*stores.hosts, BUCKET))
 
 

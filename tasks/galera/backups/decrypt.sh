@@ -4,6 +4,6 @@
 umask 077
 use_crypt "$1"
 rclone move --quiet --retries 1 -- crypt: "$1"
-for last in "$1"/*/stream/parts/*; do :; done
+for last in "$1"/*/stream/parts*/*; do :; done
 case $last in *.bin) rm -- "$last" ;; esac
 [ -z "$(find "$1" -type f -name '*.bin')" ]

@@ -1,8 +1,8 @@
 # shellcheck shell=sh
-# Append the parts in $2/parts to their binary logs in the folder $1.
+# Append the parts in the folder $2 to their binary logs in the folder $1.
 # A part has the offset of its first byte in its name. A missing part must not look like the end of a log.
 cd -- "$1" || exit
-for part in "$2"/parts/*; do
+for part in "$2"/*; do
     log=${part##*/}
     offset=${log##*.} log=${log%.*}
     size=$(stat -c %s -- "$log" 2>/dev/null || echo 0)

@@ -7,10 +7,11 @@ from dataclasses import replace
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Selector, hosts, read_script, sh
+from nornir_stack import MySqlClient, Node, Result, Selector, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
 from nornir_stack.tasks.galera.backups.catalog import read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
+from nornir_stack.tasks.galera.backups.origin import read_origin
 from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings
@@ -65,6 +66,7 @@ def observe_host(task: Task, *, folder: str, storage_host: str = "") -> Result[B
             binlogs=binlogs,
             root_can_log_in=root_can_log_in,
             password_id=password,
+            origin=read_origin(MySqlClient(node)) or target.maintenance.member.position.uuid,
         )
     )
 

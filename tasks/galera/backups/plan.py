@@ -30,6 +30,7 @@ class BackupInputs:
         binlogs: Binary logs with their bytes, oldest first. Empty if they are disabled.
         root_can_log_in: Whether root can log in by the socket.
         password_id: Identifies the declared password of the backups, or ''.
+        origin: That of the member's data. See origin.py.
     """
 
     target: RollingTarget = field(default_factory=RollingTarget)
@@ -39,6 +40,7 @@ class BackupInputs:
     binlogs: tuple[tuple[str, int], ...] = ()
     root_can_log_in: bool = True
     password_id: str = ""
+    origin: str = ""
 
 
 @dataclass(frozen=True)
@@ -50,6 +52,8 @@ class BackupPlan:
         desync: Whether the member leaves flow control during the backup.
         first_binlog: The backup includes the binary logs from this one on.
         password_id: Identifies the password that encrypts the backup, or ''.
+        origin: That of the data. See origin.py.
+        precedes_restore: A restore follows, which replaces this data.
     """
 
     member: str
@@ -62,6 +66,8 @@ class BackupPlan:
     needed_bytes: int
     reasons: tuple[str, ...]
     password_id: str = ""
+    origin: str = ""
+    precedes_restore: bool = False
 
 
 def rolling_targets(survey: Survey[BackupInputs]) -> Survey[RollingTarget]:
@@ -146,6 +152,7 @@ def choose_source(
         needed_bytes=needed,
         reasons=tuple(reasons),
         password_id=survey[member].password_id,
+        origin=survey[member].origin,
     )
 
 
@@ -205,15 +212,18 @@ def _needed_bytes(inputs: BackupInputs, first_binlog: str, base: Backup | None) 
 # retention
 
 
-def expired_backups(survey: Survey[BackupStore], *, keep_full: int = 0, keep_days: int = 0) -> list[tuple[str, Backup]]:
+def expired_backups(
+    survey: Survey[BackupStore], *, keep_full: int = 0, keep_days: int = 0, origin: str = ""
+) -> list[tuple[str, Backup]]:
     """Return the backups to delete with their hosts, increments before their base.
 
     A full backup and its increments stay while it is one of the newest `keep_full`, or while one of them is younger than
     `keep_days`. A rule of 0 is off. Without rules nothing expires. The newest restorable backup always stays with its base.
+    So do the backups with another `origin`: after a loss, the backups of a new and empty cluster must not push them out.
     """
     if not keep_full and not keep_days:
         return []
-    rows = [(host, one) for host, store in survey.items() for one in store.backups]
+    rows = [(host, one) for host, store in survey.items() for one in store.backups if one.origin in {"", origin}]
     groups: list[tuple[str, list[Backup]]] = []
     for host, one in rows:
         if one.kind == FULL:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from nornir_stack import Node, RefusedError, Stage, Survey, bind, hosts, sh
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, Backup, newest_backup, restore_chain
+from nornir_stack.tasks.galera.backups.lineage import choose_cluster
 from nornir_stack.tasks.galera.backups.plan import rolling_targets
 from nornir_stack.tasks.galera.backups.restore_plan import (
     RestoreInputs,
@@ -42,10 +43,13 @@ class PrivateRestore:
 
 def choose_private_restore(survey: Survey[RestoreInputs], label: str = "") -> PrivateRestore:
     """Choose the backup, by default the newest, and a member without writes. Raise RefusedError if there is none."""
-    stores = backup_places(survey)
+    stores = choose_cluster(backup_places(survey), label)
     found = newest_backup(stores, label)
     if found is None:
-        raise RefusedError(f"There is no restorable backup{label and ' ' + label}. See galera.list_backups.")
+        problems = [f"{problem}." for store in stores.values() for problem in store.unreadable]
+        raise RefusedError(
+            " ".join([*problems, f"There is no restorable backup{label and ' ' + label}. See galera.list_backups."])
+        )
     place, backup = found
     members = member_survey(survey)
     writers = current_writers(rolling_targets(Survey({host: one.inputs for host, one in survey.items()})))

@@ -10,5 +10,5 @@ for file in "$folder"/*/manifest.json; do
     name=${file%/*}
     [ ! -f "$file" ] || grep '"label":' -- "$file" | grep -qvF "\"${name##*/}\"" || { printf 'manifest '; tr -d '\n' <"$file"; echo; }
 done
-for file in "$folder"/*/stream/until; do [ ! -f "$file" ] || cat -- "$file"; done
+for file in "$folder"/*/stream/until*; do [ ! -f "$file" ] || cat -- "$file"; done
 for old in "$folder"/.unfinished-* "$folder"/.deleting-*; do [ ! -d "$old" ] || echo "unfinished ${old##*/}"; done

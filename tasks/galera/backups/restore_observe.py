@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Survey, bind, read_script, sh
+from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLogs
+from nornir_stack.tasks.galera.backups.bucket import provide_rclone
 from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS, backup_hosts, observe_host, product_blockers
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs, parse_marker
 from nornir_stack.tasks.galera.member.declared import DB
@@ -20,7 +24,10 @@ def read_restore_inputs(run: Run, *, folder: str, storage_host: str) -> Survey[R
     """Read what a restore needs to know from members, load balancers and the storage host."""
     run.refuse(product_blockers(run.inventory))
     observe = bind(observe_restore, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
-    return run.read(observe, backup_hosts(storage_host), name="preflight")
+    survey = run.read(observe, backup_hosts(storage_host), name="preflight")
+    if provide_rclone(run, {host: state.inputs.store for host, state in survey.items() if state.inputs.store}):
+        return run.read(observe, backup_hosts(storage_host), name="preflight")
+    return survey
 
 
 def observe_restore(task: Task, *, folder: str, storage_host: str = "") -> Result[RestoreInputs]:
@@ -28,13 +35,26 @@ def observe_restore(task: Task, *, folder: str, storage_host: str = "") -> Resul
     node = Node(task)
     inputs = observe_host(task, folder=folder, storage_host=storage_host).value
     members = DB.resolve(task.nornir.inventory)
-    if node.name not in members:
+    if inputs.target.maintenance is None:
         return node.result(RestoreInputs(inputs, members=members))
-    galera, _ = get_member_settings(node)
-    output = node.read(sh(_OBSERVE, find_datadir(node), PLACED, label="read what an earlier restore left")).stdout
-    values = parse_lists(output)
-    staged, placed = (parse_marker("".join(values[word])) for word in ("staged", "placed"))
-    logs, elsewhere = tuple(values["log"]), tuple(values["elsewhere"])
+    member = inputs.target.maintenance.member
+    paths = (find_datadir(node), PLACED, member.files.binlog_folder, member.files.binlog_index)
+    values = parse_lists(node.read(sh(_OBSERVE, *paths, label="read what an earlier restore left")).stdout)
     return node.result(
-        RestoreInputs(inputs, galera.cluster_name, members, logs, "mounted" in values, staged, placed, elsewhere)
+        RestoreInputs(
+            inputs,
+            cluster=get_member_settings(node)[0].cluster_name,
+            members=members,
+            binlogs=parse_live_logs(values["log"], is_serving=member.in_service),
+            is_mount_point="mounted" in values,
+            staged=parse_marker("".join(values["staged"])),
+            placed=parse_marker("".join(values["placed"])),
+        )
     )
+
+
+def parse_live_logs(lines: Sequence[str], *, is_serving: bool) -> LiveLogs:
+    """Parse lines with the name of a log, the time of its last write, and that of its creation. An empty file lacks the last."""
+    rows = [line.split() for line in lines]
+    last_write = int(rows[-1][1]) if rows else 0
+    return LiveLogs({row[0]: int(row[-1]) for row in rows}, end=NO_END if is_serving else last_write)

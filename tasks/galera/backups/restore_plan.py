@@ -8,12 +8,13 @@ from dataclasses import asdict, dataclass, field, replace
 from shlex import quote
 
 from nornir_stack import ConnectReason, RefusedError, Survey
-from nornir_stack.tasks.galera.backups.binlogs import BinlogSources, find_binlogs, format_time
-from nornir_stack.tasks.galera.backups.catalog import BUCKET, Backup, BackupStore, add_bucket, format_size, restore_chain
+from nornir_stack.tasks.galera.backups.binlogs import NO_END, BinlogSources, LiveLogs, choose_binlogs, format_time
+from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, add_bucket, format_size, restore_chain
+from nornir_stack.tasks.galera.backups.lineage import choose_cluster, current_timeline
 from nornir_stack.tasks.galera.backups.plan import SPARE, BackupInputs
 from nornir_stack.tasks.galera.planning.components import unresponsive_message
 from nornir_stack.tasks.galera.planning.health import transition_problems
-from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.text import join_words
 
 _UNKNOWN_SPACE = 1 << 60  # no limit
@@ -30,6 +31,7 @@ class RestoreMarker:
         former_uuids: The cluster UUIDs before the restore.
         old_data: The folder with the member's old data.
         uuid: The UUID of the restored cluster, or '' until the restore is complete.
+        seqno: The position of the restored cluster at that moment.
     """
 
     backup: str
@@ -37,6 +39,7 @@ class RestoreMarker:
     former_uuids: tuple[str, ...] = ()
     old_data: str = ""
     uuid: str = ""
+    seqno: int = -1
 
     def as_json(self) -> str:
         return json.dumps(asdict(self), indent=2) + "\n"
@@ -50,7 +53,7 @@ def parse_marker(text: str) -> RestoreMarker | None:
     """Parse a marker. Return None if the text is not a marker."""
     try:
         data = json.loads(text)
-        return RestoreMarker(data["backup"], data["until"], tuple(data["former_uuids"]), data["old_data"], data["uuid"])
+        return RestoreMarker(**{**data, "former_uuids": tuple(data["former_uuids"])})
     except (ValueError, KeyError, TypeError):
         return None
 
@@ -61,21 +64,18 @@ class RestoreInputs:
 
     Attributes:
         members: All declared members.
-        binlogs: The binary logs in the data directory.
         is_mount_point: Whether a disk is mounted at the data directory. Such a directory cannot be renamed.
         staged: Marker of an earlier run that prepared the data next to the data directory.
         placed: Marker of an earlier run that replaced the data directory.
-        other_folders: Options that keep files of the storage engines outside of the data directory.
     """
 
     inputs: BackupInputs = field(default_factory=BackupInputs)
     cluster: str = ""
     members: tuple[str, ...] = ()
-    binlogs: tuple[str, ...] = ()
+    binlogs: LiveLogs = field(default_factory=LiveLogs)
     is_mount_point: bool = False
     staged: RestoreMarker | None = None
     placed: RestoreMarker | None = None
-    other_folders: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -109,6 +109,7 @@ class RestorePlan:
         until: The point in time, `latest`, or ''.
         binlog_host: The member that sends its own binary logs, or ''.
         phase: How far an earlier run came: '', `staged`, `placed` or `done`.
+        is_foreign: The backup is from another cluster with the same name.
     """
 
     backup: Backup
@@ -123,6 +124,7 @@ class RestorePlan:
     backup_first: bool
     former_uuids: tuple[str, ...]
     reasons: tuple[str, ...]
+    is_foreign: bool = False
 
 
 def get_member(survey: Survey[RestoreInputs], host: str) -> Member | None:
@@ -146,13 +148,15 @@ def decide_restore(survey: Survey[RestoreInputs], request: RestoreRequest) -> Re
     """Plan the restore. Raise RefusedError if it is not possible or not confirmed."""
     members = member_survey(survey)
     _require_members(survey, members, request)
-    storage_host, backup = _choose_backup(survey, request)
-    store = backup_places(survey)[storage_host]
+    request = replace(request, backup=request.backup or _backup_of_earlier_run(survey, request))
+    stores = choose_cluster(backup_places(survey), request.backup)
+    storage_host, backup = _choose_backup(survey, stores, request)
+    store = stores[storage_host]
     backups = restore_chain(backup, store.backups)
     if backups is None:
         raise RefusedError(f"{backup.label} is not restorable, because {backup.base} or a backup before it is missing.")
     member = _choose_member(survey, members, request, storage_host, backup)
-    phase = _resume_point(survey, member, backup, request)
+    phase = _resume_point(survey, member, backup.label, request)
     if phase != "done":
         _require_confirmation(members, request, survey[member].cluster)
     binlogs, binlog_host, sources = BinlogSources(), "", backups
@@ -181,8 +185,10 @@ def decide_restore(survey: Survey[RestoreInputs], request: RestoreRequest) -> Re
             f"{backup.label} on {storage_host} ({backup.uuid}:{backup.seqno})",
             member,
             phase,
-            _describe_end(request, store, binlogs),
-        ),
+            _describe_end(request, binlogs),
+        )
+        + _describe_origin(backup, store, binlogs),
+        is_foreign=backup in store.foreign,
     )
 
 
@@ -223,14 +229,30 @@ def backup_places(survey: Survey[RestoreInputs]) -> Survey[BackupStore]:
     return add_bucket(Survey({host: one.inputs.store for host, one in survey.items() if one.inputs.store}))
 
 
-def _choose_backup(survey: Survey[RestoreInputs], request: RestoreRequest) -> tuple[str, Backup]:
-    """Return the requested backup, or the newest one before a point in time, with its host."""
-    stores = backup_places(survey)
+def _backup_of_earlier_run(survey: Survey[RestoreInputs], request: RestoreRequest) -> str:
+    """Return the backup that an earlier run of this request chose, if that run counts. Its own backups would mislead a new choice."""
+    stores = backup_places(survey).values()
+    labels = {backup.label for store in stores for backup in (*store.backups, *store.foreign)}
+    for host, state in survey.items():
+        for marker in filter(None, (state.placed, state.staged)):
+            if request.until_text and marker.backup in labels and _resume_point(survey, host, marker.backup, request):
+                return marker.backup
+    return ""
+
+
+def _choose_backup(survey: Survey[RestoreInputs], stores: Survey[BackupStore], request: RestoreRequest) -> tuple[str, Backup]:
+    """Return the requested backup with its place. For a point in time, take the newest one whose binary logs reach that far."""
     rows = [(place, one) for place, store in stores.items() for one in store.backups]
+    problems = [f"{problem.removesuffix('.')}." for store in stores.values() for problem in store.unreadable]
+    if problems and not rows:
+        raise RefusedError(" ".join(problems))
     existing = join_words([one.label for _, one in rows]) if rows else "none"
     if request.backup:
         rows = [row for row in rows if row[1].label == request.backup]
-    elif not request.until_text:
+    elif request.latest:
+        timeline = current_timeline(stores, [member.position.uuid for member in member_survey(survey).values()])
+        rows = [row for row in rows if row[1].uuid == timeline]
+    elif request.until is None:
         raise RefusedError(
             f"Set backup=LABEL, until={LATEST}, or until=TIME for the newest backup before that time. Backups: {existing}."
         )
@@ -239,14 +261,14 @@ def _choose_backup(survey: Survey[RestoreInputs], request: RestoreRequest) -> tu
     if not rows:
         name = f" {request.backup}" if request.backup else ""
         before = f" before {request.until_text}" if request.until is not None else ""
-        problems = stores[BUCKET].unreadable if BUCKET in stores else ()
         raise RefusedError(" ".join([f"There is no backup{name}{before}. Backups: {existing}.", *problems]))
-    if not request.until_text:
-        return max(rows, key=lambda row: row[1].label)
-    # Several places can have the same backup, but only one of them the later binary logs of a lost member.
-    return max(
-        rows, key=lambda row: (row[1].label, _live_binlogs(survey, row[1]) == () and row[1].label in stores[row[0]].streamed)
-    )
+
+    def rank(row: tuple[str, Backup]) -> tuple[int, str]:
+        place, backup = row
+        end = max(_find_binlogs(survey, request, stores[place], backup).end, backup.finished) if request.until_text else 0
+        return min(end, request.until or NO_END), backup.label
+
+    return max(rows, key=rank)
 
 
 def _choose_member(
@@ -264,31 +286,46 @@ def _choose_member(
         )
     ]
     preferred = [*begun, *(host for host in (storage_host, backup.member) if host in usable), *usable]
-    member = request.member or preferred[0]
-    if member not in usable:
-        raise RefusedError(f"member: {member!r} is not a member that answers.")
-    if survey[member].is_mount_point:
-        raise RefusedError(
-            f"{member}: a disk is mounted at the data directory, so its old data cannot be kept. Set galera.datadir to a folder on"
+    if request.member and request.member not in usable:
+        raise RefusedError(f"member: {request.member!r} is not a member that answers.")
+    return first_replaceable(survey, [request.member] if request.member else preferred)
+
+
+def first_replaceable(survey: Survey[RestoreInputs], hosts: Sequence[str]) -> str:
+    """Return the first of these members whose data a restore can replace. Raise RefusedError if there is none."""
+    blockers = {host: _replacement_blocker(survey, host) for host in hosts}
+    for host, blocker in blockers.items():
+        if not blocker:
+            return host
+    raise RefusedError(blockers[hosts[0]])
+
+
+def _replacement_blocker(survey: Survey[RestoreInputs], host: str) -> str:
+    member = get_member(survey, host)
+    if survey[host].is_mount_point:
+        return (
+            f"{host}: a disk is mounted at the data directory, so a restore cannot keep its old data. Set galera.datadir to a folder on"
             " that disk."
         )
-    if options := survey[member].other_folders:
-        raise RefusedError(
-            f"{member}: a restore replaces only the data directory, but the server also uses {', '.join(options)}. Remove these"
-            " options from its configuration for the restore."
+    if member and member.files.outside:
+        return (
+            f"{host}: a restore replaces only the data directory, but the server also uses {', '.join(member.files.outside)}. Remove"
+            " these options from its configuration for the restore."
         )
-    return member
+    return ""
 
 
-def _resume_point(survey: Survey[RestoreInputs], host: str, backup: Backup, request: RestoreRequest) -> str:
+def _resume_point(survey: Survey[RestoreInputs], host: str, label: str, request: RestoreRequest) -> str:
     placed, staged, member = survey[host].placed, survey[host].staged, get_member(survey, host)
-    if placed and placed.is_for(backup.label, request.until_text) and member:
-        if placed.uuid and placed.uuid == member.position.uuid:
+    if placed and placed.is_for(label, request.until_text) and member:
+        if Position(placed.uuid, placed.seqno) == member.position and placed.uuid:
             return "done"
         has_new_uuid = not member.position.is_undefined and member.position.uuid not in placed.former_uuids
         if not placed.uuid and (has_new_uuid or member.state_unsafe):
             return "placed"
-    return "staged" if staged and staged.is_for(backup.label, request.until_text) else ""
+    if request.latest and all(one.synced for one in member_survey(survey).values()):
+        return ""  # the cluster has gone on since the data was prepared
+    return "staged" if staged and staged.is_for(label, request.until_text) else ""
 
 
 def _require_confirmation(members: Survey[Member], request: RestoreRequest, cluster: str) -> None:
@@ -305,38 +342,40 @@ def _choose_binlogs(
     """Return the binary logs for a point in time, and the member that sends its own logs."""
     if not request.until_text:
         return BinlogSources(), ""
-    found = find_binlogs(backup, store, _live_binlogs(survey, backup))
+    found = _find_binlogs(survey, request, store, backup)
     if not found.stored and not found.live:
         raise RefusedError(f"Point-in-time recovery is impossible from {backup.label}: its binary logs were deleted.")
-    end = _stored_until(store, found)
+    end = max(found.end, backup.finished)
     if not found.live and request.until is not None and end < request.until:
         raise RefusedError(
-            f"The binary logs in the backups of {backup.member} reach at most {format_time(end)}, but the requested time is"
-            f" {request.until_text}. {backup.member} has no later logs that continue them. Use an earlier time, or until={LATEST}."
+            f"The stored binary logs after {backup.label} reach at most {format_time(end)}, but the requested time is"
+            f" {request.until_text}. No member has later logs that continue them. Use an earlier time, or until={LATEST}."
         )
-    return found, backup.member if found.live else ""
+    return found, (found.other_member or backup.member) if found.live else ""
 
 
-def _live_binlogs(survey: Survey[RestoreInputs], backup: Backup) -> tuple[str, ...]:
-    """Return the binary logs that the member of a backup has now, if they continue it."""
-    member = get_member(survey, backup.member)
-    return survey[backup.member].binlogs if member is not None and member.position.uuid == backup.uuid else ()
+def _find_binlogs(survey: Survey[RestoreInputs], request: RestoreRequest, store: BackupStore, backup: Backup) -> BinlogSources:
+    members = member_survey(survey)
+    live = {host: survey[host].binlogs for host, member in members.items() if member.position.uuid == backup.uuid}
+    return choose_binlogs(backup, store, live, request.until or NO_END)
 
 
-def _stored_until(store: BackupStore, found: BinlogSources) -> int:
-    """Return how far the binary logs in a store reach, in seconds since 1970."""
-    if found.stream:
-        return store.streamed[found.stream.partition("/")[0]]
-    return max((one.finished for one in store.backups if one.label in found.labels), default=0)
-
-
-def _describe_end(request: RestoreRequest, store: BackupStore, found: BinlogSources) -> str:
+def _describe_end(request: RestoreRequest, found: BinlogSources) -> str:
     """Say which transactions after the backup are restored, or ''."""
     if not request.latest:
         return f", and all transactions before {request.until_text} UTC" if request.until is not None else ""
     if found.live or not found.stored:
         return ", and all later transactions"
-    return f", and all transactions before {format_time(_stored_until(store, found))} UTC"
+    return f", and all transactions before {format_time(found.end)} UTC"
+
+
+def _describe_origin(backup: Backup, store: BackupStore, found: BinlogSources) -> tuple[str, ...]:
+    reasons = []
+    if backup in store.foreign:
+        reasons.append(f"The backup is from another cluster with this name, on {join_words(backup.members)}.")
+    if found.other_member:
+        reasons.append(f"The binary logs are those of {found.other_member}, because those of {backup.member} end earlier.")
+    return tuple(reasons)
 
 
 def _can_open(host: RestoreInputs, backup: Backup) -> bool:
@@ -376,7 +415,7 @@ def least_space(survey: Survey[RestoreInputs], host: str, backups: Sequence[Back
 
 def _plan_reasons(members: Survey[Member], source: str, member: str, phase: str, end: str) -> tuple[str, ...]:
     if phase == "done":
-        return (f"{member} was restored from {source} already. Later writes are kept.",)
+        return (f"{member} was restored from {source} already, and the data has not changed since.",)
     reasons = [f"Restore {source} to {member}{end}."]
     if phase:
         reasons.append(

@@ -10,12 +10,15 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Secret, Stage, bind, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.binlogs import (
+    NO_END,
     READ_BINLOGS,
+    Binlog,
     binlog_gap,
     covered_until,
     format_time,
     parse_binlogs,
     parse_time,
+    sequence_gap,
 )
 from nornir_stack.tasks.galera.backups.bucket import download_files, install_rclone
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, Backup, cluster_folder
@@ -25,7 +28,7 @@ from nornir_stack.tasks.galera.backups.restore_plan import LATEST, RestoreMarker
 from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.backups.verify import SAME_RELEASE, UNPACK_DATA
 from nornir_stack.tasks.galera.member.datadir import SAVED_STATES
-from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings, read_member
+from nornir_stack.tasks.galera.member.observe import find_datadir, read_member
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, socat_send, start_receiver, wait_received
@@ -38,6 +41,7 @@ _PREPARE = SAME_RELEASE + UNPACK_DATA + read_script("prepare_data.sh")
 PRIVATE_SERVER = read_script("private_server.sh")
 _REPLAY = PRIVATE_SERVER + read_script("replay_binlogs.sh")
 JOIN_PARTS = read_script("join_parts.sh")
+_FIND_SPLICE = read_script("find_splice.sh")
 _SWAP = read_script("swap_datadir.sh")
 _CREATE_STAGING = read_script("create_staging.sh")
 # An undefined UUID. If the operator does not continue the restore, this member takes an SST and is never bootstrapped.
@@ -88,7 +92,10 @@ def send_files(
         identity: TLS key and certificate, or None if this host is the receiver.
     """
     node = Node(task)
-    home = get_member_settings(node)[0].datadir if first_binlog else cluster_folder(node, folder)
+    home, names = cluster_folder(node, folder), " ".join(paths)
+    if first_binlog:
+        files = read_member(node).files
+        home, names = files.binlog_folder, files.binlog_index
     if identity is None:
         output: tuple[str, ...] = ("tar", "-C", f"{staging_folder(node)}/from", "-xf", "-")
     else:
@@ -99,7 +106,7 @@ def send_files(
         UNIT,
         SEND_FILES,
         home,
-        " ".join(paths),
+        names,
         first_binlog,
         *output,
         tls_identity=identity,
@@ -151,12 +158,12 @@ def prepare_data(task: Task, *, plan: RestorePlan) -> Result[str]:
     stage = staging_folder(node)
     prepare_backups(node, plan.backups)
     if plan.binlogs.stream:
-        join = sh(JOIN_PARTS, f"{stage}/from", plan.binlogs.stream, label="join the parts of the binary logs")
+        join = sh(JOIN_PARTS, f"{stage}/from", plan.binlogs.parts, label="join the parts of the binary logs")
         node.change(join, timeout=READ_SECONDS)
-    logs, end = _check_binlogs(node, plan) if plan.until else ([], "")
+    replays, end = _plan_replays(node, plan) if plan.until else ([(str(plan.backup.offset), "")], "")
     what = f"replay the binary logs until {end or plan.until}" if plan.until else "test the data with a private server"
-    until = "" if plan.until == LATEST else plan.until
-    run_transient_unit(node, UNIT, _REPLAY, stage, str(plan.backup.offset), until, *logs, description=what)
+    for arguments in replays:
+        run_transient_unit(node, UNIT, _REPLAY, stage, *arguments, description=what)
     node.write_file(f"{stage}/data/grastate.dat", _GRASTATE, mode="0660", owner="mysql:mysql")
     now = node.read("date", "-u", "+%Y%m%dT%H%M%SZ", ignore_pending=True).text
     marker = RestoreMarker(plan.backup.label, plan.until, plan.former_uuids, f"{find_datadir(node)}.before-{now}")
@@ -164,27 +171,48 @@ def prepare_data(task: Task, *, plan: RestorePlan) -> Result[str]:
     return node.result(end and f"The last transaction is from {end} UTC.")
 
 
-def _check_binlogs(node: Node, plan: RestorePlan) -> tuple[list[str], str]:
-    """Return the binary logs in order, after a check that they continue the backup up to the requested time.
+def _plan_replays(node: Node, plan: RestorePlan) -> tuple[list[tuple[str, ...]], str]:
+    """Check that the binary logs continue the backup up to the requested time.
 
-    If all logs are requested, also return the time of their last event.
+    Returns:
+        For each replay its offset, the option with its end, and its logs. If all logs are requested, also the time of their end.
     """
     folder = f"{staging_folder(node)}/from"
-    list_logs = sh('cd -- "$1" && ls | grep -e "-bin\\.[0-9]*$"', folder, label="list the received binary logs")
-    logs = [*plan.binlogs.stored, *node.read(list_logs, exit_codes=(0, 1)).lines]
-    read_logs = sh(READ_BINLOGS, folder, str(plan.backup.offset), *logs, label="read the binary logs")
-    output = node.read(read_logs, timeout=READ_SECONDS).stdout
-    found = [replace(one, name=one.name.rpartition("/")[2]) for one in parse_binlogs(output)]
-    if gap := binlog_gap(plan.backup, found):
+    list_logs = sh('cd -- "$1" && ls | grep -E "\\.[0-9]{6,}$"', folder, label="list the received binary logs")
+    own, later = list(plan.binlogs.stored), node.read(list_logs, exit_codes=(0, 1)).lines
+    other_member, offset = plan.binlogs.other_member, str(plan.backup.offset)
+    stop = "" if plan.until == LATEST else f"--stop-datetime={plan.until}"
+    logs = _read_binlogs(node, own if other_member else [*own, *later], offset)
+    gap = binlog_gap(plan.backup, logs)
+    replays = [(offset, stop, *own, *later)]
+    if other_member and not gap:
+        splice = sh(_FIND_SPLICE, folder, offset, " ".join(own), *later, label="find the backup's end in the binary logs")
+        match node.read(splice, timeout=READ_SECONDS).text.split():
+            case [last_own, own_end, first_later, later_start]:
+                own, later = own[: own.index(last_own) + 1], later[later.index(first_later) :]
+                replays = [(offset, f"--stop-position={own_end}", *own), (later_start, stop, *later)]
+                logs = _read_binlogs(node, later, later_start)
+                gap = sequence_gap(logs)
+            case _:
+                gap = f"the binary logs of {other_member} lack the last commit of {plan.backup.label}. Use an earlier time."
+    if gap:
         raise RefusedError(f"Point-in-time recovery to {plan.until} is impossible: {gap}")
     if plan.until == LATEST:
-        return logs, format_time(covered_until(found))
-    if covered_until(found) < parse_time(plan.until):
+        return replays, format_time(covered_until(logs))
+    # The logs of an idle cluster end early. Their source knows that nothing followed.
+    known_end = 0 if plan.binlogs.end == NO_END else plan.binlogs.end
+    if max(covered_until(logs), known_end) < parse_time(plan.until):
         raise RefusedError(
-            f"The binary logs of {plan.backup.member} end at {format_time(covered_until(found))}, before {plan.until}. Use an"
-            " earlier time."
+            f"The binary logs of {other_member or plan.backup.member} end at {format_time(covered_until(logs))}, before {plan.until}."
+            " Use an earlier time."
         )
-    return logs, ""
+    return replays, ""
+
+
+def _read_binlogs(node: Node, paths: Sequence[str], offset: str) -> list[Binlog]:
+    read = sh(READ_BINLOGS, f"{staging_folder(node)}/from", offset, *paths, label="read the binary logs")
+    logs = parse_binlogs(node.read(read, timeout=READ_SECONDS).stdout)
+    return [replace(log, name=log.name.rpartition("/")[2]) for log in logs]
 
 
 def swap_datadir(task: Task) -> Result[str]:
@@ -220,12 +248,12 @@ def swap_datadir(task: Task) -> Result[str]:
 
 
 def mark_complete(task: Task) -> Result[Member]:
-    """Save the UUID of the restored cluster. A second run then changes nothing."""
+    """Save the position of the restored cluster. While it is still there, a second run changes nothing."""
     node = Node(task)
     now = read_member(node)
     marker = parse_marker(node.read_file(PLACED) or "")
     if marker and now.primary:
-        node.write_file(PLACED, replace(marker, uuid=now.position.uuid).as_json(), mode="0600")
+        node.write_file(PLACED, replace(marker, uuid=now.position.uuid, seqno=now.position.seqno).as_json(), mode="0600")
     return node.result(now)
 
 

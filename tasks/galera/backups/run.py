@@ -5,10 +5,12 @@ from __future__ import annotations
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Secret, read_script, settings_of, sh
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Secret, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_folder, format_size
 from nornir_stack.tasks.galera.backups.observe import server_start_id
+from nornir_stack.tasks.galera.backups.origin import record_origin
 from nornir_stack.tasks.galera.backups.plan import BackupPlan
+from nornir_stack.tasks.galera.heartbeat import create_heartbeat_table
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import product_on
@@ -88,6 +90,9 @@ def take_backup(task: Task, *, plan: BackupPlan, folder: str, server_start: str,
         raise RefusedError(
             f"{node.name}: the member is not Synced, or its server restarted since the preflight. Run this again."
         )
+    sql = MySqlClient(node)
+    create_heartbeat_table(sql)
+    record_origin(sql, plan.origin)
     if identity is None:
         unfinished = f"{cluster_folder(node, folder)}/{UNFINISHED}{plan.label}"
         node.change(sh('umask 077; mkdir -p -- "$1/data"', unfinished, label=f"create {unfinished}"), idempotent=True)

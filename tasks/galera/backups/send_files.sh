@@ -1,18 +1,18 @@
 # shellcheck shell=sh
 # Send files as a tar stream into the command after the first four arguments.
-# $1: folder of this run, $2: folder of the files, $3: the files (names without spaces, may have *), $4: first binary log, if the member sends
-# its own logs instead. A running server closes its current log first, so that the logs are complete. The new log is left out,
-# because tar fails if a file grows.
+# $1: folder of this run, $2: folder of the files, $3: the files (names without spaces, may have *), $4: first binary log, if the
+# member sends its own logs instead. $3 is their index then. A running server closes its current log first, so that the logs are
+# complete. The new log is left out, because tar fails if a file grows.
 run=$1 folder=$2 paths=$3 first=$4; shift 4
 export LC_ALL=C
 if [ -n "$first" ]; then
-    paths='' copy='' is_open=''
+    index=$paths paths='' copy='' is_open=''
     ! mariadb --user=root -e 'FLUSH LOCAL BINARY LOGS' 2>/dev/null || is_open=yes
     while read -r name; do
         name=${name##*/}
         [ "$name" != "$first" ] || copy=yes
         [ -z "$copy" ] || paths="$paths $name"
-    done <"$folder/${first%.*}.index"
+    done <"$index"
     [ -z "$is_open" ] || paths=${paths% *}
 fi
 cd -- "$folder" || exit

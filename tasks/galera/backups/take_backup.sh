@@ -11,6 +11,9 @@ sql() { mariadb --user=root -N -B -e "$1" 2>>"$run/sql.log"; }
 logs() {
     [ -n "$1" ] || return 0
     mkdir -p "$run/links/binlogs.d" && cd "$run/links" || return
+    # All members log this commit with the same number, so a restore can continue here with the logs of another one.
+    timeout 60 mariadb --user=root 2>>"$run/sql.log" \
+        -e "INSERT INTO nornir_stack.heartbeat VALUES ('backup', 1) ON DUPLICATE KEY UPDATE beats = beats + 1"
     tables=
     if record_tables tables.d; then tables='tables.d/queries.sql tables.d/results.txt'; fi
     sql 'FLUSH LOCAL BINARY LOGS' || return

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 
 from nornir.core.task import Task
 
@@ -16,6 +17,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
     UNFINISHED,
     Backup,
     cluster_folder,
+    declared_addresses,
     read_store,
 )
 from nornir_stack.tasks.galera.backups.encryption import ENCRYPT, with_password
@@ -64,6 +66,7 @@ def verify_backup(
     node.change(verify, timeout=DAY_SECONDS, diff=f"+{home}/{plan.label}")
     description = node.read(sh(DESCRIBE_BACKUP, unfinished, label=f"read the position of {plan.label}")).stdout
     manifest = build_manifest(description, plan, cluster=home.rpartition("/")[2], server_start=server_start)
+    manifest = replace(manifest, members=declared_addresses(inventory))
     if plan.password_id:
         node.change(with_password(inventory, ENCRYPT, unfinished, label=f"encrypt {plan.label}"), timeout=DAY_SECONDS)
     node.write_file(f"{unfinished}/{MANIFEST}", manifest.as_json(), mode="0600")
@@ -103,6 +106,8 @@ def build_manifest(text: str, plan: BackupPlan, *, cluster: str, server_start: s
         logs=tuple(logs),
         checksum=checksum,
         password_id=plan.password_id,
+        origin=plan.origin,
+        precedes_restore=plan.precedes_restore,
     )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from nornir_stack import Survey
-from nornir_stack.tasks.galera.backups.binlogs import find_binlogs, format_time
+from nornir_stack.tasks.galera.backups.binlogs import choose_binlogs, format_time
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, restore_chain
 
 Window = tuple[int, int]
@@ -14,12 +14,7 @@ Window = tuple[int, int]
 
 def restore_window(backup: Backup, store: BackupStore) -> Window:
     """Return the times that a backup and the binary logs in its store can restore. Without logs, this is only its own time."""
-    found = find_binlogs(backup, store)
-    if found.stream:
-        end = store.streamed[found.stream.partition("/")[0]]
-    else:  # a later backup includes the logs up to its start, or some more
-        end = max((one.started for one in store.backups if one.label in found.labels), default=0)
-    return backup.finished, max(end, backup.finished)
+    return backup.finished, max(choose_binlogs(backup, store, {}).end, backup.finished)
 
 
 def merge_windows(windows: Iterable[Window]) -> list[Window]:

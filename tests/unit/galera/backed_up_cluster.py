@@ -63,6 +63,7 @@ class Store(InstalledHost):
         self.cluster = cluster
         self.free_mib = 1000
         self.streamed = ""
+        self.now = NOW
         host.answer("list the backups in /", self._list_store)
         host.answer("read the position of", TOLD)
         host.answer("listen on port", lambda command: host.folders.add(unit_arguments(command)[0]))
@@ -100,7 +101,7 @@ class Store(InstalledHost):
 
     def _list_store(self, command: Command) -> str:
         folder = command.argv[4]
-        lines = [f"free {self.free_mib} {1 << 20}", f"now {NOW}", self.streamed]
+        lines = [f"free {self.free_mib} {1 << 20}", f"now {self.now}", self.streamed]
         for name in self.list_folder(folder):
             if name.startswith((".unfinished-", ".deleting-")):
                 lines.append(f"unfinished {name}")
@@ -153,7 +154,7 @@ class Member(Store):
         host.answer("and discard its state file", self._discard)
         host.answer(f"mv -- {GRASTATE}", self.run_on_files)
         host.answer("mariadbd --wsrep-recover", f"WSREP: Recovered position: {uuid('A')}:9")
-        host.answer(BOOTSTRAP, self._bootstrap)
+        host.answer(BOOTSTRAP, self.bootstrap)
         host.answer("systemctl start mariadb", self._join)
 
     @property
@@ -183,6 +184,11 @@ class Member(Store):
         host.answer_sql("@@log_bin", self._refuse_query)
         host.answer_sql("SHOW GLOBAL STATUS LIKE 'wsrep%'", self._status)
         host.answer_sql("SHOW GLOBAL VARIABLES", as_pairs({"wsrep_cluster_name": "shop", "version": "11.8.3"}))
+        host.answer("list the server's connections")
+        host.answer("list the running backups", "backup mariadb-backup")
+        host.answer_sql("AS causal_read", [])
+        host.answer_sql("FROM nornir_stack.heartbeat", [])
+        host.answer_sql("FROM nornir_stack.origin", [{"value": uuid("A")}])
         host.answer_sql("XA RECOVER", [])
         host.answer_sql("SET SESSION", [])
         host.answer_sql("SELECT mark FROM", self.cluster.read_marks)
@@ -237,7 +243,9 @@ class Member(Store):
         self.running = False
         del self.host.files[GRASTATE]
 
-    def _bootstrap(self, _: Command) -> None:
+    def bootstrap(self, _: Command, seconds: int = 0) -> None:
+        """Start a new cluster. If that takes `seconds`, the next backup has another label."""
+        self.now += seconds
         self.running = True
         self.uuid = uuid("B")
         self._save_state(-1)

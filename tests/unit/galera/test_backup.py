@@ -350,10 +350,10 @@ def test_copies_in_the_bucket() -> None:
 
 def test_bucket_listing() -> None:
     """The manifests in the bucket follow each other. The bucket is one more place, even if some hosts have no rclone."""
-    found = parse_bucket(f"{NOW}\n{ONE.as_json()}{FULL.as_json()}")
+    found = parse_bucket(f"{NOW}\n{ONE.as_json()}{FULL.as_json()}", "t")
     assert found == BackupStore((FULL, ONE), now=NOW)
-    assert parse_bucket(f"{NOW}\n") == BackupStore(now=NOW)
-    assert "unknown format" in parse_bucket(f"{NOW}\n{{}}\n").unreadable[0]
+    assert parse_bucket(f"{NOW}\n", "t") == BackupStore(now=NOW)
+    assert "unknown format" in parse_bucket(f"{NOW}\n{{}}\n", "t").unreadable[0]
     without = replace(shelf(), bucket=BackupStore(unreadable=("no rclone",)))
     places = add_bucket(Survey({"db1": without, "db2": replace(shelf(), bucket=found)}))
     assert newest_backup(places) == ("bucket", ONE)

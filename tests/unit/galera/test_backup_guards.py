@@ -215,6 +215,7 @@ def test_a_storage_host_gets_the_backup_and_the_binary_logs(cluster: Cluster) ->
     cluster.store.add(OLDEST)
     cluster.site["store"].files[RECEIVER_UNIT] = "old"
     cluster.site["db1"].files[STREAM_UNIT] = "old"
+    cluster.site["db1"].answer("size of /", "data 1024\nlogin")  # without binary logs, it cannot be a standby
     assert cluster.site.run(backup(storage_host="store", keep_full=1)).exit_code == 0
     assert [change for change in cluster.site.changes if " /" not in change] == [
         "store: listen on port 4569",
@@ -228,8 +229,10 @@ def test_a_storage_host_gets_the_backup_and_the_binary_logs(cluster: Cluster) ->
         "store: start galera-binlogs-receiver",
         "db3: start galera-binlogs",
         "db3: wait until the binary logs are in the store",
+        "db2: start galera-binlogs",
         "db1: stop the stream of binary logs",
     ]
+    assert "/galera-binlogs db2\n" in cluster.site["db2"].files["/usr/local/sbin/galera-binlogs"]
     assert cluster["db3"].list_folder() == []
     assert f"set -- {HOME}/{NEW}/stream " in cluster.site["store"].files["/usr/local/sbin/galera-binlogs-receiver"]
     (stop,) = cluster.site["db1"].commands("stop the stream")
@@ -296,7 +299,7 @@ def test_hosts_delete_before_the_upload(with_bucket: Cluster) -> None:
         "copy to the bucket",
         "binary logs",
         "stream binary logs",
-        "stop other streams",
+        "standby streams",
         "delete in the bucket",
     ]
 

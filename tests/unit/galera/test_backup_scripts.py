@@ -107,12 +107,11 @@ def test_data_that_cannot_be_kept_is_not_replaced(shell: Shell) -> None:
 
 
 def test_what_prevents_a_restore_is_found(shell: Shell) -> None:
-    """The script prints a mount point, the folders outside of the data directory, and the markers of earlier runs."""
+    """The script prints a mount point, and the markers of earlier runs."""
     shell.write({"data/ibdata1": "", "data.restoring/staged.json": "1", "marker": "2"})
     shell.replace("mountpoint", "")
-    shell.replace("my_print_defaults", "echo --innodb-undo-directory=/srv; echo --innodb_data_home_dir=.")
-    lines = shell.run(restore_observe._OBSERVE, "/data", "/marker").stdout.splitlines()
-    assert lines == ["mounted", "elsewhere innodb-undo-directory=/srv", "staged 1", "placed 2"]
+    lines = shell.run(restore_observe._OBSERVE, "/data", "/marker", "/data", "/data/bin.index").stdout.splitlines()
+    assert lines == ["mounted", "staged 1", "placed 2"]
 
 
 @pytest.mark.parametrize("failing", ["", "mariadb-binlog", "mariadb"])
@@ -121,7 +120,7 @@ def test_binary_logs_are_replayed_only_on_the_private_server(shell: Shell, faili
     shell.write({"stage/from/log": "", "stage/data/ibdata1": ""})
     if failing:
         shell.replace(failing, 'case "$*" in *SHUTDOWN) ;; *) exit 1 ;; esac')
-    done = shell.run(restore_run._REPLAY, "/run", "/stage", "385", "2026-11-24 18:00:00", "log")
+    done = shell.run(restore_run._REPLAY, "/run", "/stage", "385", "--stop-datetime=2026-11-24 18:00:00", "log")
     assert done.returncode == (1 if failing else 0)
     (server,) = shell.calls("runuser")
     options = {"--datadir=/stage/data", "--wsrep-on=OFF", "--wsrep-provider=none", "--skip-networking", "--skip-log-bin"}
@@ -203,7 +202,7 @@ def test_only_the_last_part_may_be_damaged(shell: Shell, names: list[str], exit_
 def test_a_missing_part_of_a_binary_log_fails(shell: Shell) -> None:
     """The gap would look like the end of the log."""
     shell.write({"from/stream/parts/log.1.0": "1234", "from/stream/parts/log.1.8": "9"})
-    assert "from byte 4 on is missing" in shell.run(restore_run.JOIN_PARTS, "/from", "stream").stderr
+    assert "from byte 4 on is missing" in shell.run(restore_run.JOIN_PARTS, "/from", "stream/parts").stderr
     assert shell.read("from")["log.1"] == "1234"
 
 
@@ -211,7 +210,16 @@ def test_another_log_with_the_same_name_overwrites_no_part(shell: Shell) -> None
     """After an SST the member begins its binary logs again."""
     shell.replace("sleep", "kill $PPID")  # one pass
     shell.replace("rclone", "cat >/dev/null")
-    arguments = (f"store=s3\n{binlog_stream.STREAM_BINLOGS}", "", "label", "bin.000014", "/data", "/position")
+    arguments = (
+        f"store=s3\n{binlog_stream.STREAM_BINLOGS}",
+        "",
+        "label",
+        "bin.000014",
+        "/data",
+        "/data/bin.index",
+        "/position",
+        "",
+    )
     shell.write({"data/bin.index": "./bin.000014\n", "data/bin.000014": "the first log of this name"})
     shell.run(*arguments)
     shell.write({"data/bin.000014": "another and longer log of this name"})

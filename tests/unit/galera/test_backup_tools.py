@@ -74,6 +74,7 @@ def test_a_backup_is_taken(tmp_path: Path) -> None:
         f"{client} SET GLOBAL wsrep_desync = ON",
         f"{client} SHOW MASTER STATUS",
         "mariadb-backup --backup --user=root --stream=mbstream --galera-info --target-dir=/run/tmp",
+        "mariadb --user=root -e INSERT INTO nornir_stack.heartbeat VALUES ('backup', 1) ON DUPLICATE KEY UPDATE beats = beats + 1",
         f"{record} --raw",
         f"{record} --unbuffered",  # the tables, and their rows
         f"{client} FLUSH LOCAL BINARY LOGS",
@@ -163,7 +164,7 @@ def test_size_of_a_copy(tmp_path: Path) -> None:
     (data / "#innodb_redo").mkdir(parents=True)
     for name in ("#innodb_redo/ib_redo7", "ib_logfile0", "galera.cache", "binlog.000001", "mysql-bin.000001"):
         (data / name).write_bytes(b"x" * MIB)
-    size, login, logs = parse_sizes(Bench(tmp_path).run(READ_SIZES, data).stdout)
+    size, login, logs = parse_sizes(Bench(tmp_path).run(READ_SIZES, data, data / "ibdata1", "mysql-bin").stdout)
     assert size < MIB
     assert login
     assert logs == (("bin.000001", 10), ("bin.000002", 157))

@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.backups.binlog_stream import (
     STREAM_BINLOGS,
     BinlogStream,
     StreamInputs,
-    received_cluster,
+    receiver_target,
     stream_stages,
 )
 from nornir_stack.tasks.galera.backups.binlogs import find_binlogs, format_time
@@ -142,7 +142,7 @@ def test_a_stream_that_stands_still() -> None:
 def test_how_far_binary_logs_are_in_a_store() -> None:
     """The time of each stream is read from a bucket and from a folder."""
     line = f"streamed {FULL.label} {NOW + 5}\n"
-    bucket = parse_bucket(f"{NOW}\n{line}{ONE.as_json()}{line}{FULL.as_json()}")
+    bucket = parse_bucket(f"{NOW}\n{line}{ONE.as_json()}{line}{FULL.as_json()}", "t")
     assert (bucket.backups, bucket.streamed) == ((FULL, ONE), {FULL.label: NOW + 5})
     assert parse_store(f"free 1 1\nnow 7\n{line}").streamed == {FULL.label: NOW + 5}
 
@@ -154,8 +154,10 @@ def test_the_order_of_a_new_stream() -> None:
         stages = stream_stages(replace(stream, to_bucket=to_bucket), StreamInputs(FULL.logs, "192.0.2.9"))
         assert [stage.name for stage in stages] == [*names, "stream binary logs", "stop other streams"]
         assert "mysql-bin.000014" in str(stages[-2])
-    assert received_cluster("#!/bin/sh\nset -- '/b/my shop/label/stream' 192.0.2.9:4570\n") == "my shop"
-    assert received_cluster("") == ""
+    with_standby = stream_stages(replace(stream, standbys={"db1": "mysql-bin.000002"}), StreamInputs(FULL.logs, "192.0.2.9"))
+    assert [stage.name for stage in with_standby[1:]] == ["stream binary logs", "standby streams"]
+    assert str(receiver_target("#!/bin/sh\nset -- '/b/my shop/label/stream' 192.0.2.9:4570\n")) == "/b/my shop/label/stream"
+    assert receiver_target("") is None
 
 
 BINLOG = b"\xfebin"
@@ -182,13 +184,16 @@ class Streamed:
         (self.data / "mysql-bin.index").write_text("".join(f"./{name}\n" for name in logs))
 
     def copy(self) -> int:
-        words = [f"store={self.store}\n{STREAM_BINLOGS}", "sh", "/logs", "label", "mysql-bin.000014", self.data, self.state]
+        words = [f"store={self.store}\n{STREAM_BINLOGS}", "sh", "/logs", "label", "mysql-bin.000014", self.data]
+        words += [self.data / "mysql-bin.index", self.state, ""]
         return subprocess.run(["sh", "-c", *map(str, words)], env=self.environment, check=False, capture_output=True).returncode
 
     def joined(self, folder: Path) -> dict[str, bytes]:
         """Return the logs as a restore joins them, without the flag of a log in use."""
         folder.mkdir()
-        subprocess.run(["sh", "-c", JOIN_PARTS, "sh", str(folder), str(self.store / "logs")], check=True, capture_output=True)
+        subprocess.run(
+            ["sh", "-c", JOIN_PARTS, "sh", str(folder), str(self.store / "logs/parts")], check=True, capture_output=True
+        )
         return {path.name: path.read_bytes().replace(b"\x01", b"-", 1) for path in folder.iterdir()}
 
     def logs(self, *numbers: int) -> dict[str, bytes]:

@@ -12,8 +12,10 @@ from nornir_stack.chain import Stage
 from nornir_stack.errors import ConnectReason, RefusedError, UsageError
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.backups.binlogs import (
+    NO_END,
     Binlog,
     BinlogSources,
+    LiveLogs,
     binlog_gap,
     binlog_name,
     binlog_number,
@@ -73,9 +75,8 @@ def seen(
     for name, member in members.items():
         known = replace(member, free_bytes=free)
         sight = BackupInputs(RollingTarget(MemberMaintenance(known)), kept.get(name), data_bytes=MIB, server_start="b:1")  # type: ignore[arg-type]
-        found[name] = replace(
-            marks.get(name, RestoreInputs()), inputs=sight, cluster="t", members=tuple(rows), binlogs=(logs or {}).get(name, ())
-        )
+        live = LiveLogs(dict.fromkeys((logs or {}).get(name, ()), 0), end=NO_END if member.in_service else 0)
+        found[name] = replace(marks.get(name, RestoreInputs()), inputs=sight, cluster="t", members=tuple(rows), binlogs=live)
     others = {name: one for name, one in kept.items() if name not in rows}
     found |= {name: RestoreInputs(BackupInputs(store=one), members=tuple(rows)) for name, one in others.items()}  # type: ignore[arg-type]
     return Survey(found, members.missing, (*rows, *(name for name in kept if name not in rows)))
@@ -145,7 +146,13 @@ def test_all_members_stop_first() -> None:
     """All members stop before the data directory is replaced. The first Ctrl-C does not interrupt this."""
     plan = decide_restore(seen(), RestoreRequest(backup=FULL.label, replace_cluster="t", storage_host="store"))
     replaced = replace_chain(plan, cluster(WELL), ())
-    assert [part.name for part in replaced.parts] == ["stop db1", "stop db2", "stop db3", "replace data directory"]
+    assert [part.name for part in replaced.parts] == [
+        "stop db1",
+        "stop db2",
+        "stop db3",
+        "stop streams",
+        "replace data directory",
+    ]
     assert replaced.uninterruptible
     last = replaced.parts[-1]
     assert isinstance(last, Stage)
@@ -224,7 +231,7 @@ def test_a_copy_from_the_bucket() -> None:
     both = seen(EMPTY, kept={**kept, "db3": shelf(FULL, ONE)})
     assert decide_restore(both, RestoreRequest(backup=ONE.label)).storage_host == "db3"
     closed = BackupStore(unreadable=("rclone is not installed on db1",))
-    with pytest.raises(RefusedError, match=r"Backups: none\. rclone is not installed on db1"):
+    with pytest.raises(RefusedError, match=r"^rclone is not installed on db1"):
         decide_restore(seen(EMPTY, kept={"db1": replace(shelf(), bucket=closed)}), RestoreRequest(backup=FULL.label))
 
 
@@ -259,15 +266,16 @@ def test_missing_requirements() -> None:
         decide_restore(seen(EMPTY, kept={"store": shelf(ONE)}), RestoreRequest(backup=ONE.label))
     with pytest.raises(RefusedError, match=r"db3: only 10.0 MiB are free next to the data, but .* needs 22.0 MiB"):
         decide_restore(seen(EMPTY, free=10 * MIB), RestoreRequest(backup=FULL.label))
-    with pytest.raises(RefusedError, match="cannot be kept"):
-        decide_restore(seen(EMPTY, db3=RestoreInputs(is_mount_point=True)), RestoreRequest(backup=FULL.label))
+    mounted = RestoreInputs(is_mount_point=True)
+    assert decide_restore(seen(EMPTY, db3=mounted), RestoreRequest(backup=FULL.label)).member == "db1"
+    with pytest.raises(RefusedError, match="cannot keep its old data"):
+        decide_restore(seen(EMPTY, db3=mounted), RestoreRequest(backup=FULL.label, member="db3"))
 
 
 def test_files_outside_of_the_data_directory() -> None:
     """The server would start with the restored tables and its old system tablespace."""
-    split = RestoreInputs(other_folders=("innodb_data_home_dir=/srv/sys",))
     with pytest.raises(RefusedError, match=r"db3: .* also uses innodb_data_home_dir=/srv/sys"):
-        decide_restore(seen(EMPTY, db3=split), RestoreRequest(backup=FULL.label))
+        decide_restore(seen(dict.fromkeys(WELL, "empty innodb_home=/srv/sys")), RestoreRequest(backup=FULL.label))
 
 
 def test_which_member_is_restored() -> None:
@@ -296,8 +304,17 @@ def test_an_interrupted_run_continues() -> None:
     assert decide_restore(placed, OVER).phase == "placed"
     begun = seen({**DOWN, "db1": "synced B 3 lists=db1"}, db1=RestoreInputs(placed=MARK))
     assert decide_restore(begun, OVER).phase == "placed"
-    done = seen(dict.fromkeys(WELL, "synced B 5"), db1=RestoreInputs(placed=replace(MARK, uuid=uuid("B"))))
+    done = seen(dict.fromkeys(WELL, "synced B 5"), db1=RestoreInputs(placed=replace(MARK, uuid=uuid("B"), seqno=5)))
     assert decide_restore(done, RestoreRequest(backup=FULL.label)).phase == "done"
+
+
+def test_the_same_restore_after_more_writes() -> None:
+    """A migration has failed for the second time. The restore needs its confirmation again, and then really runs."""
+    written = seen(dict.fromkeys(WELL, "synced B 6"), db1=RestoreInputs(placed=replace(MARK, uuid=uuid("B"), seqno=5)))
+    with pytest.raises(RefusedError, match="add replace_cluster=t"):
+        decide_restore(written, RestoreRequest(backup=FULL.label))
+    plan = decide_restore(written, OVER)
+    assert (plan.phase, plan.backup_first) == ("", True)
 
 
 def test_a_continued_run_needs_no_binary_logs() -> None:
@@ -471,6 +488,17 @@ def test_the_current_binary_log_is_not_sent(flush: str, given: int, tmp_path: Pa
     (tmp_path / "db1-bin.index").write_text("".join(f"./{name}\n" for name in logs))
     (tmp_path / "run").mkdir()
     (tmp_path / "mariadb").symlink_to(f"/bin/{flush}")
-    words = ["sh", "-c", SEND_FILES, "sh", str(tmp_path / "run"), str(tmp_path), "", logs[1], "tar", "-t"]
+    words = [
+        "sh",
+        "-c",
+        SEND_FILES,
+        "sh",
+        str(tmp_path / "run"),
+        str(tmp_path),
+        str(tmp_path / "db1-bin.index"),
+        logs[1],
+        "tar",
+        "-t",
+    ]
     done = subprocess.run(words, env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, capture_output=True, text=True, check=True)
     assert done.stdout.split() == logs[1 : 1 + given]

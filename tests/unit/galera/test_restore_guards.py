@@ -59,8 +59,9 @@ def assert_untouched(cluster: Cluster) -> None:
 
 
 def test_a_restore_of_a_running_cluster(cluster: Cluster) -> None:
-    """The present data is backed up, and one member keeps it. A second run keeps later writes."""
+    """The present data is backed up, and one member keeps it. A second run changes nothing."""
     chain = restore(backup=RECENT.label, replace_cluster="shop")
+    cluster.site["db3"].answer(BOOTSTRAP, lambda command: cluster["db3"].bootstrap(command, seconds=1))
     assert cluster.site.run(chain).exit_code == 0
     changes = cluster.site.changes
     assert changes[changes.index(f"db3: mark {NEW} as complete") + 1 : changes.index(SWAP)] == [
@@ -76,7 +77,7 @@ def test_a_restore_of_a_running_cluster(cluster: Cluster) -> None:
     assert cluster.data == RESTORED
     assert cluster.site["db3"].files[f"{OLD_DATA}/ibdata1"] == "present rows"
     assert cluster["db3"].list_folder("/var/lib/mysql") == ["mysql_data", "mysql_data.before-now"]
-    assert cluster["db3"].list_folder() == [RECENT.label, NEW]
+    assert cluster["db3"].list_folder() == [RECENT.label, NEW, NEW.replace("40Z", "41Z")]
     assert unit_arguments(cluster.site["db3"].commands(f" in {STAGING}")[0]) == (STAGING, f"{RECENT.checksum} ", RECENT.label)
     changes.clear()
     assert cluster.site.run(chain).exit_code == 0
@@ -105,14 +106,14 @@ def test_refused_arguments(cluster: Cluster, arguments: dict[str, Any], reason: 
         ("state", DONOR, "db3 is a donor"),
         ("free_mib", 20, "are free next to the data"),
         ("probe_lines", ["mounted no"], "the data disk is not mounted"),
-        ("restore_lines", ["mounted"], "its old data cannot be kept"),
-        ("restore_lines", ["elsewhere innodb_undo_directory=/srv"], "also uses innodb_undo_directory=/srv"),
+        ("restore_lines", ["mounted"], "cannot keep its old data"),
+        ("probe_lines", ["outside innodb_undo_directory=/srv"], "also uses innodb_undo_directory=/srv"),
     ],
 )
 def test_refused_states(cluster: Cluster, attribute: str, value: object, reason: str) -> None:
     """Nothing is changed."""
     setattr(cluster["db3"], attribute, value)
-    assert reason in cluster.site.refusal(confirmed())
+    assert reason in cluster.site.refusal(confirmed(member="db3"))
 
 
 def test_an_unreachable_member_is_refused(cluster: Cluster) -> None:
@@ -173,7 +174,7 @@ def test_no_member_stops_after_a_failed_preparation(cluster: Cluster, host: str,
 )
 def test_binary_logs_must_reach_the_time(cluster: Cluster, logs: str, until: str, reason: str) -> None:
     """Otherwise the cluster would silently lose transactions."""
-    cluster["db3"].restore_lines = ["log mysql-bin.000014"]
+    cluster["db3"].restore_lines = ["log mysql-bin.000014 2 1"]
     cluster.site["db3"].answer("list the received binary logs", "mysql-bin.000014")
     cluster.site["db3"].answer("read the binary logs", logs)
     assert reason in reasons(cluster.site.run(confirmed(until=until)))
@@ -190,7 +191,13 @@ def test_streamed_binary_logs_are_replayed_until_the_time(cluster: Cluster) -> N
     replay = cluster.site.changes.index(f"db3: replay the binary logs until {until}")
     assert cluster.site.changes[replay - 1] == "db3: join the parts of the binary logs"
     (command,) = cluster.site["db3"].commands("replay the binary logs until")
-    assert unit_arguments(command) == (STAGING, "385", until, f"{RECENT.label}/binlogs/mysql-bin.000013", "mysql-bin.000014")
+    assert unit_arguments(command) == (
+        STAGING,
+        "385",
+        f"--stop-datetime={until}",
+        f"{RECENT.label}/binlogs/mysql-bin.000013",
+        "mysql-bin.000014",
+    )
 
 
 def test_the_data_is_not_replaced_while_another_member_runs(cluster: Cluster) -> None:
@@ -229,7 +236,16 @@ def test_an_interrupted_restore_continues(cluster: Cluster, name: str, step: str
     cluster[name].answer_changes()
     report = cluster.site.run(confirmed())
     assert report.exit_code == 0
-    assert steps(report) == ["certificates", "preflight", *remaining, "join", "in service", "mark as complete", "result"]
+    assert steps(report) == [
+        "certificates",
+        "preflight",
+        *remaining,
+        "join",
+        "in service",
+        "protect",
+        "mark as complete",
+        "result",
+    ]
     assert cluster.site.changes.count(f"db3: create {STAGING}") == 1
     assert cluster.data == RESTORED
     assert cluster.site["db3"].files[f"{OLD_DATA}/ibdata1"] == "present rows"
@@ -266,6 +282,7 @@ def test_a_restore_to_empty_members(cluster: Cluster) -> None:
         "bootstrap db3",
         "join",
         "in service",
+        "protect",
         "mark as complete",
         "result",
     ]

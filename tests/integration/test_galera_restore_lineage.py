@@ -1,0 +1,107 @@
+"""A restore brings the right data: after an earlier restore, next to a test system, and without the member of the backup."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks import galera
+from tests.integration.backup_lab import HOME, STORE, WIPE, Kept
+from tests.integration.cluster_lab import DB, inside
+from tests.integration.life import refusal, well
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir_stack.lab import Lab
+
+TABLE = "CREATE TABLE my_test_db.kept (v VARCHAR(20) PRIMARY KEY)"
+ROWS = "SELECT GROUP_CONCAT(v ORDER BY v) FROM my_test_db.kept"
+
+
+@pytest.fixture(scope="module")
+def lab(boot: Callable[..., Lab]) -> Lab:
+    return boot(*DB, STORE, image="db")
+
+
+def new_cluster(lab: Lab, tmp_path_factory: pytest.TempPathFactory, *names: str, settings: str = "") -> Kept:
+    """Return a cluster on empty hosts, with the row `one` and a backup on the storage host."""
+    lab.reset(*DB, STORE)
+    cluster = Kept(lab, tmp_path_factory.mktemp("inventory"), names)
+    cluster.write(galera=settings)
+    well(cluster.form())
+    inside(lab, "db1", f"mariadb -e '{TABLE}'")
+    cluster.insert("one")
+    well(cluster.run(galera.backup(storage_host=STORE)))
+    return cluster
+
+
+def rows(cluster: Kept) -> str:
+    (same,) = set(cluster.rows(ROWS).values())
+    return same.strip()
+
+
+def wait_for_copy(cluster: Kept, pattern: str = "until") -> int:
+    """Wait until the storage host has all commits up to now. Return how far it has them."""
+    now = time.time()
+
+    def read_end() -> int:
+        words = inside(cluster.lab, STORE, f"cat {HOME}/*/stream/{pattern} 2>/dev/null; true").split()
+        return max((int(word) for word in words if word.isdigit()), default=0)
+
+    wait_for(lambda: read_end() > now + 1, 120, "the binary logs in the store")
+    return read_end()
+
+
+def test_a_test_system_and_two_restores(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """A test system is refreshed twice from production's store. Production then undoes a migration twice, and is lost at the end."""
+    production = new_cluster(lab, tmp_path_factory, "db1")
+    (label,) = production.labels()
+    copy = Kept(lab, tmp_path_factory.mktemp("inventory"), ("db2",))
+    well(copy.run(galera.restore(until="latest", storage_host=STORE)))
+    copy.rows("UPDATE my_test_db.kept SET v = 'test'")
+    production.insert("two")
+    end = time.strftime("%F %T", time.gmtime(wait_for_copy(production)))  # no commit is that late
+    well(copy.run(galera.restore(until=end, storage_host=STORE, replace_cluster="t")))
+    assert (rows(copy), production.labels()) == ("one,two", [label])
+
+    for _ in range(2):
+        production.rows("DELETE FROM my_test_db.kept")
+        assert "add replace_cluster=t" in refusal(production.run(galera.restore(backup=label, storage_host=STORE)))
+        well(production.run(galera.restore(backup=label, storage_host=STORE, replace_cluster="t")))
+        assert rows(production) == "one"
+    well(production.run(galera.list_backups(storage_host=STORE, max_age="1h")))
+
+    well(copy.run(galera.backup(storage_host=STORE, keep_full=1)))
+    assert label in production.labels()
+    production.insert("three")
+    wait_for_copy(production)
+    lab.reset("db1")
+    well(production.run(galera.restore(until="latest", storage_host=STORE)))
+    assert rows(production) == "one,three"
+    assert len({production.manifest(name)["origin"] for name in production.labels()}) == 1
+
+
+def test_without_the_member_of_the_backup(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """The logs of the other members continue its backup: first from their disks, then from the store. They have a folder of their own."""
+    settings = "      server_options: {log_bin: /var/lib/mysql/changes}\n"
+    cluster = new_cluster(lab, tmp_path_factory, *DB, settings=settings)
+    inside(
+        lab, "db1", "mariadb -e 'CREATE TABLE my_test_db.more (id INT PRIMARY KEY)'"
+    )  # it would fail if it were replayed twice
+    cluster.stopped("db3")
+    cluster.insert("two")
+    before_the_drop = cluster.next_second()
+    inside(lab, "db1", "mariadb -e 'DROP TABLE my_test_db.kept'")
+    well(cluster.run(galera.restore(until=before_the_drop, storage_host=STORE, replace_cluster="t", backup_first=False)))
+    assert rows(cluster) == "one,two"
+
+    cluster.killed(str(cluster.manifest(cluster.labels()[-1])["member"]))
+    cluster.insert("three")
+    wait_for_copy(cluster, "until.*")
+    cluster.everywhere(f"{WIPE} /var/lib/mysql/changes.*")
+    well(cluster.run(galera.restore(until="latest", storage_host=STORE)))
+    assert rows(cluster) == "one,three,two"
