@@ -181,6 +181,7 @@ class Galera:
         """Check that members have the same settings, and that the cluster has an odd number of votes."""
         for name, galera in mine.items():
             yield from _option_problems(name, galera)
+            yield from _product_problems(name, galera)
         if mine:
             yield from _size_problems(mine, len(role("arbitrator").resolve(inventory)))
             yield from _agreement_problems(mine)
@@ -209,6 +210,22 @@ def _option_problems(name: str, galera: Galera) -> Iterator[SettingsProblem]:
         yield SettingsProblem(name, f"provider_options.{option}", text)
     for option, text in option_warnings(galera.server_options).items():
         yield SettingsProblem(name, f"server_options.{option}", text, warning=True)
+
+
+def _product_problems(name: str, galera: Galera) -> Iterator[SettingsProblem]:
+    vendor = galera.vendor
+    for key in ("backup_bucket", "backup_password"):
+        if vendor.is_experimental and getattr(galera, key):
+            yield SettingsProblem(
+                name, key, f"has no effect, because the library takes no backups of {vendor.name}", warning=True
+            )
+    options = {option.lower().replace("-", "_"): str(value) for option, value in galera.server_options.items()}
+    if vendor.encryption_option and not galera.tls and vendor.encryption_option not in options:
+        remedy = f"Declare your certificates in 'tls', or set {vendor.encryption_option} to 'OFF' in server_options"
+        text = f"{vendor.name} encrypts by default. {remedy}"
+        yield SettingsProblem(name, "product", text, warning=True)
+    if (method := options.get("wsrep_sst_method")) and vendor.is_experimental and method not in vendor.sst_methods:
+        yield SettingsProblem(name, "server_options", f"wsrep_sst_method {method} does not work with {vendor.name}. Remove it")
 
 
 def _size_problems(members: Mapping[str, Galera], arbitrators: int) -> Iterator[SettingsProblem]:

@@ -51,6 +51,9 @@ def _read_candidate(node: Node, package: str) -> str | None:
 
 def version_blockers(host: str, galera: Galera, version: str | None) -> list[str]:
     """Say why a version of the server or its package cannot be used. An unknown version is accepted."""
+    if version and "MariaDB" in version and not galera.vendor.name.startswith("MariaDB"):
+        problem = f"{host} has MariaDB ({version}), but the inventory declares {galera.vendor.name}."
+        return [f"{problem} Use another host, or correct galera.product."]
     known = parse_version(version)
     problem = galera.vendor.release_problem(known.release) if known else ""
     return [f"{host}: {problem}. Declare galera.release with a repository that has it."] if problem else []

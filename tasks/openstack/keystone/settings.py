@@ -1,11 +1,13 @@
 """Settings of Keystone: the key `keystone` of the host of the role `cloud`."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, ClassVar
 
+from nornir.core.inventory import Inventory
+
 from nornir_stack import Secret
-from nornir_stack.settings import AbsolutePath, Text, matching
+from nornir_stack.settings import AbsolutePath, SettingsProblem, Text, matching
 
 # The name is part of a file name.
 DomainName = Annotated[str, matching(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}", "the name of a domain, such as people")]
@@ -26,7 +28,7 @@ class LdapDomain:
     """A domain of Keystone whose users and groups are in an LDAP directory. The defaults are those of FreeIPA."""
 
     url: Url
-    suffix: Text
+    suffix: Annotated[str, matching(r"[^=,\n]+=[^\n]+", "a DN, such as dc=example,dc=net")]
     user: Text  # the DN with which Keystone reads the directory
     password: Secret
     # A file on the controller. With it, all connections use TLS, and the server's certificate is verified. Without it, ldap://
@@ -67,3 +69,18 @@ class KeystoneSettings:
         for name in self.ldap_domains:
             if name.lower() == "default":
                 raise ValueError(f"ldap_domains.{name}: this domain has the users of the services. Choose another name")
+
+    @staticmethod
+    def check(mine: Mapping[str, "KeystoneSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+        """Check that the connections to the directories can work, and warn if they are not encrypted."""
+        del inventory
+        for host, settings in mine.items():
+            for name, domain in settings.ldap_domains.items():
+                plain = [url for url in domain.url.split(",") if url.startswith("ldap:")]
+                if any(url.endswith(":636") for url in plain):
+                    yield SettingsProblem(
+                        host, f"ldap_domains.{name}.url", "port 636 expects TLS from the start. Write ldaps://"
+                    )
+                elif plain and not domain.ca:
+                    text = "the passwords of all users travel in clear text. Set 'ca', so that Keystone uses TLS"
+                    yield SettingsProblem(host, f"ldap_domains.{name}.url", text, warning=True)

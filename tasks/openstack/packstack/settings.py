@@ -7,9 +7,10 @@ from typing import Annotated, ClassVar, Literal, Union
 from nornir.core.inventory import Inventory
 from pydantic import Strict
 
-from nornir_stack import Secret
+from nornir_stack import NornirStackError, Secret
 from nornir_stack.settings import AbsolutePath, Device, Line, SettingsProblem, Text, join_path
 from nornir_stack.tasks.openstack.packstack.parameters import answer_problem
+from nornir_stack.tasks.openstack.topology import get_topology
 
 # Union: evaluated when the settings are read, on Python 3.10 too.
 Answer = Union[Secret, Line, Annotated[int, Strict()], Annotated[float, Strict()]]  # noqa: UP007
@@ -46,9 +47,23 @@ class PackstackSettings:
 
     @staticmethod
     def check(mine: Mapping[str, "PackstackSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
-        """Check that this release of packstack accepts the answers."""
-        del inventory
+        """Check that this release of packstack accepts the answers, and can install the declared cloud."""
         for host, own in mine.items():
             for name, value in own.answers.items():
                 if problem := answer_problem(own.version, name, value):
                     yield SettingsProblem(host, join_path("answers", name), problem)
+            if own.answers.get("CONFIG_NEUTRON_L2_AGENT") == "ovn":
+                text = "the other answers are those for openvswitch. Remove this one"
+                yield SettingsProblem(host, "answers.CONFIG_NEUTRON_L2_AGENT", text)
+            # Only warnings, because the other commands also work with a cloud that packstack installed in the past.
+            for text in _installation_problems(inventory):
+                yield SettingsProblem(host, "version", text, warning=True)
+
+
+def _installation_problems(inventory: Inventory) -> list[str]:
+    from nornir_stack.tasks.openstack.packstack.answers import unsupported_settings  # noqa: PLC0415  it imports this module
+
+    try:
+        return unsupported_settings(get_topology(inventory))
+    except NornirStackError:  # the checks of the other settings report this
+        return []

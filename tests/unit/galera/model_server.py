@@ -223,7 +223,7 @@ class Server:
             f"ExecMainStartTimestampMonotonic={self.starts}",
             f"\nId={self.product.bootstrap_unit}\nActiveState=inactive\n",
             "binary /usr/sbin/mariadbd",
-            f"program {self.version}-MariaDB",
+            f"program {self.version}{'' if self.product.bootstrap_unit else '-MariaDB'}",
             f"free {self.free_bytes} 1",
             *self.printed,
             *self._list_processes(),
