@@ -31,13 +31,13 @@ def deployed(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory)
     twins.inventory()
     well(twins.form())
     well(twins.run(loadbalancer.deploy()))
-    inside(twins.lab, "db1", "mariadb -e 'CREATE TABLE my_test_db.beat (id INT AUTO_INCREMENT PRIMARY KEY)'")
     return twins
 
 
 @pytest.fixture
 def cluster(deployed: Twins) -> Twins:
     deployed.whole()
+    inside(deployed.lab, "db1", "mariadb -e 'CREATE TABLE IF NOT EXISTS my_test_db.beat (id INT AUTO_INCREMENT PRIMARY KEY)'")
     wait_for(lambda: can_write(deployed), 60, "a commit")
     return deployed
 
