@@ -48,7 +48,7 @@ class Backup:
         unpacked_size: Size of the data after unpacking, or 0 if the backup is not compressed.
         password_id: Identifies the password that encrypts the backup, or ''.
         members: The addresses of the declared members. They tell clusters with the same name apart.
-        origin: Equal in all backups of a cluster, also after restores. See origin.py.
+        origin: Equal in all backups of a cluster, even after a restore. See origin.py.
         precedes_restore: The backup has the data that a restore was about to replace.
     """
 
