@@ -22,7 +22,7 @@ from nornir_stack.text import url_host
 
 USER = "nornir_stack_heartbeat"
 _TABLE, _LOGIN = f"{PROBE_SCHEMA}.heartbeat", f"{PROBE_SCHEMA}.heartbeat_login"
-BEAT = f"INSERT INTO {_TABLE} (sender, beats) VALUES (%s, 1) ON DUPLICATE KEY UPDATE beats = beats + 1"  # noqa: S608  a constant
+_BEAT = f"INSERT INTO {_TABLE} (sender, beats) VALUES (%s, 1) ON DUPLICATE KEY UPDATE beats = beats + 1"  # noqa: S608  a constant
 _NO_LOGIN = frozenset({ER.ACCESS_DENIED_ERROR, ER.TABLEACCESS_DENIED_ERROR, *NO_TABLE})
 
 
@@ -102,7 +102,7 @@ def _attempt(node: Node, target: tuple[str, int], password: Secret, *, commits: 
     try:
         with connect_as(node, target, USER, password) as cursor:
             if commits:
-                cursor.execute(BEAT, (node.name,))
+                cursor.execute(_BEAT, (node.name,))
     except TimedOutError:  # of the task. It is an OSError, too
         raise
     except pymysql.MySQLError as error:
