@@ -179,5 +179,6 @@ dangerous:
     danger: Makes a server bootstrap at each start.
     tests: [tests/unit/galera/test_lone_member.py]
 harmless:
+  tasks/galera/backups/origin.py: Only creates its own table.
   tasks/galera/heartbeat.py: Only creates its own tables and its own user.
   tasks/galera/status.py: Only writes its own file of metrics.

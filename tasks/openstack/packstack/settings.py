@@ -8,7 +8,7 @@ from nornir.core.inventory import Inventory
 from pydantic import Strict
 
 from nornir_stack import NornirStackError, Secret
-from nornir_stack.settings import AbsolutePath, Device, Line, SettingsProblem, Text, join_path
+from nornir_stack.settings import AbsolutePath, Device, Line, SettingsProblem, Text, data_layers, join_path
 from nornir_stack.tasks.openstack.packstack.parameters import answer_problem
 from nornir_stack.tasks.openstack.topology import get_topology
 
@@ -56,13 +56,15 @@ class PackstackSettings:
                 text = "the other answers are those for openvswitch. Remove this one"
                 yield SettingsProblem(host, "answers.CONFIG_NEUTRON_L2_AGENT", text)
             # Only warnings, because the other commands also work with a cloud that packstack installed in the past.
-            for text in _installation_problems(inventory):
+            for text in _installation_problems(inventory, host):
                 yield SettingsProblem(host, "version", text, warning=True)
 
 
-def _installation_problems(inventory: Inventory) -> list[str]:
+def _installation_problems(inventory: Inventory, host: str) -> list[str]:
     from nornir_stack.tasks.openstack.packstack.answers import unsupported_settings  # noqa: PLC0415  it imports this module
 
+    if not any(PackstackSettings.key in layer for layer in data_layers(inventory.hosts[host])):
+        return []  # each controller has the default settings
     try:
         return unsupported_settings(get_topology(inventory))
     except NornirStackError:  # the checks of the other settings report this
