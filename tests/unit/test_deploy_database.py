@@ -20,7 +20,7 @@ def build_site(scripted: Script, balancers: list[str]) -> Cluster:
     for name in ("web1", *balancers):
         InstalledHost(cluster.site[name])
     cluster.site["web1"].answer("load the page", LOADED)
-    for text in ("information_schema.", "nornir_stack.accounts", "SELECT 1 FROM `shop`"):
+    for text in ("information_schema.SCHEMATA", "information_schema.PLUGINS", "nornir_stack.accounts", "SELECT 1 FROM `shop`"):
         cluster.site["db1"].answer_sql(text, [])
     cluster.site["db1"].answer_sql("SELECT plugin, authentication_string", [])
     cluster.site["db1"].answer_sql("SELECT User FROM mysql.user", [{"User": "mysql"}])
