@@ -75,7 +75,7 @@ def test_the_demo(python: Callable[..., str]) -> None:
     assert "site.deploy_database: 0 changed" in second
     assert "nornir-stack check galera.status" in second
     status = python(*COMMAND, "check", "galera.status")
-    assert status.splitlines()[1].startswith("The cluster is complete")  # after the line with the name of the run
+    assert status.splitlines()[1].startswith("Nothing blocks writes")  # after the line with the name of the run
     assert len(status.splitlines()) <= 25
 
     python(*COMMAND, "lab", "ssh", "web1", "mount -t tmpfs -o ro none /var/www")
