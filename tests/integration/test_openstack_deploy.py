@@ -81,11 +81,12 @@ def up(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Report:
     return well(deploy().run(nr))
 
 
-def test_the_second_run_changes_nothing(up: Report, nr: Nornir, lab: Lab) -> None:
+def test_the_second_run_changes_nothing(up: Report, lab: Lab, tmp_path: Path) -> None:
     """All agents are alive after the first run, and its report has no secret.
 
     A second run keeps all IDs and files, and restarts no service.
     """
+    nr = site(lab, tmp_path, {"public": PUBLIC})  # another provider network would bring its name server
     assert MASTER not in up.to_json()
     seen = well(Chain("trial", Stage("agents", [agent_status], CLOUD)).run(nr)).value(agent_status, "cloud1")
     assert {(one.host, one.binary) for one in seen if one.alive} >= {
