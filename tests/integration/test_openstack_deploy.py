@@ -173,14 +173,14 @@ def test_no_password_is_in_a_databases_cells(up: Report, lab: Lab) -> None:
 def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, lab: Lab) -> None:
     """Routers of three projects reach the gateways of their provider networks, even after a reboot of their host.
 
-    A second run only corrects what somebody changed: DHCP in a provider network. `delete_network` needs the token. It deletes a
+    A second run only corrects what somebody changed: the name server of a subnet. `delete_network` needs the token. It deletes a
     network with its router, and keeps the VLAN on the same bridge.
     """
     plan = deploy_networks().run(nr, dry_run=True)
     assert plan.exit_code == 3, plan
     well(deploy_networks().run(nr))
     inside = ids(nr)["subnets"]["198.51.100.0/24"]
-    asked(nr, lambda c: c.network.update_subnet(inside, is_dhcp_enabled=True))
+    asked(nr, lambda c: c.network.update_subnet(inside, dns_nameservers=["192.0.2.53"]))
     again = well(deploy_networks().run(nr))
     assert [line.partition(": ")[2] for line in again.changed] == ["correct the subnet of second"]
     done = well(deploy_projects().run(nr))
