@@ -5,15 +5,25 @@ from dataclasses import dataclass, field
 from typing import Annotated, ClassVar, Literal, Union
 
 from nornir.core.inventory import Inventory
-from pydantic import Strict
+from pydantic import BeforeValidator, Strict
 
 from nornir_stack import NornirStackError, Secret
 from nornir_stack.settings import AbsolutePath, Device, Line, SettingsProblem, Text, data_layers, join_path
 from nornir_stack.tasks.openstack.packstack.parameters import answer_problem
 from nornir_stack.tasks.openstack.topology import get_topology
 
+
+def _refuse_other_types(value: object) -> object:
+    if isinstance(value, bool):
+        raise ValueError(f"packstack does not read true or false. Write {'y' if value else 'n'}")  # noqa: TRY004  for pydantic
+    if isinstance(value, list):
+        raise ValueError("packstack does not read a list. Write one text, with commas between the items")  # noqa: TRY004
+    return value
+
+
 # Union: evaluated when the settings are read, on Python 3.10 too.
-Answer = Union[Secret, Line, Annotated[int, Strict()], Annotated[float, Strict()]]  # noqa: UP007
+_Value = Union[Secret, Line, Annotated[int, Strict()], Annotated[float, Strict()]]  # noqa: UP007
+Answer = Annotated[_Value, BeforeValidator(_refuse_other_types)]
 Service = Literal[
     "aodh",
     "ceilometer",

@@ -199,6 +199,19 @@ def test_the_line_of_a_wrong_answer(tmp_path: Path) -> None:
     assert "hosts.yaml:8: ctl: packstack.answers.CONFIG_NAGIOS_INSTALL: packstack 26.0.0 does not have" in str(caught.value)
 
 
+@pytest.mark.parametrize(("value", "advice"), [("true", "Write y"), ("false", "Write n"), ("[a, b]", "with commas")])
+def test_a_value_of_yaml_that_packstack_cannot_read_gets_one_error(tmp_path: Path, value: str, advice: str) -> None:
+    answers = f"{{answers: {{CONFIG_HORIZON_SSL: {value}}}}}"
+    (tmp_path / "hosts.yaml").write_text(
+        f"ctl:\n  hostname: 10.0.0.1\n  groups: [controller]\n  data: {{packstack: {answers}}}\n"
+    )
+    (tmp_path / "groups.yaml").write_text("controller: {}\n")
+    with pytest.raises(UsageError) as caught:
+        load(tmp_path).nornir()
+    (error,) = [line for line in str(caught.value).splitlines() if "CONFIG_HORIZON_SSL" in line]
+    assert advice in error
+
+
 def test_each_default_is_a_valid_option() -> None:
     """The list of parameters agrees with itself. A release without a list is refused."""
     for one in parameters("26.0.0").values():
