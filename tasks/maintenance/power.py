@@ -16,6 +16,7 @@ from nornir_stack.tasks.galera.member.observe import read_member as look_at_memb
 from nornir_stack.tasks.galera.planning.health import describe_state, stale_membership_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.restart_order import member_survey, writer_last
+from nornir_stack.tasks.galera.planning.stalls import stall_problems
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
@@ -173,7 +174,7 @@ def stop_order(targets: Survey[RollingTarget], *, lost: Sequence[str] = ()) -> l
     """List the running members in the order in which they stop. The member that takes the writes is the last.
 
     Raises:
-        RefusedError: A backup or an SST is running, or the members are not one cluster.
+        RefusedError: A backup or an SST is running, writes are blocked, or the members are not one cluster.
     """
     members = member_survey(targets)
     if not members:
@@ -203,6 +204,7 @@ def stop_blockers(targets: Survey[RollingTarget], lost: Sequence[str] = ()) -> l
             cluster_uuids.add(member.wsrep.position.uuid)
     if len(cluster_uuids) > 1:
         blockers.append("The members have different cluster UUIDs. Run galera.recover first.")
+    blockers += stall_problems(members)  # the stop of a server waits for its appliers
     if lost:
         blockers += stale_membership_problems(members)
     return blockers

@@ -137,6 +137,10 @@ def test_interrupted_shutdown_continues() -> None:
         ({"db1": "synced A 9", "db2": "outside A 9", "db3": "synced A 9"}, "No member was stopped. db2"),
         ({"db1": "synced A 9", "db2": "gone", "db3": "synced A 9"}, "No answer from db2"),
         ({"db1": "synced A 9", "db2": "synced B 9", "db3": "down A 9"}, "different cluster UUIDs"),
+        (
+            {"db1": "synced A 9", "db2": "synced A 9 stalled", "db3": "synced A 9"},
+            "No member was stopped. db2 does not apply writes",
+        ),
     ],
 )
 def test_members_that_may_not_stop(rows: dict[str, str], words: str) -> None:
