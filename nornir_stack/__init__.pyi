@@ -85,6 +85,7 @@ from .settings import Text as Text
 from .settings import settings_of as settings_of
 from .text import format_size as format_size
 from .text import join_words as join_words
+from .transfers import show_transfer as show_transfer
 from .watching import only_reads as only_reads
 
 def open(path: str | pathlib.Path = "inventory") -> nornir.core.Nornir: ...

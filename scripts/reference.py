@@ -54,6 +54,7 @@ _TOPICS = {
     "reports": "Show a run",
     "alerts": "Report problems once",
     "rollback": "Network changes with a rollback",
+    "transfers": "Progress of a transfer",
     "settings": "Settings",
     "secret": "Secrets",
     "connections": "Other connections",

@@ -189,11 +189,15 @@ def get_shell(host: Host, config: Config) -> ShellConnection:
     return cast("ShellConnection", get_connection(host, _shell_name(host), config))
 
 
+def get_open_shell(host: Host) -> ShellConnection | None:
+    """Return the host's shell if one was opened, even if it was lost since."""
+    return cast("ShellConnection | None", _open_connection(host, _shell_name(host))) if has_shell(host) else None
+
+
 def interrupt_command(host: Host) -> None:
     """End the command that runs on the host, if any. Return without waiting."""
-    connection = _open_connection(host, _shell_name(host)) if has_shell(host) else None
-    if connection is not None:
-        connection.interrupt()
+    if shell := get_open_shell(host):
+        shell.interrupt()
 
 
 def login_parameters(host: Host, name: str) -> dict[str, Any]:

@@ -34,6 +34,7 @@ from nornir_stack.errors import (
 from nornir_stack.execution.placement import THIS_MACHINE, Placement
 from nornir_stack.redaction import redact
 from nornir_stack.results import Attempt, HostReport, Result, Status, TaskReport, function_name, worst_status
+from nornir_stack.transfers import ON_PROGRESS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -133,7 +134,11 @@ class HostTasks:
             self.progress[task.host.name].change_log = start_change_log(sub)
             timeout = min(filter(None, (bound.timeout, self.state.task_timeout)), default=None)
             set_deadline(sub, deadline_of(task).with_timeout(timeout, self._change_listener(task.host.name, bound)))
-            return call_with_changes(sub, lambda: self.placement.call_task(sub, bound.function, arguments))
+            outer = ON_PROGRESS.set(lambda progress: self.emit("progress", self.path, task.host.name, **progress))
+            try:
+                return call_with_changes(sub, lambda: self.placement.call_task(sub, bound.function, arguments))
+            finally:
+                ON_PROGRESS.reset(outer)
 
         started, clock = time.time(), time.perf_counter()
         result, error = _call(task, call, bound)

@@ -10,6 +10,7 @@ from rich.text import Text
 
 from nornir_stack.redaction import MASK
 from nornir_stack.results import Status
+from nornir_stack.text import format_size
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -61,6 +62,27 @@ def format_duration(seconds: float) -> str:
         return f"{seconds:.1f} s"
     minutes, rest = divmod(round(seconds), 60)
     return f"{minutes} min {rest:02d} s" if minutes < 60 else f"{minutes // 60} h {minutes % 60:02d} min"  # noqa: PLR2004
+
+
+def format_transfer(*, done_bytes: int, total_bytes: int, bytes_per_second: float) -> str:
+    """Format the data of the event `progress`. The total is an estimate, so it is left out when the transfer has exceeded it.
+
+    >>> format_transfer(done_bytes=1 << 30, total_bytes=5 << 30, bytes_per_second=40 << 20)
+    '1G of about 5G, 40M/s, about 1 min 42 s left'
+    >>> format_transfer(done_bytes=6 << 30, total_bytes=5 << 30, bytes_per_second=40 << 20)
+    '6G, 40M/s'
+    >>> format_transfer(done_bytes=1 << 30, total_bytes=5 << 30, bytes_per_second=0)
+    '1G of about 5G'
+    """
+    left = total_bytes - done_bytes
+    text = format_size(done_bytes)
+    if left > 0:
+        text += f" of about {format_size(total_bytes)}"
+    if bytes_per_second:
+        text += f", {format_size(bytes_per_second)}/s"
+    if bytes_per_second and left > 0:
+        text += f", about {format_duration(left / bytes_per_second)} left"
+    return text
 
 
 def status_text(status: Status, *, dry_run: bool) -> str:

@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from nornir_stack.reports.formatting import ABORTING
+from nornir_stack.reports.formatting import ABORTING, format_transfer
 from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport, worst_status
 
 if TYPE_CHECKING:
@@ -39,6 +39,7 @@ class PartialReport:
         self._stages: dict[str, _Stage] = {}
         self._waiting = ""
         self._interrupted = ""
+        self._transfers: dict[str, str] = {}  # by host
 
     def add(self, event: Event) -> None:
         """Add an event of the run."""
@@ -51,6 +52,10 @@ class PartialReport:
             self._interrupted = ABORTING if data["aborted"] else _STOPPING
         elif event.kind in {"waiting", "check", "part-end"}:
             self._waiting = "; ".join(data["problems"]) if event.kind == "waiting" else ""
+        elif event.kind == "progress":
+            self._transfers[event.host] = format_transfer(**data)
+        elif event.kind in {"change", "task-end"}:
+            self._transfers.pop(event.host, None)
         if stage:
             self._add_to_stage(stage, event)
 
@@ -76,8 +81,11 @@ class PartialReport:
     @property
     def notice(self) -> str:
         """What happens now, in a sentence."""
-        waiting = f"Waiting: {self._waiting}" if self._waiting else "Running."
-        return self._interrupted or waiting
+        if self._interrupted:
+            return self._interrupted
+        if self._waiting:
+            return f"Waiting: {self._waiting}"
+        return " ".join(["Running.", *(f"{host}: {text}." for host, text in self._transfers.items())])
 
     @property
     def running(self) -> dict[tuple[str, str], str]:

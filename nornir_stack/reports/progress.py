@@ -19,6 +19,7 @@ from nornir_stack.reports.formatting import (
     count_hosts,
     escape_unencodable,
     format_duration,
+    format_transfer,
     stage_status,
 )
 from nornir_stack.reports.kernel import notebook_shell
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
 
 STOPPING = "Stopping after the running steps. Press Ctrl-C again to abort them."
 _WAITING = "cyan"
+_TRANSFER_SECONDS = 60.0  # between two lines of a log about the transfer of one host
 
 
 @dataclass
@@ -191,6 +193,8 @@ class LiveProgress:
             self._count(path, host, ended=False)
         elif event.kind == "change":
             self._show(path, host, f"  {host}: {data['task']}: {data['description']}", restart=False)
+        elif event.kind == "progress":
+            self._show(path, host, f"  {host}: {format_transfer(**data)}", restart=False)
         elif event.kind == "task-end":
             self._remove(path, host)
             self._count(path, host, ended=True)
@@ -235,6 +239,7 @@ class PlainProgress:
         self._lock = threading.Lock()
         self._history = History() if verbose else BriefHistory()
         self._threads: list[threading.Thread] = []
+        self._transfer_lines: dict[tuple[str, str], float] = {}  # the time of the last one, by path and host
 
     def __enter__(self) -> Listener:
         return self._listen
@@ -263,6 +268,11 @@ class PlainProgress:
             lines.append(f"> {event.path}  {', '.join(data['hosts'])}")
         elif event.kind == "waiting":
             lines += [f"  {event.path or 'lock'}: waiting: {problem}" for problem in data["problems"]]
+        elif event.kind == "progress" and data["bytes_per_second"]:
+            row = (event.path, event.host)
+            if event.at - self._transfer_lines.get(row, 0.0) >= _TRANSFER_SECONDS:
+                self._transfer_lines[row] = event.at
+                lines.append(f"  {event.path}: {event.host}: {format_transfer(**data)}")
         return lines
 
     def _write(self, at: float, line: str) -> None:

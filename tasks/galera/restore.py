@@ -152,7 +152,8 @@ def fetch_stages(plan: RestorePlan, *, folder: str) -> list[Stage]:
     if plan.binlogs.stream:
         paths.append(plan.binlogs.parts)
     identity = new_tls_identity()
-    stages = transfer_stages(plan.storage_host, plan.member, "backup", identity, folder=folder, paths=tuple(paths))
+    size = sum(backup.size for backup in plan.backups)
+    stages = transfer_stages(plan.storage_host, plan.member, "backup", identity, folder=folder, paths=tuple(paths), size=size)
     stages += decrypt_stages(plan.member, plan.sources)
     if plan.binlog_host:
         stages += transfer_stages(

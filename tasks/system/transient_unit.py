@@ -5,14 +5,16 @@ The unit can outlive a run that was killed. The next run holds the lock of the h
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
 from dataclasses import replace
 
-from nornir_stack import CommandError, Node, Secret, read_script, sh
+from nornir_stack import CommandError, Node, Secret, read_script, sh, show_transfer
 
 RUN_DIRECTORY = "/run/nornir-stack-backup"
 TLS_FILE = f"{RUN_DIRECTORY}/tls.pem"
 DAY_SECONDS = 86400.0
 _START = read_script("transient_unit.sh")
+_UNIT_BYTES = read_script("unit_bytes.sh")
 
 
 def run_transient_unit(
@@ -44,3 +46,8 @@ def run_transient_unit(
     if not node.dry_run and not done.ok:
         error = done.stderr.strip() or f"{unit} was stopped by another process"
         raise CommandError(replace(done, err=error.encode("utf-8", "surrogateescape")))
+
+
+def show_unit_transfer(node: Node, unit: str, program: str, total: int = 0) -> AbstractContextManager[None]:
+    """Show the progress of a unit by the bytes that one of its programs has written. `total` is in bytes, or 0 if it is unknown."""
+    return show_transfer(node, sh(_UNIT_BYTES, unit, program), total)

@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack import transfers
+from nornir_stack.execution.history import read_events
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import galera
 from tests.integration.backup_lab import HOME, STORE, WIPE, Kept
-from tests.integration.cluster_lab import DB, inside
+from tests.integration.cluster_lab import DB, inside, measured
 from tests.integration.life import refusal, well
 
 if TYPE_CHECKING:
@@ -20,6 +22,7 @@ if TYPE_CHECKING:
 
 TABLE = "CREATE TABLE my_test_db.kept (v VARCHAR(20) PRIMARY KEY)"
 ROWS = "SELECT GROUP_CONCAT(v ORDER BY v) FROM my_test_db.kept"
+LARGE_KIB = 150_000
 
 
 @pytest.fixture(scope="module")
@@ -105,3 +108,24 @@ def test_without_the_member_of_the_backup(lab: Lab, tmp_path_factory: pytest.Tem
     cluster.everywhere(f"{WIPE} /var/lib/mysql/changes.*")
     well(cluster.run(galera.restore(until="latest", storage_host=STORE)))
     assert rows(cluster) == "one,three,two"
+
+
+def test_long_transfers_show_their_progress(
+    lab: Lab, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A restore backs up the present data, sends a backup, and ends with two SSTs. Each expects about the size of the table."""
+    cluster = new_cluster(lab, tmp_path_factory, *DB)
+    fill = f"CREATE TABLE large (id INT PRIMARY KEY, v BLOB); INSERT INTO large SELECT seq, RANDOM_BYTES(1024) FROM seq_1_to_{LARGE_KIB}"
+    inside(lab, "db1", f"mariadb my_test_db -e '{fill}'")
+    cluster.rows("SET wsrep_sync_wait = 1; SELECT COUNT(*) FROM my_test_db.large")
+    well(cluster.run(galera.backup(storage_host=STORE)))
+    monkeypatch.setattr(transfers, "INTERVAL_SECONDS", 0.02)
+
+    report = well(cluster.run(galera.restore(backup=cluster.labels()[-1], storage_host=STORE, replace_cluster="t")))
+    events = read_events(report.run)
+    last = {event["path"].rpartition("/")[2]: event["data"] for event in events if event["kind"] == "progress"}
+    measured(f"progress: {last}")
+    for stage in ("back up", "send backup", "join"):
+        progress = next(data for name, data in last.items() if name.startswith(stage))
+        assert LARGE_KIB << 10 < progress["total_bytes"] < 3 * LARGE_KIB << 10
+        assert 0 < progress["done_bytes"] < 3 * progress["total_bytes"]

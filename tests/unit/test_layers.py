@@ -29,6 +29,7 @@ ENGINE = (
         "cluster",
         "execution",
         "chain",
+        "transfers",
         "node",
         "arguments",
         "results",

@@ -94,6 +94,17 @@ class ShellConnection:
                 self._replace_session()
             return Output(command, reply.exit_code, reply.out, reply.err, time.monotonic() - started)
 
+    def run_in_second_shell(self, command: Command, *, timeout: float) -> bytes:
+        """Run a short command without stdin, even while another one runs. Return its stdout, or nothing after `timeout` seconds."""
+        second = Session(self._transport, self._sudo)
+        try:
+            mark = nonce()
+            pending, reply = second.exchange(command_script(command.argv, b"", mark), mark)
+            pending.woken.wait(timeout)
+            return reply.out if pending.done else b""
+        finally:
+            second.close()
+
     def interrupt(self) -> None:
         """End the running command, if any. Its `run` raises CancelledError. Return without waiting."""
         self._interrupted = True  # first: `_exchange` checks this after it has set `_running`

@@ -54,6 +54,7 @@ class BackupPlan:
         password_id: Identifies the password that encrypts the backup, or ''.
         origin: That of the data. See origin.py.
         precedes_restore: A restore follows, which replaces this data.
+        stream_bytes: The expected size of the tool's output, or 0 if it is unknown, as for an increment.
     """
 
     member: str
@@ -68,6 +69,7 @@ class BackupPlan:
     password_id: str = ""
     origin: str = ""
     precedes_restore: bool = False
+    stream_bytes: int = 0
 
 
 def rolling_targets(survey: Survey[BackupInputs]) -> Survey[RollingTarget]:
@@ -153,6 +155,7 @@ def choose_source(
         reasons=tuple(reasons),
         password_id=survey[member].password_id,
         origin=survey[member].origin,
+        stream_bytes=0 if base else survey[member].data_bytes,
     )
 
 

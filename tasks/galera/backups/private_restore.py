@@ -70,10 +70,11 @@ def private_restore_stages(plan: PrivateRestore, *, folder: str) -> list[Stage]:
     """Bring the backups to the staging folder of the member."""
     identity = new_tls_identity()
     bases = [f"{one.label}/{name}" for one in plan.backups[:-1] for name in (f"{DATA}*", "files.sha256")]
+    size = sum(backup.size for backup in plan.backups)
     return [
         Stage("install tools", [bind(install_tools, receiver=plan.member)], hosts(*({plan.member, plan.place} - {BUCKET}))),
         Stage("create staging folder", [create_staging], hosts(plan.member)),
-        *transfer_stages(plan.place, plan.member, "backup", identity, folder=folder, paths=(*bases, plan.label)),
+        *transfer_stages(plan.place, plan.member, "backup", identity, folder=folder, paths=(*bases, plan.label), size=size),
         *decrypt_stages(plan.member, plan.backups),
     ]
 

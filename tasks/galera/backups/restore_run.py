@@ -8,7 +8,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Secret, Stage, bind, hosts, read_script, sh
+from nornir_stack import Node, RefusedError, Result, Secret, Stage, bind, hosts, read_script, sh, show_transfer
 from nornir_stack.tasks.galera.backups.binlogs import (
     NO_END,
     READ_BINLOGS,
@@ -32,7 +32,7 @@ from nornir_stack.tasks.galera.member.observe import find_datadir, read_member
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, socat_send, start_receiver, wait_received
-from nornir_stack.tasks.system.transient_unit import DAY_SECONDS, TLS_FILE, run_transient_unit
+from nornir_stack.tasks.system.transient_unit import DAY_SECONDS, TLS_FILE, run_transient_unit, show_unit_transfer
 
 UNIT = "nornir-stack-restore"
 READ_SECONDS = 3600.0  # reading all binary logs takes long
@@ -44,6 +44,7 @@ JOIN_PARTS = read_script("join_parts.sh")
 _FIND_SPLICE = read_script("find_splice.sh")
 _SWAP = read_script("swap_datadir.sh")
 _CREATE_STAGING = read_script("create_staging.sh")
+_FOLDER_BYTES = 'du -s -B1 -- "$1" | cut -f 1'
 # An undefined UUID. If the operator does not continue the restore, this member takes an SST and is never bootstrapped.
 _GRASTATE = """# GALERA saved state
 version: 2.1
@@ -82,13 +83,14 @@ def finish_transfer(task: Task) -> Result[None]:
 
 
 def send_files(
-    task: Task, *, receiver: str, folder: str, paths: tuple[str, ...], first_binlog: str, identity: Secret | None
+    task: Task, *, receiver: str, folder: str, paths: tuple[str, ...], first_binlog: str, size: int, identity: Secret | None
 ) -> Result[None]:
     """Send backups, or this member's own binary logs, to the member that gets the restore.
 
     Args:
         paths: Files of the backups, relative to the cluster's folder. They may have a `*`.
         first_binlog: If set, send the member's own logs from this one on instead.
+        size: The expected bytes, or 0.
         identity: TLS key and certificate, or None if this host is the receiver.
     """
     node = Node(task)
@@ -101,24 +103,27 @@ def send_files(
     else:
         output = socat_send(transfer_address(task.nornir.inventory, receiver), TLS_FILE)
     labels = ", ".join(dict.fromkeys(path.partition("/")[0] for path in paths))
-    run_transient_unit(
-        node,
-        UNIT,
-        SEND_FILES,
-        home,
-        names,
-        first_binlog,
-        *output,
-        tls_identity=identity,
-        description=f"send {f'the binary logs from {first_binlog} on' if first_binlog else labels} to {receiver}",
-    )
+    with show_unit_transfer(node, UNIT, output[0], size):
+        run_transient_unit(
+            node,
+            UNIT,
+            SEND_FILES,
+            home,
+            names,
+            first_binlog,
+            *output,
+            tls_identity=identity,
+            description=f"send {f'the binary logs from {first_binlog} on' if first_binlog else labels} to {receiver}",
+        )
     return node.result()
 
 
-def download_backups(task: Task, *, paths: tuple[str, ...]) -> Result[None]:
+def download_backups(task: Task, *, paths: tuple[str, ...], size: int) -> Result[None]:
     """Copy files of backups from the bucket into the staging folder. `paths` are relative to the cluster's folder."""
     node = Node(task)
-    download_files(node, f"{staging_folder(node)}/from", paths)
+    target = f"{staging_folder(node)}/from"
+    with show_transfer(node, sh(_FOLDER_BYTES, target), size):
+        download_files(node, target, paths)
     return node.result()
 
 
@@ -142,7 +147,8 @@ def prepare_backups(node: Node, backups: Sequence[Backup]) -> None:
     labels = [one.label for one in backups]
     checksums = "".join(f"{one.checksum} " for one in backups)
     what = f"prepare {', '.join(labels)} in {stage}"
-    run_transient_unit(node, UNIT, _PREPARE, stage, checksums, *labels, description=what, diff=f"+{stage}/data")
+    with show_unit_transfer(node, UNIT, "zstd", backups[0].unpacked_size):
+        run_transient_unit(node, UNIT, _PREPARE, stage, checksums, *labels, description=what, diff=f"+{stage}/data")
 
 
 def prepare_data(task: Task, *, plan: RestorePlan) -> Result[str]:
@@ -258,12 +264,20 @@ def mark_complete(task: Task) -> Result[Member]:
 
 
 def transfer_stages(
-    source: str, receiver: str, what: str, identity: Secret, *, folder: str, paths: tuple[str, ...] = (), first_binlog: str = ""
+    source: str,
+    receiver: str,
+    what: str,
+    identity: Secret,
+    *,
+    folder: str,
+    paths: tuple[str, ...] = (),
+    first_binlog: str = "",
+    size: int = 0,
 ) -> list[Stage]:
-    """Send files to the member, or copy them if they are on the same host or in the bucket."""
+    """Send files to the member, or copy them if they are on the same host or in the bucket. `size` is the expected bytes, or 0."""
     if source == BUCKET:
-        return [Stage(f"copy {what}", [install_rclone, bind(download_backups, paths=paths)], hosts(receiver))]
-    send = partial(bind, send_files, receiver=receiver, folder=folder, paths=paths, first_binlog=first_binlog)
+        return [Stage(f"copy {what}", [install_rclone, bind(download_backups, paths=paths, size=size)], hosts(receiver))]
+    send = partial(bind, send_files, receiver=receiver, folder=folder, paths=paths, first_binlog=first_binlog, size=size)
     if source == receiver:
         return [Stage(f"copy {what}", [send(identity=None)], hosts(receiver))]
     return [

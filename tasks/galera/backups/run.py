@@ -20,7 +20,7 @@ from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transfer import PORT, socat_send, start_receiver
-from nornir_stack.tasks.system.transient_unit import TLS_FILE, run_transient_unit
+from nornir_stack.tasks.system.transient_unit import TLS_FILE, run_transient_unit, show_unit_transfer
 
 UNIT = "nornir-stack-backup"
 _STREAM = "mbstream"
@@ -99,17 +99,18 @@ def take_backup(task: Task, *, plan: BackupPlan, folder: str, server_start: str,
         output: tuple[str, ...] = (_STREAM, "-x", "-C", f"{unfinished}/{DATA}")
     else:
         output = socat_send(transfer_address(task.nornir.inventory, plan.storage_host), TLS_FILE)
-    run_transient_unit(
-        node,
-        UNIT,
-        TAKE_BACKUP,
-        str(plan.base.to_lsn) if plan.base else "",
-        plan.first_binlog,
-        "yes" if plan.desync else "",
-        *output,
-        cleanup=END_BACKUP,
-        tls_identity=identity,
-        description=f"mariadb-backup on {node.name}: {f'increment after {plan.base.label}' if plan.base else 'full backup'}",
-        diff=f"+{plan.label} on {plan.storage_host}, up to {format_size(plan.needed_bytes)}",
-    )
+    with show_unit_transfer(node, UNIT, output[0], plan.stream_bytes):
+        run_transient_unit(
+            node,
+            UNIT,
+            TAKE_BACKUP,
+            str(plan.base.to_lsn) if plan.base else "",
+            plan.first_binlog,
+            "yes" if plan.desync else "",
+            *output,
+            cleanup=END_BACKUP,
+            tls_identity=identity,
+            description=f"mariadb-backup on {node.name}: {f'increment after {plan.base.label}' if plan.base else 'full backup'}",
+            diff=f"+{plan.label} on {plan.storage_host}, up to {format_size(plan.needed_bytes)}",
+        )
     return node.result()

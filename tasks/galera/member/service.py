@@ -5,8 +5,9 @@ from __future__ import annotations
 import time
 from dataclasses import replace
 
-from nornir_stack import Command, CommandError, Node, Output, Result, command, read_script, sh
+from nornir_stack import Command, CommandError, Node, Output, Result, command, read_script, settings_of, sh, show_transfer
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG, SCRIPT
+from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.probe import PROCESSES
 from nornir_stack.tasks.galera.member.time_limits import (
@@ -17,6 +18,7 @@ from nornir_stack.tasks.galera.member.time_limits import (
     UPGRADE_SECONDS,
 )
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.settings import Galera
 
 NO_PROGRESS = 124  # exit code of run_while_progressing.sh
 _CHECK_SECONDS = 30.0
@@ -28,6 +30,7 @@ _TABLES_OUTDATED = "mariadb-upgrade --check-if-upgrade-is-needed --silent >/dev/
 # --skip-write-binlog: each member upgrades its own tables.
 _UPGRADE_TABLES = "mariadb-upgrade --skip-write-binlog --silent || exit; ! " + _TABLES_OUTDATED
 _FINGERPRINT = read_script("fingerprint.sh")
+_SST_BYTES = read_script("sst_bytes.sh")
 _READ_ERRORS = read_script("read_errors.sh")
 
 
@@ -132,7 +135,8 @@ def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "",
     if galera.vendor.boot_delay:
         _wait_after_boot(node, galera.vendor.boot_delay)
     start = command("systemctl", verb, unit)
-    done = run_while_progressing(node, start, diff=diff, drained=drained, check=False, stuck_seconds=galera.join_timeout)
+    with show_transfer(node, sh(_SST_BYTES, galera.datadir, "joiner"), _donor_size_commands(node)):
+        done = run_while_progressing(node, start, diff=diff, drained=drained, check=False, stuck_seconds=galera.join_timeout)
     if node.dry_run or done.ok:
         wait_for_mariadb_upgrade(node)
         return node.result(lambda: wait_for_transition(node))
@@ -140,6 +144,13 @@ def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "",
     node.change("systemctl", "stop", unit, exit_codes=None, diff=f"-{node.name} keeps trying to start")
     first = done.stderr.strip().partition("\n")[0]
     raise CommandError(replace(done, err=f"{first}\n{errors}".encode("utf-8", "surrogateescape")))
+
+
+def _donor_size_commands(node: Node) -> dict[str, Command]:
+    """Return for each other member a command that prints the bytes of an SST from it."""
+    inventory = node.task.nornir.inventory
+    others = [name for name in DB.resolve(inventory) if name != node.name]
+    return {name: sh(_SST_BYTES, settings_of(inventory.hosts[name], Galera).datadir, "donor") for name in others}
 
 
 def _wait_after_boot(node: Node, seconds: int) -> None:

@@ -15,6 +15,7 @@ from rich.console import Console
 
 from nornir_stack.execution.events import Event
 from nornir_stack.reports.formatting import format_duration
+from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.progress import LiveProgress, PlainProgress, show_progress
 from nornir_stack.results import Status
 from tests.unit import made_up
@@ -117,6 +118,29 @@ def test_waits_decisions_and_interruptions_are_lines() -> None:
     assert "elect: db1 goes first\n" in said
     assert "quiet" not in said
     assert "Stopping after the running steps." in said
+
+
+def transfer(at: float, mebibytes: int, per_second: int = 10) -> Event:
+    data = {"done_bytes": mebibytes << 20, "total_bytes": 1000 << 20, "bytes_per_second": per_second << 20}
+    return Event("progress", "prepare", "db1", data, at)
+
+
+def test_a_log_has_one_line_a_minute_about_a_transfer() -> None:
+    """The first measurement has no rate yet, so it has no estimate."""
+    assert plain(transfer(105, 50, 0), transfer(110, 100), transfer(115, 150), transfer(170, 700)).splitlines() == [
+        "  prepare: db1: 100M of about 1000M, 10M/s, about 1 min 30 s left",
+        "  prepare: db1: 700M of about 1000M, 10M/s, about 30.0 s left",
+    ]
+
+
+def test_the_screen_and_a_notebook_show_a_transfer_until_its_task_ends() -> None:
+    progress, draw = live()
+    notebook = PartialReport()
+    for event, is_shown in ((part(), False), (transfer(110, 100), True), (ended("db1", Status.CHANGED), False)):
+        progress._listen(event)
+        notebook.add(event)
+        assert ("db1: 100M of about 1000M, 10M/s" in draw()) is is_shown
+        assert ("db1: 100M of about 1000M, 10M/s" in notebook.notice) is is_shown
 
 
 def test_a_successful_retry_is_not_a_failure() -> None:
