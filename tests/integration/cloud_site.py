@@ -70,13 +70,14 @@ OUTSIDE = r"""
 ip address replace 203.0.113.1/24 dev ex1 && ip address replace 198.51.100.1/24 dev ex2
 ip link set ex1 up && ip link set ex2 up
 """
-# The other end of the VLAN. Open vSwitch creates it, because this kernel has no VLANs.
+# The other end of the VLAN. Open vSwitch creates it, because this kernel has no VLANs. The NIC is not named ex2,
+# because the compute node would then connect it to the provider network.
 TAGGED_END = r"""
 set -e
-ovs-vsctl --may-exist add-br br-far -- set bridge br-far datapath_type=netdev -- --may-exist add-port br-far ex2 \
+ovs-vsctl --may-exist add-br br-far -- set bridge br-far datapath_type=netdev -- --may-exist add-port br-far far \
     -- --may-exist add-port br-far vlan100 tag=100 -- set interface vlan100 type=internal
 ip address replace 192.0.2.1/24 dev vlan100
-ip link set ex2 up
+ip link set far up
 ip link set vlan100 up
 """
 UNITS = (

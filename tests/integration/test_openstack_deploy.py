@@ -63,7 +63,7 @@ EXTERNAL = {"public": PUBLIC, "second": SECOND, "tagged": TAGGED}
 def lab(boot: Callable[..., Lab]) -> Lab:
     cards = {"ex1": "outside", "ex2": "second"}
     trees = {**dict.fromkeys(("c1", "n1", "n2"), "cloud"), "out1": "directory"}
-    lab = boot(*trees, image=trees, nics={"n1": cards, "out1": cards, "n2": {"ex2": "second"}})
+    lab = boot(*trees, image=trees, nics={"n1": cards, "out1": cards, "n2": {"far": "second"}})
     mask_controller_services(lab, "n1", "n2")
     enter(lab, "out1", OUTSIDE)
     return lab
