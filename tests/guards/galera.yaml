@@ -3,6 +3,7 @@ dangerous:
   tasks/galera/member/actions.py:
     danger: Bootstraps, promotes, kills, stops and starts servers, and empties the data directory after an interrupted SST.
     tests:
+      - tests/unit/galera/test_stalls.py
       - tests/unit/galera/test_member_guards.py
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_deploy_guards.py
@@ -38,6 +39,7 @@ dangerous:
       - tests/unit/galera/test_member_guards.py
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_rolling_restart_guards.py
+      - tests/unit/galera/test_percona.py
   tasks/galera/steps/stages.py:
     danger: Orders the bootstrap, the stops and the SSTs of all commands that start members.
     tests:

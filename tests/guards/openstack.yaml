@@ -60,6 +60,9 @@ dangerous:
     tests:
       - tests/unit/openstack/keystone/test_deploy_ldap.py
       - tests/unit/openstack/keystone/test_ldap.py
+    survivors:
+      "deploy_ldap: no argument: serial=1 (3)":
+        Controllers share a group, so they take turns for their restarts anyway.
   tasks/openstack/keystone/directory.py:
     danger: Refuses settings that would break a domain, and sends passwords that count towards a lock-out.
     tests:

@@ -178,6 +178,16 @@ def test_a_deployment_creates_what_is_missing(scripted: Script) -> None:
     ]
 
 
+def test_root_of_percona_keeps_its_login_by_the_socket(scripted: Script) -> None:
+    """An account of MySQL has only one way to log in, so the password gets an account of its own."""
+    answers: dict[str, Rows] = {LOGIN: [], GRANTS: []}
+    site = server(scripted, answers, users=[], root_password=PASSWORD, product="percona", sst_method="xtrabackup-v2")
+    assert reasons(site.run(sync_accounts, on=DB1)) == ""
+    create, grant = list_statements(site)[:2]
+    assert create.startswith("CREATE USER root@127.0.0.1 IDENTIFIED WITH caching_sha2_password")
+    assert grant == "GRANT ALL ON *.* TO root@127.0.0.1 WITH GRANT OPTION"
+
+
 @pytest.mark.parametrize(
     ("answers", "settings", "reason"),
     [

@@ -59,6 +59,7 @@ def test_every_controller_needs_the_certificate(cloud: Cloud) -> None:
     """Otherwise no controller changes. The task checks this also when it runs alone."""
     cloud.site["ctl2"].answer("runuser -u keystone -- test -r", Reply(exit_code=1))
     assert "the user keystone cannot read" in cloud.site.refusal(deploy_ldap())
+    assert cloud.site["ctl"].commands("try the directory") == []
     del cloud.site["ctl2"].files[CA]
     assert f"{CA} does not exist" in cloud.site.refusal(bind(ldap_domain, domain="people"), on=hosts("ctl2"))
 
@@ -97,6 +98,12 @@ def test_a_domain_without_users_fails_the_run(cloud: Cloud) -> None:
     """The run asks Keystone after the restarts."""
     cloud.api.identity.users.return_value = []
     assert "finds no users in people" in reasons(cloud.site.run(deploy_ldap()))
+
+
+def test_keystone_gets_time_after_its_restart(cloud: Cloud) -> None:
+    """The list of users may be repeated, and only then the one login follows."""
+    cloud.api.identity.users.side_effect = [[], ["alice"], ["alice"]]
+    assert reasons(cloud.site.run(deploy_ldap())) == ""
 
 
 @pytest.mark.parametrize(
