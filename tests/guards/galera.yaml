@@ -100,6 +100,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_upgrade_guards.py
       - tests/unit/galera/test_rolling_guards.py
+      - tests/unit/galera/test_percona.py
   tasks/galera/steps/upgrade_preflight.py:
     danger: Reads what forbids an upgrade.
     tests:
@@ -125,6 +126,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_enable_tls_guards.py
       - tests/unit/galera/test_rolling_guards.py
+      - tests/unit/galera/test_percona.py
   tasks/galera/tls_check.py:
     danger: Refuses a start after which a member could not connect.
     tests:

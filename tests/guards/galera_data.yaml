@@ -2,7 +2,10 @@
 dangerous:
   tasks/galera/backup.py:
     danger: Builds the chain that desyncs a member and deletes expired backups.
-    tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py]
+    tests:
+      - tests/unit/galera/test_backup.py
+      - tests/unit/galera/test_backup_guards.py
+      - tests/unit/galera/test_percona.py
   tasks/galera/backups/plan.py:
     danger: Decides which backups expire, and refuses a backup that would fill a disk or disturb the cluster.
     tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py]
@@ -17,13 +20,19 @@ dangerous:
     tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
   tasks/galera/backups/bucket.py:
     danger: Deletes and overwrites copies in the bucket.
-    tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
+    tests:
+      - tests/unit/galera/test_backup_guards.py
+      - tests/unit/galera/test_backup_scripts.py
+      - tests/unit/galera/test_restore_guards.py
   tasks/galera/backups/encryption.py:
     danger: Replaces the files of a backup by encrypted ones.
     tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
   tasks/galera/backups/binlog_stream.py:
     danger: Stops and restarts the services that copy binary logs.
-    tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
+    tests:
+      - tests/unit/galera/test_backup_guards.py
+      - tests/unit/galera/test_backup_scripts.py
+      - tests/unit/galera/test_restore_guards.py
   tasks/galera/restore.py:
     danger: Builds the chain that stops all members, replaces their data, and bootstraps.
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
@@ -32,7 +41,9 @@ dangerous:
         The two stages have no hosts then. The mutant only adds the chain that renews the certificates of the members.
   tasks/galera/backups/restore_observe.py:
     danger: Holds the preflight of a restore.
-    tests: [tests/unit/galera/test_restore_guards.py]
+    tests:
+      - tests/unit/galera/test_restore_guards.py
+      - tests/unit/galera/test_percona.py
   tasks/galera/backups/restore_plan.py:
     danger: Holds the refusals and the confirmation of a restore.
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
@@ -50,7 +61,10 @@ dangerous:
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_database.py]
   tasks/galera/restore_database.py:
     danger: Writes tables into a database of the cluster, and drops the rest of an interrupted run.
-    tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_database.py]
+    tests:
+      - tests/unit/galera/test_restore.py
+      - tests/unit/galera/test_restore_database.py
+      - tests/unit/galera/test_percona.py
   tasks/galera/restore_drill.py:
     danger: Builds the chain that fills and deletes the staging folder.
     tests: [tests/unit/galera/test_restore_database.py]
@@ -59,7 +73,9 @@ dangerous:
     tests: [tests/unit/galera/test_account_guards.py]
   tasks/galera/rotate_password.py:
     danger: Replaces the passwords of a user, which can lock out clients.
-    tests: [tests/unit/galera/test_account_guards.py]
+    tests:
+      - tests/unit/galera/test_account_guards.py
+      - tests/unit/galera/test_percona.py
   tasks/galera/setup/accounts.py:
     danger: Overwrites passwords and rules for TLS, also the password of root.
     tests: [tests/unit/galera/test_account_guards.py]

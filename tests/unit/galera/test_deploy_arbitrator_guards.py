@@ -32,6 +32,14 @@ def test_an_arbitrator(galera: NewCluster) -> None:
     assert cluster.log == []
 
 
+def test_an_arbitrator_that_relays_is_not_touched(galera: NewCluster) -> None:
+    """New settings would restart it, and both members would lose the quorum."""
+    cluster = galera(*TWO, arbitrators=1)
+    cluster.succeed(deploy_arbitrator())
+    cluster["db1"].cut_from = {"db2"}
+    assert "db1 and db2 do not reach each other" in cluster.fail(deploy_arbitrator())
+
+
 def test_a_lone_member_stops_to_bootstrap_itself(galera: NewCluster) -> None:
     """With an arbitrator it is not alone any more, and a bootstrap at its next start would create a second cluster."""
     cluster = galera("synced A 9", arbitrators=1)

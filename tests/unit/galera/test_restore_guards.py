@@ -20,6 +20,7 @@ from tests.unit.galera.backed_up_cluster import (
     FAILURE,
     GRASTATE,
     MARKER,
+    MEMBERS,
     NEW,
     OLD_DATA,
     RECENT,
@@ -31,7 +32,7 @@ from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import NOW
 from tests.unit.galera.test_restore import PRINTED
-from tests.unit.scripted import reasons
+from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
     from nornir_stack import Chain
@@ -298,6 +299,27 @@ def test_a_restore_from_the_bucket_to_empty_members(scripted: Script) -> None:
     download = cluster.site.changes.index(f"db3: copy {RECENT.label} from the bucket")
     assert cluster.site.changes[download + 1] == "db3: decrypt the backup"
     assert cluster.data == RESTORED
+
+
+@pytest.mark.parametrize(("lacking", "is_installed"), [(MEMBERS, True), (("db1",), False), ((), False)])
+def test_rclone_is_installed_first_only_if_no_host_can_list_the_bucket(
+    scripted: Script, lacking: tuple[str, ...], is_installed: bool
+) -> None:
+    cluster = Cluster(scripted, backup_bucket=BUCKET)
+    for name in lacking:
+        cluster.site[name].answer("list the backups in the bucket", Reply(exit_code=127))
+    report = cluster.site.run(confirmed())
+    assert ("install rclone" in [stage.name for stage in report.stages]) is is_installed
+
+
+@pytest.mark.parametrize(("streamed_until", "is_copy"), [(NOW - 5, True), (NOW - 86400, False)])
+def test_the_copy_of_a_living_cluster_gets_no_backup(scripted: Script, streamed_until: int, is_copy: bool) -> None:
+    """If the other cluster is gone, this one has replaced it."""
+    cluster = Cluster(scripted)
+    cluster["db3"].add(replace(RECENT, members=("10.9.9.9",)))
+    cluster["db3"].streamed = f"streamed {RECENT.label} {streamed_until}"
+    assert reasons(cluster.site.run(confirmed())) == ""
+    assert (f"db3: mark {NEW} as complete" not in cluster.site.changes) is is_copy
 
 
 def test_leftovers_of_a_bootstrap_are_removed(cluster: Cluster) -> None:

@@ -17,6 +17,7 @@ from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, link_pr
 from nornir_stack.tasks.system.services import restart_service
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_rolling_restart import WELL
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from nornir_stack import Chain
@@ -144,6 +145,15 @@ def test_an_eviction(galera: NewCluster, is_stalled: bool, action: str) -> None:
     for _ in range(2):
         model.succeed(commands.evict(member="db3"))
     assert model.actions == [action]
+
+
+def test_the_plan_of_an_eviction_has_its_refusal(galera: NewCluster) -> None:
+    """The operator learns it from the first stage."""
+    model = galera("synced A 9", "down A 9", "synced A 9")
+    model["db3"].is_stalled = True
+    report = model.site.run(commands.evict(member="db3"), dry_run=True)
+    assert "would lose the quorum" in reasons(report)
+    assert [stage.name for stage in report.stages] == ["members"]
 
 
 def test_an_eviction_looks_again(galera: NewCluster) -> None:
