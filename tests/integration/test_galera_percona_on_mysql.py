@@ -22,9 +22,9 @@ from nornir.core.inventory import ConnectionOptions
 from nornir_stack import MySqlClient, Node, Secret, bind, hosts, survey
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.lab.images import cached_build
-from nornir_stack.tasks.galera import schema_check
+from nornir_stack.tasks.galera import heartbeat, schema_check
 from nornir_stack.tasks.galera.health_endpoint import _render_file
-from nornir_stack.tasks.galera.member import observe, probe
+from nornir_stack.tasks.galera.member import inspection, observe, probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.member.position import _WSREP_RECOVER, rollback_prepared_xa
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS, VENDORS
@@ -258,6 +258,31 @@ def test_the_statements_that_read_a_member(server: Server) -> None:
     assert server.read(lambda node: MySqlClient(node).read(schema_check._EVENTS)) == []
     settings = server.read(lambda node: MySqlClient(node).pairs(schema_check._VARIABLES))
     assert schema_check._setting_problems(settings) == []
+
+
+def test_the_heartbeat_commits_as_a_client(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its user logs in by TCP, with the password from the database."""
+    monkeypatch.setattr(heartbeat, "DATABASE_PORT", PORT)
+    assert run(server.inventory(), bind(heartbeat.create_heartbeat)) == ("", True)
+    assert run(server.inventory(), bind(heartbeat.create_heartbeat)) == ("", False)
+    password = server.read(lambda node: heartbeat.read_heartbeat_password(node.task).value)
+    for _ in range(2):
+        (attempt,) = server.read(lambda node: heartbeat.try_as_client(node.task, password=password, commits=True).value)
+        assert attempt.error == ""
+    assert server.ask("SELECT beats FROM nornir_stack.heartbeat") == ["2"]
+
+
+def test_the_statements_that_look_for_a_stall(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The list has a client's session, but not MySQL's event scheduler."""
+    monkeypatch.setattr(inspection, "_SYNC_WAIT", inspection._SYNC_WAIT.replace("wsrep_sync_wait", "sql_notes"))
+    assert server.read(lambda node: inspection._applies_writes(node, 30))
+    with subprocess.Popen(["mysql", "--no-defaults", "-uroot", "-S", server.socket, "-e", "DO SLEEP(120)"]) as client:
+        try:
+            until(lambda: server.ask("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'") != [], 30)
+            sessions = server.read(inspection._read_sessions)
+        finally:
+            client.kill()
+    assert [(session.user, session.statement) for session in sessions] == [("root", "DO SLEEP")]
 
 
 def test_the_health_endpoint_asks_the_server(server: Server) -> None:
