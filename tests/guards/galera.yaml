@@ -46,6 +46,7 @@ dangerous:
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_rolling_guards.py
+      - tests/unit/galera/test_stalls.py
     survivors:
       "_remerge_stages: no filter: member.non_primary and member.wsrep":
         The mutant only adds a wait, which reads.

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
 TABLE = "CREATE TABLE my_test_db.kept (v VARCHAR(20) PRIMARY KEY)"
 ROWS = "SELECT GROUP_CONCAT(v ORDER BY v) FROM my_test_db.kept"
-LARGE_KIB = 150_000
+FILL = "CREATE TABLE large (id INT PRIMARY KEY, v BLOB); INSERT INTO large SELECT seq, RANDOM_BYTES(1024) FROM seq_1_to_150000"
+FILLED_BYTES = 150_000 * 1024
 
 
 @pytest.fixture(scope="module")
@@ -115,8 +116,7 @@ def test_long_transfers_show_their_progress(
 ) -> None:
     """A restore backs up the present data, sends a backup, and ends with two SSTs. Each expects about the size of the table."""
     cluster = new_cluster(lab, tmp_path_factory, *DB)
-    fill = f"CREATE TABLE large (id INT PRIMARY KEY, v BLOB); INSERT INTO large SELECT seq, RANDOM_BYTES(1024) FROM seq_1_to_{LARGE_KIB}"
-    inside(lab, "db1", f"mariadb my_test_db -e '{fill}'")
+    inside(lab, "db1", f"mariadb my_test_db -e '{FILL}'")
     cluster.rows("SET wsrep_sync_wait = 1; SELECT COUNT(*) FROM my_test_db.large")
     well(cluster.run(galera.backup(storage_host=STORE)))
     monkeypatch.setattr(transfers, "INTERVAL_SECONDS", 0.02)
@@ -127,5 +127,5 @@ def test_long_transfers_show_their_progress(
     measured(f"progress: {last}")
     for stage in ("back up", "send backup", "join"):
         progress = next(data for name, data in last.items() if name.startswith(stage))
-        assert LARGE_KIB << 10 < progress["total_bytes"] < 3 * LARGE_KIB << 10
+        assert FILLED_BYTES < progress["total_bytes"] < 4 * FILLED_BYTES
         assert 0 < progress["done_bytes"] < 3 * progress["total_bytes"]

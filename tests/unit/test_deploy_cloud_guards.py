@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Chain, Node, Secret, Stage, Status, hosts
+from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
 from nornir_stack.tasks.site import cloud as parts
 from nornir_stack.tasks.site.cloud import deploy_cloud
@@ -65,6 +66,15 @@ def test_a_wrong_inventory_prevents_all_changes(
 ) -> None:
     """The run would fail at its end."""
     assert reason in new_site(scripted, monkeypatch, {}, nova=nova).refusal(deploy_cloud())
+
+
+def test_equal_iscsi_names_prevent_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = new_site(scripted, monkeypatch, {"compute": ["ctl", "n1"], "storage": ["ctl"]}, cinder={"volume_group": "volumes"})
+    set_host_name(site["n1"], "n1")
+    site["n1"].answer(HARDWARE, "4\n16777216\nkvm\n")
+    for name in ("ctl", "n1"):
+        site[name].files[NAME_FILE] = "InitiatorName=iqn.of-the-image\n"
+    assert "the same iSCSI initiator name" in site.refusal(deploy_cloud())
 
 
 def test_a_cluster_without_load_balancer_prevents_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

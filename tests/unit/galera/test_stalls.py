@@ -193,3 +193,19 @@ def test_a_forgotten_desync_is_turned_off(galera: NewCluster) -> None:
     model["db1"].has_backup = False
     model.succeed(commands.recover())
     assert model.actions == ["db1: resync", "db3: start"]
+
+
+def test_a_recovery_evicts_the_member_with_a_full_disk(galera: NewCluster) -> None:
+    """Then it looks again, and says why that member cannot return yet."""
+    model = galera()
+    model["db3"].is_stalled, model["db3"].free_bytes = True, 0
+    assert "db3: only 0 MiB are free" in model.fail(commands.recover())
+    assert model.actions == ["db3: kill"]
+
+
+def test_an_eviction_ends_only_when_the_member_has_left(galera: NewCluster) -> None:
+    """Something starts its server again."""
+    model = galera()
+    model["db3"].is_stalled = True
+    model.when("db3: kill", lambda: model["db3"].run_as("synced"))
+    assert "db3 is still running" in model.fail(commands.evict(member="db3"))

@@ -5,10 +5,11 @@ from __future__ import annotations
 import socket
 from pathlib import Path
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import Node, Result, Secret, TempestClient, TempestOutcome, bind
+from nornir_stack import ApiError, Node, Result, Secret, TempestClient, TempestOutcome, bind
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, PublicNetwork
@@ -104,3 +105,9 @@ def test_a_project_stays_until_it_is_empty(scripted: Script, cloud: MemoryCloud)
     cloud.effects["delete_server"] = lambda _: None
     assert "each instance of Tempest is deleted" in reasons(scripted(fleet({"cloud": ["cloud1"]})).run(CLEAN, on=CLOUD))
     assert len(cloud.items["project"]) == 4
+
+
+def test_a_refused_deletion_names_the_resource(scripted: Script, cloud: MemoryCloud) -> None:
+    cloud.effects["delete_server"] = Mock(side_effect=ApiError("cloud1", 409, "The instance is locked."))
+    report = scripted(fleet({"cloud": ["cloud1"]})).run(CLEAN, on=CLOUD)
+    assert "Cannot delete the instance unnamed, which Tempest has left" in reasons(report)

@@ -8,16 +8,17 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 import pytest
 
-from nornir_stack import ConnectError, bind, hosts
+from nornir_stack import ConnectError, Node, bind, hosts
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.openstack import databases as databases_module
 from nornir_stack.tasks.openstack.databases import databases, local_database
-from nornir_stack.tasks.openstack.deployment import register
+from nornir_stack.tasks.openstack.deployment import first_start, register
 from nornir_stack.tasks.openstack.deployment.https import SITE, check_client, https_site
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import register_services
 from nornir_stack.tasks.openstack.deployment.service import deploy_service
 from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
+from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.topology import get_topology
@@ -236,3 +237,10 @@ def test_the_packages_do_not_start_a_service(controller: Controller) -> None:
     apt = Apt(controller.host)
     assert controller.run(bind(deploy_service, service="glance")).ok
     assert "glance-api" in apt.not_started
+
+
+def test_a_cloud_without_swift_refuses_backups_of_volumes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise Cinder would accept a backup, which then ends in `error`."""
+    controller = Controller(scripted, monkeypatch)
+    assert controller.run(lambda task: first_start._prepare_cinder(Node(task), controller.topology)).ok
+    assert controller.host.files[BACKUP_POLICY] == NO_BACKUPS

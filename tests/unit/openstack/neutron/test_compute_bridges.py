@@ -55,3 +55,12 @@ def test_a_linux_bridge_is_joined_with_a_rollback(scripted: Script) -> None:
     site = build(scripted, "exists bridge", physnet1="br-public")
     plan = site.run(compute_bridges, on=N1, dry_run=True)
     assert "with a rollback after 60 s: ip link set br-ex master br-public" in "".join(plan.changed)
+
+
+def test_a_joined_linux_bridge_is_left_alone(scripted: Script) -> None:
+    site = build(scripted, "exists bridge connected", physnet1="br-public")
+    assert site.run(compute_bridges, on=N1).ok
+    assert [change for change in site.changes if "rollback" in change] == []
+    site.changes.clear()
+    assert site.run(compute_bridges, on=N1).ok
+    assert [change for change in site.changes if "daemon-reload" in change] == []

@@ -9,10 +9,12 @@ import pytest
 from nornir_stack import UsageError, bind, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.http_probe import ProbeResult
+from nornir_stack.tasks.openstack.neutron import deploy as deploy_module
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.openstack.neutron.provider_networks import L3_INI, bridges, provider_network
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, OVS_AGENT
+from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.cloud_hosts import Units, cloud_fleet, unit_changes
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.openstack.neutron.examples import POOL, PUBLIC
@@ -182,3 +184,19 @@ def test_a_skipped_cloud_prevents_all_changes(site: Site, chain: Chain) -> None:
     """Neutron would restart, and nothing could check its agents."""
     site.nr.inventory.hosts["cloud1"].data["skip"] = "moving"
     assert "cloud1: the inventory skips this host" in site.refusal(chain)
+
+
+@pytest.mark.usefixtures("cloud")
+def test_a_failure_on_one_compute_node_spares_the_next(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its network stays as it is."""
+    data = {"cloud1": {"neutron": {"provider_networks": {"public": PUBLIC}}}}
+    site = scripted(cloud_fleet({"controller": ["c1"], "network": ["n1"], "compute": ["n2", "s1"]}, data))
+    for name in ("ml2_config", "bridges"):
+        stand_in(monkeypatch, vars(deploy_module)[name], note_task(name))
+    Units(site["c1"], "neutron-api")
+    site["c1"].answer(LISTENERS, "LISTEN 0 128 *:9696 *:*\n----\n")
+    monkeypatch.setattr("nornir_stack.tasks.openstack.service_probe.http_get", lambda *_: ProbeResult("network"))
+    for name in ("n2", "s1"):
+        site[name].answer("read the device", Reply(exit_code=1, err="no such program"))
+    assert "no such program" in reasons(site.run(deploy_networks()))
+    assert [len(site[name].commands("read the device")) for name in ("n2", "s1")] == [1, 0]

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 
 from nornir_stack import Node, bind, hosts
+from nornir_stack.tasks.openstack.neutron import ovn
 from nornir_stack.tasks.openstack.neutron.agents import network_node
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
@@ -174,3 +176,11 @@ def test_the_databases_keep_a_certificate_of_others(scripted: Script) -> None:
     site, _, southbound = build_controller(scripted)
     southbound.certificate = "/etc/other.pem"
     assert "ovn-sbctl shows the certificate '/etc/other.pem'" in site.refusal(ovn_databases, on=C1)
+
+
+def test_the_metadata_agent_starts_only_with_its_configuration(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    install = Mock()
+    monkeypatch.setattr(ovn, "packages", install)
+    site, _ = build(scripted, "ovn")
+    site.run(ovn.metadata_agent, on=hosts("n1"))
+    assert install.call_args.kwargs["no_start"]

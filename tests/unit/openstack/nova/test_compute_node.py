@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import asyncssh
 import pytest
@@ -121,8 +122,17 @@ def test_compute_nodes_accept_each_other_only(scripted: Script) -> None:
     assert unit_changes(site) == ["n1: restart nova-migration-sshd"]
 
 
-def test_the_only_compute_node_opens_no_port(scripted: Script) -> None:
-    site = scripted(cloud_fleet({"controller": ["c1"], "compute": ["n1"]}))
+def test_the_usual_sshd_is_not_started_for_migrations(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its package would open port 22 on a host that had no sshd."""
+    install = Mock()
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.migration_access.packages", install)
+    assert build(scripted).run(migration_access, on=N1).ok
+    assert install.call_args.kwargs["no_start"]
+
+
+@pytest.mark.parametrize(("nodes", "driver"), [(["n1"], "kvm"), (["n1", "n2"], "fake")])
+def test_a_node_that_copies_no_disks_opens_no_port(scripted: Script, nodes: list[str], driver: str) -> None:
+    site = scripted(cloud_fleet({"controller": ["c1"], "compute": nodes}, compute_driver=driver))
     report = site.run(migration_access, on=N1)
     assert (report.ok, report.changed) == (True, ())
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import ConnectError, ConnectReason, UsageError, bind
+from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.nova.deregister import deregister_node
 from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node, migrate_instances
@@ -15,6 +16,7 @@ from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, evacua
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF
 from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, unit_changes
 from tests.unit.openstack.memory_cloud import ComputeCloud
+from tests.unit.openstack.neutron.examples import PUBLIC
 from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node
 from tests.unit.openstack.pretend_cloud import NEEDS, number
 from tests.unit.scripted import Reply, reasons
@@ -529,3 +531,24 @@ def test_a_replacement_adds_then_moves_then_removes(site: Site, cloud: ComputeCl
     report = site.run(chain)
     assert (report.ok, report.changed) == (True, ())
     assert report.stage("compute nodes").decided == ("n1: Nova does not know this compute node. It knows: n2.",)
+
+
+@pytest.mark.usefixtures("cell", "cloud")
+def test_a_new_node_needs_its_own_iscsi_name(scripted: Script) -> None:
+    """It was made from the same image as another node."""
+    site = build(scripted, storage=["s1"])
+    site.nr.inventory.hosts["s1"].data["cinder"] = {"volume_group": "volumes"}
+    for name in ("n1", "n2"):
+        site[name].files[NAME_FILE] = "InitiatorName=iqn.of-the-image\n"
+    assert "the same iSCSI initiator name" in site.refusal(add_node(node="n1"))
+
+
+@pytest.mark.usefixtures("cell")
+def test_a_new_node_without_its_provider_nic_stays_disabled(site: Site, cloud: ComputeCloud) -> None:
+    """Its instances could not reach the provider network."""
+    cloud.state.at("n1").update(DRAINED)
+    site.nr.inventory.hosts["cloud1"].data["neutron"] = {"provider_networks": {"public": PUBLIC}}
+    site.nr.inventory.hosts["n1"].data["openstack"]["provider_nics"] = {"physnet1": "eno9"}
+    site["n1"].answer("read the device")
+    assert "the device eno9 does not exist" in reasons(site.run(add_node(node="n1")))
+    assert cloud.requests == []
