@@ -28,7 +28,14 @@ FULL: Literal["full"] = "full"
 INCREMENTAL: Literal["incremental"] = "incremental"
 _FORMAT = 2  # 1 was not compressed
 # Older manifests do not have these.
-_LATER_FIELDS = {"unpacked_size": 0, "password_id": "", "members": (), "origin": "", "precedes_restore": False}
+_LATER_FIELDS = {
+    "unpacked_size": 0,
+    "packed_size": 0,
+    "password_id": "",
+    "members": (),
+    "origin": "",
+    "precedes_restore": False,
+}
 _ALIVE_SECONDS = 60  # a member reports every ten seconds
 _READ_STORE = read_script("read_store.sh")
 
@@ -46,6 +53,7 @@ class Backup:
         logs: Binary logs in the backup, oldest first. They begin at the last backup of the same member.
         checksum: SHA-256 of the list of all files' checksums.
         unpacked_size: Size of the data after unpacking, or 0 if the backup is not compressed.
+        packed_size: The part of `size` that is the compressed data, or 0 if it is unknown.
         password_id: Identifies the password that encrypts the backup, or ''.
         members: The addresses of the declared members. They tell clusters with the same name apart.
         origin: Equal in all backups of a cluster, even after a restore. See origin.py.
@@ -72,6 +80,7 @@ class Backup:
     logs: tuple[str, ...]
     checksum: str
     unpacked_size: int = 0
+    packed_size: int = 0
     password_id: str = ""
     members: tuple[str, ...] = ()
     origin: str = ""

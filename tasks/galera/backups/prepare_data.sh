@@ -13,7 +13,7 @@ for label; do
     checksums=${checksums#* }
     same_release "$label/data" 2>"$run/release.log" || exit
     (cd -- "$label" && grep '  data' files.sha256 | sha256sum --check --quiet - >"$run/sums.log" 2>&1) || exit
-    unpack_data "$label" "$label/data" 2>"$run/unpack.log" && rm -f -- "$label/data.tar.zst" || exit
+    unpack_and_free "$label/data.tar.zst" "$label/data" 2>"$run/unpack.log" || exit
     # A table with DATA DIRECTORY has a link to its file, which belongs to the running server. The backup has the copy next to the link.
     find "$label/data" -name '*.isl' -delete || exit
 done

@@ -18,6 +18,8 @@ from nornir_stack.text import parse_lists
 PLACED = "/var/lib/nornir-stack/galera-restored.json"
 STAGED = "staged.json"
 _OBSERVE = read_script("restore_observe.sh")
+# The names that `stat -f` gives to file systems with FALLOC_FL_PUNCH_HOLE (fallocate(2)). It calls ext4 `ext2/ext3`.
+_PUNCH_HOLES = frozenset({"ext2/ext3", "xfs", "btrfs", "zfs", "tmpfs", "overlayfs"})
 
 
 def read_restore_inputs(run: Run, *, folder: str, storage_host: str) -> Survey[RestoreInputs]:
@@ -47,6 +49,7 @@ def observe_restore(task: Task, *, folder: str, storage_host: str = "") -> Resul
             members=members,
             binlogs=parse_live_logs(values["log"], is_serving=member.in_service),
             is_mount_point="mounted" in values,
+            can_punch_holes=not _PUNCH_HOLES.isdisjoint(values["filesystem"]),
             staged=parse_marker("".join(values["staged"])),
             placed=parse_marker("".join(values["placed"])),
         )

@@ -3,6 +3,9 @@
 # the binary logs, $4: their index. It has their names, also while the server is stopped.
 export LC_ALL=C
 if mountpoint -q -- "$1"; then echo mounted; fi
+folder=$1
+until [ -d "${folder:-/}" ]; do folder=${folder%/*}; done
+stat -f -c 'filesystem %T' -- "${folder:-/}"
 [ ! -f "$4" ] || while read -r name; do
     path=$3/${name##*/}
     # The first event begins with the time of the log's creation.

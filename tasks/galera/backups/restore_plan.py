@@ -65,6 +65,7 @@ class RestoreInputs:
     Attributes:
         members: All declared members.
         is_mount_point: Whether a disk is mounted at the data directory. Such a directory cannot be renamed.
+        can_punch_holes: Whether the file system of the data can free a part of a file.
         staged: Marker of an earlier run that prepared the data next to the data directory.
         placed: Marker of an earlier run that replaced the data directory.
     """
@@ -74,6 +75,7 @@ class RestoreInputs:
     members: tuple[str, ...] = ()
     binlogs: LiveLogs = field(default_factory=LiveLogs)
     is_mount_point: bool = False
+    can_punch_holes: bool = False
     staged: RestoreMarker | None = None
     placed: RestoreMarker | None = None
 
@@ -391,7 +393,7 @@ def require_password(survey: Survey[RestoreInputs], host: str, backups: Sequence
 def require_space(survey: Survey[RestoreInputs], host: str, backups: Sequence[Backup]) -> None:
     """Raise RefusedError if the disk of a member has no space for the backups next to its data."""
     member = get_member(survey, host)
-    needed = _staging_bytes(backups)
+    needed = _staging_bytes(survey[host], backups)
     if member and member.free_bytes is not None and member.free_bytes < needed:
         raise RefusedError(
             f"{host}: only {format_size(member.free_bytes)} are free next to the data, but {backups[-1].label} needs"
@@ -399,14 +401,20 @@ def require_space(survey: Survey[RestoreInputs], host: str, backups: Sequence[Ba
         )
 
 
-def _staging_bytes(backups: Sequence[Backup]) -> int:
-    return int(sum(one.size + one.unpacked_size for one in backups) * SPARE)
+def _staging_bytes(host: RestoreInputs, backups: Sequence[Backup]) -> int:
+    """Return the most space that the staging folder needs. Its archives shrink while they are unpacked, if the disk allows that."""
+    received = sum(backup.size for backup in backups)
+    unpacked = received + sum(backup.unpacked_size for backup in backups)
+    if host.can_punch_holes:
+        unpacked -= sum(backup.packed_size for backup in backups)
+    decrypting = received + sum(backup.packed_size for backup in backups if backup.password_id)
+    return int(max(unpacked, decrypting) * SPARE)
 
 
 def least_space(survey: Survey[RestoreInputs], host: str, backups: Sequence[Backup]) -> tuple[str, int]:
     """Return the member with the least free disk space, and its bytes, while `host` has the backups next to its data."""
     free = {
-        name: max(one.free_bytes - (_staging_bytes(backups) if name == host else 0), 0)
+        name: max(one.free_bytes - (_staging_bytes(survey[host], backups) if name == host else 0), 0)
         for name, one in member_survey(survey).items()
         if one.free_bytes is not None
     }

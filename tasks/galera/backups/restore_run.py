@@ -26,7 +26,7 @@ from nornir_stack.tasks.galera.backups.encryption import DECRYPT, with_password
 from nornir_stack.tasks.galera.backups.restore_observe import PLACED, STAGED
 from nornir_stack.tasks.galera.backups.restore_plan import LATEST, RestoreMarker, RestorePlan, parse_marker
 from nornir_stack.tasks.galera.backups.run import transfer_address
-from nornir_stack.tasks.galera.backups.verify import SAME_RELEASE, UNPACK_DATA
+from nornir_stack.tasks.galera.backups.verify import SAME_RELEASE
 from nornir_stack.tasks.galera.member.datadir import SAVED_STATES
 from nornir_stack.tasks.galera.member.observe import find_datadir, read_member
 from nornir_stack.tasks.galera.planning.health import describe_state
@@ -37,7 +37,7 @@ from nornir_stack.tasks.system.transient_unit import DAY_SECONDS, TLS_FILE, run_
 UNIT = "nornir-stack-restore"
 READ_SECONDS = 3600.0  # reading all binary logs takes long
 SEND_FILES = read_script("send_files.sh")
-_PREPARE = SAME_RELEASE + UNPACK_DATA + read_script("prepare_data.sh")
+_PREPARE = SAME_RELEASE + read_script("unpack_and_free.sh", "prepare_data.sh")
 PRIVATE_SERVER = read_script("private_server.sh")
 _REPLAY = PRIVATE_SERVER + read_script("replay_binlogs.sh")
 JOIN_PARTS = read_script("join_parts.sh")

@@ -81,7 +81,7 @@ def build_manifest(text: str, plan: BackupPlan, *, cluster: str, server_start: s
     info = dict(re.findall(r"^(\w+) = (.*)$", parts.get("info", ""), re.MULTILINE))
     position = re.match(r"([0-9a-f-]{36}):(-?\d+)", parts.get("galera_info", ""))
     binlog, offset, gtid = [*parts.get("binlog_info", "").split(), "", "", ""][:3]
-    checksum, size, unpacked, finished, *logs = re.findall(r"^(\S+)", parts["here"], re.MULTILINE)
+    checksum, size, unpacked, packed, finished, *logs = re.findall(r"^(\S+)", parts["here"], re.MULTILINE)
     if position is None or not {"from_lsn", "to_lsn"} <= set(checkpoints):
         raise ValueError(f"{plan.label}: mariadb-backup wrote no Galera position or no LSN")
     return Backup(
@@ -103,6 +103,7 @@ def build_manifest(text: str, plan: BackupPlan, *, cluster: str, server_start: s
         finished=int(finished),
         size=int(size) * 1024,
         unpacked_size=int(unpacked) * 1024,
+        packed_size=int(packed) * 1024,
         logs=tuple(logs),
         checksum=checksum,
         password_id=plan.password_id,

@@ -419,6 +419,7 @@ server_version = 10.11.19-MariaDB-log
 c0ffee  -
 20480
 81920
+10240
 {NOW}
 mysql-bin.000012
 mysql-bin.000013
@@ -429,7 +430,7 @@ def test_manifest_from_the_files_of_the_tool() -> None:
     """Position, LSNs and binary logs come from the files of mariadb-backup. A backup without a Galera position is an error."""
     choice = BackupPlan("db3", "store", FULL, ONE.label, NOW - 60, desync=True, first_binlog="", needed_bytes=1, reasons=())
     made = build_manifest(TOLD, choice, cluster="t", server_start="boot:7")
-    assert made == replace(ONE, seqno=24, unpacked_size=80 * MIB, server="10.11.19-MariaDB-log")
+    assert made == replace(ONE, seqno=24, unpacked_size=80 * MIB, packed_size=10 * MIB, server="10.11.19-MariaDB-log")
     without = TOLD.replace("== binlog_info\nmysql-bin.000013\t385\t0-1-18\n", "")
     assert build_manifest(without, choice, cluster="t", server_start="").binlog == ""
     with pytest.raises(ValueError, match="no Galera position"):

@@ -111,6 +111,7 @@ def test_what_prevents_a_restore_is_found(shell: Shell) -> None:
     shell.write({"data/ibdata1": "", "data.restoring/staged.json": "1", "marker": "2"})
     shell.replace("mountpoint", "")
     lines = shell.run(restore_observe._OBSERVE, "/data", "/marker", "/data", "/data/bin.index").stdout.splitlines()
+    assert lines.pop(1).startswith("filesystem ")
     assert lines == ["mounted", "staged 1", "placed 2"]
 
 

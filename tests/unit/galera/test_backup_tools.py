@@ -12,6 +12,7 @@ import pytest
 from nornir_stack.tasks.galera.backups.catalog import parse_store
 from nornir_stack.tasks.galera.backups.observe import READ_SIZES, parse_sizes
 from nornir_stack.tasks.galera.backups.plan import BackupPlan
+from nornir_stack.tasks.galera.backups.restore_run import _PREPARE
 from nornir_stack.tasks.galera.backups.run import END_BACKUP, TAKE_BACKUP
 from nornir_stack.tasks.galera.backups.verify import DESCRIBE_BACKUP, UNPACK_DATA, VERIFY_BACKUP, build_manifest
 from tests import ROOT
@@ -179,10 +180,33 @@ def test_restored_data_has_no_links_to_the_running_server(tmp_path: Path) -> Non
     (backup / "data/shop/far.ibd").write_text("rows")
     (backup / "data/shop/far.isl").write_text("/srv/fast/shop/far.ibd")
     assert bench.run(VERIFY_BACKUP, backup).returncode == 0
-    script = "same_release() { :; }\n" + UNPACK_DATA + (ROOT / "tasks/galera/backups/prepare_data.sh").read_text()
-    done = bench.run(script, tmp_path, tmp_path, hashlib.sha256((backup / "files.sha256").read_bytes()).hexdigest(), "full")
+    done = bench.run(_PREPARE, tmp_path, tmp_path, hashlib.sha256((backup / "files.sha256").read_bytes()).hexdigest(), "full")
     assert done.returncode == 0, done
     assert [path.name for path in (tmp_path / "data/shop").iterdir()] == ["far.ibd"]
+
+
+@pytest.mark.heavy
+def test_a_backup_is_prepared_without_room_for_two_copies(tmp_path: Path) -> None:
+    """The data cannot be compressed, and the disk is only half as large again. Only root can mount such a disk."""
+    bench = Bench(tmp_path)
+    backup, stage = tmp_path / "full", tmp_path / "stage"
+    (backup / "data").mkdir(parents=True)
+    stage.mkdir()
+    (backup / "data/xtrabackup_info").write_text(f"tool_version = {RELEASE}\n")
+    (backup / "data/ibdata1").write_bytes(rows := os.urandom(40 * MIB))
+    (tmp_path / "rows").write_bytes(rows)
+    assert bench.run(VERIFY_BACKUP, backup).returncode == 0
+    checksum = hashlib.sha256((backup / "files.sha256").read_bytes()).hexdigest()
+    on_small_disk = """
+    set -e
+    mount -t tmpfs -o size=60m none "$2/stage"
+    mkdir "$2/stage/from"
+    cp -a "$2/full" "$2/stage/from"
+    sh -c "$1" sh "$2" "$2/stage" "$3" full
+    cmp "$2/rows" "$2/stage/data/ibdata1"
+    """
+    done = bench.run('unshare --mount sh -c "$@"', on_small_disk, "sh", _PREPARE, tmp_path, checksum)
+    assert done.returncode == 0, done.stderr
 
 
 def test_a_link_to_a_backup_is_not_another_backup(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -22,6 +23,8 @@ from tests.unit.galera.test_my_cnf import galera as settings
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from tests.unit.galera.model_cluster import Cluster, NewCluster
     from tests.unit.scripted import Script
 
@@ -58,21 +61,20 @@ def test_a_deployment_says_first_that_it_is_experimental(galera: NewCluster) -> 
 @pytest.mark.parametrize(
     ("command", "remedy"),
     [
-        (commands.backup(), "xtrabackup"),
-        (commands.list_backups(), "xtrabackup"),
-        (commands.restore(until="latest"), "xtrabackup"),
-        (commands.restore_database(database="shop", target="copy"), "xtrabackup"),
-        (commands.test_restore(), "xtrabackup"),
-        (backup_before_change(), "backup_first=no"),
-        (commands.upgrade(), "manual"),
-        (commands.enable_tls(), "Stop all members"),
-        (commands.rotate_password(user="app"), "galera.deploy"),
+        (commands.backup, "xtrabackup"),
+        (commands.list_backups, "xtrabackup"),
+        (partial(commands.restore, until="latest"), "xtrabackup"),
+        (partial(commands.restore_database, database="shop", target="copy"), "xtrabackup"),
+        (commands.test_restore, "xtrabackup"),
+        (backup_before_change, "backup_first=no"),
+        (commands.upgrade, "manual"),
+        (commands.enable_tls, "Stop all members"),
+        (partial(commands.rotate_password, user="app"), "galera.deploy"),
     ],
-    ids=lambda value: value.name if isinstance(value, Chain) else "",
 )
-def test_commands_for_mariadb_refuse_it(galera: NewCluster, command: Chain, remedy: str) -> None:
+def test_commands_for_mariadb_refuse_it(galera: NewCluster, command: Callable[[], Chain], remedy: str) -> None:
     """They change nothing, and say what to do instead."""
-    refusal = new_cluster(galera, *["synced A 9"] * 3).refuse(command)
+    refusal = new_cluster(galera, *["synced A 9"] * 3).refuse(command())
     assert "only for MariaDB, not for Percona XtraDB Cluster" in refusal
     assert remedy in refusal
 

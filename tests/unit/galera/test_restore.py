@@ -36,6 +36,7 @@ from nornir_stack.tasks.galera.backups.restore_plan import (
     decide_restore,
     least_space,
     parse_marker,
+    require_space,
 )
 from nornir_stack.tasks.galera.backups.restore_run import SEND_FILES
 from nornir_stack.tasks.galera.restore import fetch_stages, replace_chain, running_problems
@@ -212,6 +213,18 @@ def test_a_new_database_for_old_tables() -> None:
             check(other, label)
     with pytest.raises(UsageError, match="not a plain name"):
         restore_database(database="shop", target="a'b").run(fleet({"db": ["db1"]}), dry_run=True)
+
+
+@pytest.mark.parametrize(
+    ("can_punch_holes", "password_id", "needed"), [(True, "", 110), (False, "", 187), (True, "id", 154)], ids=str
+)
+def test_a_restore_needs_room_for_one_copy(can_punch_holes: bool, password_id: str, needed: int) -> None:
+    """The archive is freed while it is unpacked. An encrypted one first exists twice."""
+    backup = replace(FULL, size=70 * MIB, packed_size=70 * MIB, unpacked_size=100 * MIB, password_id=password_id)
+    member = RestoreInputs(can_punch_holes=can_punch_holes)
+    require_space(seen(free=(needed + 1) * MIB, db1=member), "db1", [backup])
+    with pytest.raises(RefusedError, match=f"needs {needed}.0 MiB"):
+        require_space(seen(free=(needed - 1) * MIB, db1=member), "db1", [backup])
 
 
 def test_the_fullest_member_limits_a_copy() -> None:
