@@ -10,10 +10,13 @@ import pytest
 from nornir_stack import Survey, TimedOutError, bind, hosts
 from nornir_stack.tasks import galera as commands
 from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.planning.health import readiness_problems, stop_problems
 from nornir_stack.tasks.galera.planning.member import Member, Session
 from nornir_stack.tasks.galera.planning.plan import Blocked, Evict, Resync
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery, plan_unblocking
-from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, link_problems, stall_problems
+from nornir_stack.tasks.galera.planning.restart_order import stop_blockers
+from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, link_problems, stall_problems, stop_risks
+from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.system.services import restart_service
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_rolling_restart import WELL
@@ -81,6 +84,35 @@ def test_a_member_with_a_broken_link_may_leave(galera: NewCluster) -> None:
     model.succeed(commands.remove_member(member="db3", backup_first=False))
 
 
+@pytest.mark.parametrize(("leaving", "is_refused"), [("db1", False), ("db2", True), ("db3", False)])
+def test_only_the_links_of_the_remaining_members_count(leaving: str, is_refused: bool) -> None:
+    """db2 relays between db1 and db3."""
+    members = changed(WELL, db1={"links": {(12, 21)}}, db2={"links": {(21, 12), (23, 32)}}, db3={"links": {(32, 23)}})
+    targets = Survey({host: RollingTarget(MemberMaintenance(member)) for host, member in members.items()})
+    assert bool(stop_risks(members, [leaving])) is is_refused
+    assert bool(eviction_blockers(members, leaving)) is is_refused
+    assert bool(stop_blockers(targets, leaving)) is is_refused
+
+
+def test_a_member_without_its_arbitrator_may_leave() -> None:
+    rows = dict.fromkeys(("db1", "db2"), "synced A 9 garbd")
+    assert link_problems(changed(rows, db1={"links": {(1, 2)}}, db2={"links": {(2, 1), (4, 9)}}), ["db1"]) == []
+
+
+def test_a_server_that_stops_meanwhile_is_not_judged() -> None:
+    """It still has connections, but no status."""
+    assert link_problems(changed({**WELL, "db3": "down A 9"}, db3={"links": {(3, 9)}})) == []
+
+
+def test_a_connection_of_a_server_to_itself_is_not_a_link() -> None:
+    """So both ends of the others are unknown, as behind a NAT."""
+    assert link_problems(changed(WELL, db1={"links": {(1, 2), (2, 1)}}, db2={"links": {(3, 4), (4, 3)}})) == []
+
+
+def test_a_lost_member_does_not_prevent_a_stop() -> None:
+    assert stop_problems(cluster({**WELL, "db3": "gone"}), lost=["db3"]) == []
+
+
 @pytest.mark.parametrize(
     ("first", "second", "problems"),
     [
@@ -110,6 +142,8 @@ def test_links_next_to_an_arbitrator(first: set[object], second: set[object], pr
             "session 31 of root has run 'SELECT * FROM beat' for 7 s. If it holds a lock, end it with 'KILL 31'",
         ),
         ("stalled", (APPLIER,), "db3 does not apply writes (Waiting for table metadata lock). An idle session"),
+        ("stalled", (replace(APPLIER, state="Executing"),), "db3 does not apply writes. An idle session"),
+        ("stalled", (replace(DUMP, statement=""),), "db3 does not apply writes. An idle session"),
         ("stalled", (ALTER,), "db3: session 40 of app has run 'ALTER TABLE orders FORCE' for 9 s. No member commits"),
         ("stalled", (replace(ALTER, state=APPLIER.state), DUMP), "'KILL 31'"),
     ],
@@ -119,9 +153,40 @@ def test_the_cause_of_a_stall(line: str, sessions: tuple[Session, ...], text: st
     assert text in problem
 
 
+def test_a_read_only_server_does_not_have_a_full_disk() -> None:
+    (problem,) = stall_problems(changed(WELL, db3={"is_stalled": True, "client_blockers": ("read_only = ON",)}))
+    assert "An idle session" in problem
+
+
+@pytest.mark.parametrize(("words", "remedy"), [("desynced idle", "Run galera.recover."), ("idle", "End that session")])
+def test_the_remedy_for_an_idle_donor(words: str, remedy: str) -> None:
+    (problem,) = readiness_problems(cluster({**WELL, "db3": f"donor A 9 {words}"}), "db3")
+    assert remedy in problem
+
+
+@pytest.mark.parametrize(
+    "members",
+    [cluster({**WELL, "db2": "down A 9"}), cluster({**WELL, "db3": "receiving 0"})],
+    ids=["an orderly stop keeps the quorum", "the joiner itself"],
+)
+def test_an_eviction_that_is_allowed(members: Survey[Member]) -> None:
+    assert eviction_blockers(members, "db3") == []
+
+
+def test_the_quorum_after_a_kill_is_counted_in_votes() -> None:
+    """db1 has two votes, so it does not need db3."""
+    members = cluster({"db1": "synced A 9", "db3": "synced A 9 stalled"})
+    view = members["db1"].wsrep
+    assert view
+    weighted = replace(members, answers={**members.answers, "db1": replace(members["db1"], wsrep=replace(view, weight=3))})
+    assert eviction_blockers(weighted, "db3") == []
+
+
 @pytest.mark.parametrize(
     ("members", "blocker"),
     [
+        (cluster({"db1": "down A 9", "db3": "synced A 9"}), "no member would serve"),
+        (cluster({"db1": "synced A 9 lists=db1,db3", "db3": "silent A"}), "would lose the quorum"),
         (cluster({**WELL, "db3": "gone"}), "No answer from db3"),
         (cluster(dict.fromkeys(WELL, "synced A 9 stalled")), "no member would serve"),
         (cluster({**WELL, "db2": "down A 9", "db3": "synced A 9 stalled"}), "would lose the quorum"),
