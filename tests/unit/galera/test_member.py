@@ -23,6 +23,7 @@ from nornir_stack.tasks.galera.planning.member import (
     Wsrep,
     with_recovered_position,
 )
+from tests.unit.galera.shorthand import cluster
 
 UUID = "d3124bc8-1605-11e4-aa3d-ab44303c044a"
 HERE = Position(UUID, 118)
@@ -41,6 +42,7 @@ def test_a_member_without_observations() -> None:
     )
     assert (nobody.has_data, nobody.desynced, nobody.installed, nobody.mounted) == (False, False, True, True)
     assert not nobody.sst_marker
+    assert (nobody.is_idle_donor, nobody.is_stalled) == (False, False)
     assert not any(
         (nobody.running, nobody.starting, nobody.unresponsive, nobody.standalone, nobody.primary, nobody.non_primary)
     )
@@ -64,6 +66,41 @@ def test_options_of_a_member() -> None:
     assert member.uses_mariabackup
     assert not Member(options={"wsrep_sst_method": "rsync"}).uses_mariabackup
     assert "mariabackup" not in repr(member)
+
+
+def test_the_text_of_a_member_has_no_long_details() -> None:
+    assert [name for name in ("files", "sessions", "links") if f" {name}=" in repr(Member())] == []
+
+
+@pytest.mark.parametrize(
+    ("line", "row"),
+    [
+        ("synced A 9", ("Synced", 1, 9, "10.11.6", ("app",))),
+        ("donor A 9", ("Donor", 1, 9, "10.11.6", ("app",))),
+        ("down A 9", ("down", None, 9, None, ("app",))),
+    ],
+)
+def test_the_row_of_a_member_in_a_table(line: str, row: tuple[object, ...]) -> None:
+    member = cluster({"db1": line})["db1"]
+    assert tuple(getattr(member, column) for column in member.COLUMNS) == row
+
+
+@pytest.mark.parametrize(
+    ("line", "state"),
+    [
+        ("crashing A", "crashing"),
+        ("starting A", "starting"),
+        ("silent A", "no answer"),
+        ("standalone", "without Galera"),
+        ("outside A 9", "non-Primary"),
+    ],
+)
+def test_the_state_of_a_member_that_does_not_serve(line: str, state: str) -> None:
+    assert cluster({"db1": line})["db1"].state == state
+
+
+def test_the_state_does_not_depend_on_the_servers_comment() -> None:
+    assert replace(RUNS, wsrep=replace(LIVE, comment="")).state == "Synced"
 
 
 def test_missing_wsrep_values() -> None:

@@ -10,12 +10,13 @@ from nornir_stack.tasks.galera.member.probe import (
     build_member,
     build_wsrep,
     find_bootstrap_leftovers,
+    find_files,
     parse_grastate,
     parse_gvwstate,
     parse_options,
     parse_probe,
 )
-from nornir_stack.tasks.galera.planning.member import UNDEFINED, BootstrapLeftover, Member, Position, Wsrep
+from nornir_stack.tasks.galera.planning.member import UNDEFINED, BootstrapLeftover, Member, Position, ServerFiles, Wsrep
 
 UUID = "d3124bc8-1605-11e4-aa3d-ab44303c044a"
 END = b"\nend of probe\n"
@@ -338,3 +339,14 @@ def test_the_numbers_of_a_server() -> None:
     assert build_wsrep({"wsrep_cluster_size": "many"}, {}) == Wsrep()
     assert build_wsrep({"wsrep_local_index": "18446744073709551615"}, {}).local_index == -1
     assert build_wsrep({"wsrep_last_committed": "-1"}, {}).position == UNDEFINED
+
+
+def test_the_files_of_a_server() -> None:
+    """Those that the probe does not name are in the data directory. A path may have blanks."""
+    assert find_files(look(""), "/data") == ServerFiles(
+        tablespace="/data/ibdata1", state_folder="/data", binlog_prefix="/data/mysql-bin", binlog_index="/data/mysql-bin.index"
+    )
+    probe = look("\nfile binlog_prefix /my logs/bin\noutside innodb_undo_directory=/undo\nfolder 3 512 /my logs")
+    files = find_files(probe, "/data")
+    assert (files.binlog_folder, files.outside) == ("/my logs", ("innodb_undo_directory=/undo",))
+    assert probe.other_folders == {"/my logs": 1536}
