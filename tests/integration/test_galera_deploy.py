@@ -186,12 +186,16 @@ def test_accounts_leave_with_the_inventory(formed: Cluster) -> None:
 
 
 def test_the_second_run_changes_nothing(formed: Cluster) -> None:
-    """A second run changes no file, restarts no server, and keeps the cluster's UUID."""
+    """A second run changes no file, commits nothing, restarts no server, and keeps the cluster's UUID."""
     look = ("/etc", "/var/lib/mysql", "/usr/local", "/root", "/var/lib/dpkg")
+    seqno = formed.seen()["db1"]["wsrep_last_committed"]
     uuid, started, before = formed.uuid(), formed.started(), formed.tree(*look)
     report = told(formed.form())
     assert (report.exit_code, report.changed) == (0, ())
-    assert changed_between(before, formed.tree(*look)) == {}
+    # InnoDB writes its redo log by itself, for example when it purges the rows that an earlier test has deleted.
+    changed = {path for paths in changed_between(before, formed.tree(*look)).values() for path in paths}
+    assert [path for path in changed if not path.endswith("/ib_logfile0")] == []
+    assert formed.seen()["db1"]["wsrep_last_committed"] == seqno
     assert formed.started() == started
     assert formed.uuid() == uuid
 
