@@ -232,8 +232,9 @@ def test_all_members_lost(cluster: Site) -> None:
         measured([line for line in listed if line.startswith("Each time from")][-1])
         before = bank.acked
         well(cluster.run(restore(until="latest", storage_host=STORE)))
-        assert well(cluster.run(restore(until="latest", storage_host=STORE))).changed == ()
         wait_for_transfers(bank)
+        # Clients have written since, so the same command would be a new restore.
+        assert "add replace_cluster=t" in refusal(cluster.run(restore(until="latest", storage_host=STORE)))
     cluster.uuid()
     for name in DB:
         assert (copied | (bank.acked - before)) - cluster.transfers(name) == set()
