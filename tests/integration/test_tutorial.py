@@ -35,7 +35,7 @@ _PYTHON = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _AS_SHOWN = {
     r"\S+/bin/nornir-stack": "/usr/local/bin/nornir-stack",
     r"\S+/cloud/inventory": "/srv/cloud/inventory",
-    r"-[0-9a-f]{4}-dry": "-f0a1-dry",
+    r"-[0-9a-f]{4}(?=-dry|@)": "-f0a1",
 }
 
 
