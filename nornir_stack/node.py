@@ -356,6 +356,9 @@ class Node:
         The file is replaced atomically. If the disk is full, the old file survives. A link stays a link. The diff has no secrets.
         If others wrote the old file, or changed it since this library wrote it, the host keeps a copy, and the report names it.
 
+        A file with a secret is never readable by all users. A new one gets the mode 0600, or 0640 if `owner` has a group. An old one
+        loses the rights of others. If that would leave only root, the write is refused unless `mode` or `owner` is given.
+
         Args:
             path: Absolute.
             content: The whole content.
@@ -366,14 +369,22 @@ class Node:
         """
         if not isinstance(content, (str, bytes, Secret)):
             raise UsageError(f"{path}: the content must be text or bytes, not {type(content).__name__}.")
-        wanted = reveal(content)
-        now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(len(wanted), files.DIFF_BYTES))
-        return self._write(path, now, wanted, mode=mode, owner=owner, backup=backup)
+        now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(len(reveal(content)), files.DIFF_BYTES))
+        return self._write(path, now, content, mode=mode, owner=owner, backup=backup)
 
     def _write(
-        self, path: str, now: files.FileState | None, wanted: bytes, *, mode: str, owner: str, backup: bool = False
+        self,
+        path: str,
+        now: files.FileState | None,
+        content: str | bytes | Secret,
+        *,
+        mode: str,
+        owner: str,
+        backup: bool = False,
     ) -> bool:
         _require_text_mode(path, mode)
+        wanted = reveal(content)
+        mode = files.choose_mode(path, content, now, mode=mode, owner=owner)
         if now is not None and now.content == wanted:
             return self._set_attributes(now, path, mode, owner)
         self._change_file(
@@ -469,7 +480,7 @@ class Node:
     def _edit(self, path: str, edit: Callable[[str], str], *, mode: str, owner: str, ignore_pending: bool) -> bool:
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=None)
         new = edit((now.content or b"").decode("utf-8", "surrogateescape") if now else "")
-        return bool(now or new) and self._write(path, now, reveal(new), mode=mode, owner=owner)
+        return bool(now or new) and self._write(path, now, new, mode=mode, owner=owner)
 
     def edit_ini(
         self,

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 MASK = "********"
 MIN_LENGTH = 4  # shorter values would hide half of every text
+_UNIQUE_LENGTH = 12  # a secret of this length is not in a file by chance
 _CONTEXT = 3
 _revealed: set[str] = set()
 # A host's output could otherwise rewrite a terminal (ECMA-48), or show a line in another order than programs read it (Unicode's
@@ -42,6 +43,21 @@ _URL_PASSWORD = re.compile(r"(://[^:/@\s]*:)\S+(@)")
 def remember_secret(value: str) -> None:
     """Hide a value in all texts from now on, until the process ends."""
     _revealed.add(value)
+
+
+def contains_secret(text: str) -> bool:
+    """Tell whether the content of a file has a private key, or a secret that this process has revealed.
+
+    A short secret, such as `admin`, can also be an ordinary word. So it counts only where a password is expected.
+    """
+    if PRIVATE_KEY_MARKER.search(text):
+        return True
+    for value in [value for value in frozenset(_revealed) if value in text]:
+        if len(value) >= _UNIQUE_LENGTH:
+            return True
+        if any(value not in redact_line(line) for line in text.splitlines() if value in line):
+            return True
+    return False
 
 
 def find_secrets(data: bytes) -> list[str]:

@@ -7,9 +7,10 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from nornir_stack.commands import Command, read_script, sh
-from nornir_stack.errors import UsageError
+from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.paths import HOST_FOLDER
-from nornir_stack.redaction import redact_lines, redacted_diff
+from nornir_stack.redaction import contains_secret, redact_lines, redacted_diff
+from nornir_stack.secret import Secret, reveal
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,6 +24,7 @@ _READ_STATE = read_script("store.sh", "read_state.sh")
 _WRITE = read_script("store.sh", "write.sh")
 _REMOVE = read_script("store.sh", "remove.sh")
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
+_OTHERS = 0o007
 LINK = "symbolic link"  # the kind in stat(1). Only a link that leads to nothing has it, since links are followed
 
 
@@ -125,6 +127,29 @@ def write_command(
     copy = now.copy if now and now.checksum and (backup or now.is_foreign) else ""
     words = (path, mode, owner, copy, str(len(content)), _checksum(content), HOST_FOLDER)
     return sh(_WRITE, *words, stdin=content, label=f"write {path}{_naming(copy)}")
+
+
+def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None, *, mode: str, owner: str) -> str:
+    """Return the mode for a write, so that other users cannot read a secret. '' keeps the default of `write_command`.
+
+    Raises:
+        UsageError: `mode` lets all users read the secret.
+        RefusedError: Only root could read the file afterwards, but it may belong to a service that runs as another user.
+    """
+    if not int(mode or (now.mode if now else "644"), 8) & _OTHERS:
+        return mode
+    if not isinstance(content, Secret) and not contains_secret(reveal(content).decode("utf-8", "replace")):
+        return mode
+    if mode:
+        raise UsageError(f"{path} has a secret, and mode {mode} lets all users read it. Use 0600, or 0640 with a group.")
+    if now is None:
+        return "0640" if ":" in owner else "0600"
+    if not owner and now.owner == now.group == "root":
+        raise RefusedError(
+            f"{path} would have a secret, but all users can read this file. Give it to the group of its program first:"
+            f" chgrp GROUP {path}; chmod 0640 {path}"
+        )
+    return f"{int(now.mode, 8) & ~_OTHERS:04o}"
 
 
 def remove_command(path: str, now: FileState) -> Command:
