@@ -1,19 +1,21 @@
-"""Find secrets in plain text under `data`, also where no setting expects a secret."""
+"""Find secrets in plain text anywhere in an inventory, also where no setting expects a secret."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.yaml_source import Problem
 from nornir_stack.redaction import PRIVATE_KEY_MARKER, is_harmless_value
 from nornir_stack.validation import PLAIN_SECRET
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from nornir_stack.inventory.yaml_source import Problem, Source
+    from nornir_stack.inventory.yaml_source import Source
     from nornir_stack.validation import DataPath
 
 # Narrower than the rule that hides values in diffs, because a false warning would come back at each check.
@@ -21,19 +23,34 @@ _SECRET_KEY = re.compile(
     r"(password|passwd|passphrase|secret|token|(secret|private|api)_key|(^|_)(pw|pass|psk))$", re.IGNORECASE
 )
 _URL_WITH_PASSWORD = re.compile(r"://[^:/@\s]*:[^/@\s]+@")
+_CLOUDS_SECRET = re.compile(r"^[^#]*\b(password|application_credential_secret|token): +[^\s#]")
 _REMEDY = "Write the whole value as a `!secret`. If this key does not take one, keep the file out of git."
 
 
 def check_plain_secrets(problems: ProblemList) -> None:
     """Warn about each secret in plain text that the other checks have not reported. So call this after them."""
-    reported = {_place_of(problem) for problem in (*problems.problems, *problems.warnings)}
     sources = problems.sources
+    earlier = [*problems.problems, *problems.warnings]
+    for source in (sources.hosts, sources.groups, sources.defaults):
+        earlier += [*source.problems, *source.warnings]
+    reported = {_place_of(problem) for problem in earlier}
     found = ProblemList(sources, problems.inventory)
     for source in (sources.hosts, sources.groups):
         for name, entry in source.data.items():
             _check_entry(found, source, (name,), entry)
     _check_entry(found, sources.defaults, (), sources.defaults.data)
     problems.warnings += [warning for warning in found.warnings if _place_of(warning) not in reported]
+    problems.warnings += _check_clouds_file(Path(sources.hosts.file).parent / "clouds.yaml")
+
+
+def _check_clouds_file(file: Path) -> list[Problem]:
+    """Warn about the secrets in the file of openstacksdk, which does not know `!secret`."""
+    try:
+        lines = file.read_text("utf-8", "replace").splitlines()
+    except OSError:
+        return []
+    text = "a secret in plain text. Write it as `password: !secret file:PATH` in the extras of the connection openstack."
+    return [Problem(str(file), number, text) for number, line in enumerate(lines, 1) if _CLOUDS_SECRET.search(line)]
 
 
 def _place_of(problem: Problem) -> tuple[str, int, str]:
@@ -43,7 +60,8 @@ def _place_of(problem: Problem) -> tuple[str, int, str]:
 def _check_entry(problems: ProblemList, source: Source, top: tuple[str, ...], entry: Any) -> None:
     if not isinstance(entry, Mapping):
         return
-    for path, text in _find_secrets(entry.get("data"), (*top, "data")):
+    unchecked = {key: value for key, value in entry.items() if key != "password"}  # the login has its own check
+    for path, text in _find_secrets(unchecked, top):
         if path in source.lines:  # other inventory plugins have no lines, and no `!secret` either
             problems.add_at(source, path, text, "".join(top), warning=True)
 

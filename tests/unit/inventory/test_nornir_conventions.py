@@ -119,6 +119,13 @@ def test_plain_passwords_are_warned_about_and_hidden() -> None:
     assert set(redact("wrong-on-purpose enable-word napalm-word scrapli-word class-password").split()) == {MASK}
 
 
+def test_a_password_in_clouds_yaml_is_warned_about(tmp_path: Path) -> None:
+    (tmp_path / "hosts.yaml").write_text("web1: {}\n")
+    (tmp_path / "clouds.yaml").write_text("clouds:\n  shop:\n    # password: an example\n    auth: {password: open-word}\n")
+    warnings = [warning for warning in load(tmp_path).warnings if "plain text" in warning.text]
+    assert [(Path(warning.file).name, warning.line) for warning in warnings] == [("clouds.yaml", 4)]
+
+
 def test_a_plain_password_in_settings_is_a_secret() -> None:
     """Nornir's SimpleInventory does not have `!secret`."""
     galera = {"cluster_name": "shop", "users": [{"name": "app", "password": "plain-word"}]}
