@@ -17,7 +17,7 @@ from nornir_stack.commands import read_script
 from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.plugins import Login, Plugin
-from nornir_stack.connections.routes import find_jump_host
+from nornir_stack.connections.routes import find_jump_host, learned_keys_file
 from nornir_stack.errors import ConnectError, ConnectionLostError, LibvirtError, UsageError
 from nornir_stack.paths import state_folder
 from nornir_stack.text import url_host
@@ -47,7 +47,9 @@ def get_libvirt(host: Host, config: Config) -> LibvirtConnection:
     options = login_parameters(host, "libvirt")["extras"] or {}
     login, is_local = login_parameters(host, "ssh"), host.get("connection") == "local"
     known_hosts = (login.get("extras") or {}).get("known_hosts")
-    program = "" if is_local else _ssh_program(str(Path(known_hosts).expanduser()) if known_hosts else "", jump_config(host))
+    known_hosts = str(Path(known_hosts).expanduser()) if known_hosts else ""
+    learned = learned_keys_file(host.defaults)
+    program = "" if is_local else _ssh_program(known_hosts, jump_config(host), str(learned) if learned.is_file() else "")
     uri = options.get("uri") or libvirt_uri(login, local=is_local, program=program)
     return cast("LibvirtConnection", get_connection(host, "libvirt", config, uri=uri))
 
@@ -96,7 +98,7 @@ def jump_config(host: Host) -> str:
 
 
 @cache
-def _ssh_program(known_hosts: str, config: str = "") -> str:
+def _ssh_program(known_hosts: str, config: str = "", learned_keys: str = "") -> str:
     """Write a program that runs ssh with our options, because libvirt's URI has no parameters for them. Return its path.
 
     ssh runs in its own session. Otherwise Ctrl-C in the terminal would end the ssh through which a VM migrates.
@@ -104,11 +106,14 @@ def _ssh_program(known_hosts: str, config: str = "") -> str:
     Args:
         known_hosts: The only file with host keys, or '' for the user's own.
         config: The content of its ssh_config, or '' for the user's own.
+        learned_keys: A file with host keys that counts in addition to the user's own.
     """
     # ServerAliveInterval notices a lost host. A slow host has a minute to exchange keys.
     options = ["StrictHostKeyChecking=yes", "ConnectTimeout=60", "ServerAliveInterval=15"]
     if known_hosts:
         options += [f"UserKnownHostsFile={shlex.quote(known_hosts)}", "GlobalKnownHostsFile=/dev/null"]
+    elif learned_keys:
+        options.append(f"GlobalKnownHostsFile=/etc/ssh/ssh_known_hosts {shlex.quote(learned_keys)}")
     arguments = [f"-o {shlex.quote(option)}" for option in options]
     if config:
         arguments.append(f"-F {shlex.quote(_write_temporary('config', config))}")

@@ -9,8 +9,11 @@ from typing import TYPE_CHECKING
 
 from nornir.core.inventory import Defaults
 
+from nornir_stack.paths import state_folder
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
+    from pathlib import Path
 
     from nornir.core.inventory import Host
 
@@ -25,6 +28,13 @@ class RoutedDefaults(Defaults):
     routes: tuple[Route, ...] = ()
     hosts: Mapping[str, Host]
     names: Mapping[str, str] = {}
+    folder: Path | None = None  # of hosts.yaml
+
+
+def learned_keys_file(defaults: Defaults) -> Path:
+    """Return the known_hosts file for the keys of VMs and instances. It is in the inventory, or else in the user's state folder."""
+    folder = defaults.folder if isinstance(defaults, RoutedDefaults) else None
+    return (folder or state_folder()) / "known_hosts"
 
 
 def find_jump_host(address: str | None, defaults: Defaults) -> Host | None:

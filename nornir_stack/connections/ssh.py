@@ -59,6 +59,7 @@ class SshPlugin(Plugin[ShellConnection]):
         sudo_password: str | Secret | None = None,
         connect_timeout: float | None = None,
         open_shell: Callable[[], ShellConnection | None] | None = None,
+        learned_keys: Path | None = None,
     ) -> ShellConnection:
         """Log in, check the host key, and start a shell as root.
 
@@ -72,6 +73,7 @@ class SshPlugin(Plugin[ShellConnection]):
             sudo_password: The password for sudo.
             connect_timeout: The time limit in seconds for the login (default: 10) and for each new channel (default: 30).
             open_shell: Returns the shell of the jump host, or None. ProxyJump and ProxyCommand in ssh_config win, even if they are `none`.
+            learned_keys: A further file with host keys. It is not used together with `known_hosts`.
         """
         if not login.hostname:
             raise UsageError("The connection 'ssh' needs a hostname.")
@@ -85,14 +87,16 @@ class SshPlugin(Plugin[ShellConnection]):
             started = time.monotonic()
             near = near or _open_tcp(options, timeout)
             # `config` again: a jump host is looked up in these files too
-            opening = asyncssh.connect(
-                login.hostname, options.port, options=options, config=config or (), sock=near, **_fast_options(options)
-            )
+            more = _fast_options(options)
+            if known_hosts is None and learned_keys and learned_keys.is_file():
+                more["known_hosts"] = _read_known_hosts([*_known_hosts_files(options), str(learned_keys)])
+            opening = asyncssh.connect(login.hostname, options.port, options=options, config=config or (), sock=near, **more)
             connection = run_in_loop(asyncio.wait_for(opening, timeout - (time.monotonic() - started)))
         except (OSError, asyncssh.Error, asyncio.TimeoutError, TimeoutError, ValueError) as error:
             if near:
                 near.close()
-            attempt = LoginAttempt(login.hostname, login.port or 22, login.username, known_hosts, timeout, has_credentials)
+            port = login.port or 22
+            attempt = LoginAttempt(login.hostname, port, login.username, known_hosts, timeout, has_credentials, learned_keys)
             raise to_connection_error(error, attempt) from None
         # the socket does not know the address behind a ProxyCommand or ProxyJump
         transport = SshTransport(connection, f"{options.host}:{options.port}", connect_timeout or _CHANNEL_SECONDS)
@@ -167,8 +171,7 @@ def _fast_options(options: asyncssh.SSHClientConnectionOptions) -> dict[str, Any
     if _is_read_again(options):
         return {}
     found: dict[str, Any] = {}
-    known = options.known_hosts
-    if isinstance(known, (str, list)) and (files := [known] if isinstance(known, str) else known or _default_known_hosts()):
+    if files := _known_hosts_files(options):
         found["known_hosts"] = _read_known_hosts(files)
     if not options.config.get("Ciphers"):
         # asyncssh prefers ChaCha20, and calls OpenSSL five times for each packet. AES-GCM is one call.
@@ -176,8 +179,13 @@ def _fast_options(options: asyncssh.SSHClientConnectionOptions) -> dict[str, Any
     return found
 
 
-def _default_known_hosts() -> list[str]:
-    """Return the file that asyncssh reads by default, if it exists."""
+def _known_hosts_files(options: asyncssh.SSHClientConnectionOptions) -> list[str]:
+    """Return the files with host keys that asyncssh would read."""
+    known = options.known_hosts
+    if not isinstance(known, (str, list)):
+        return []
+    if known:
+        return [known] if isinstance(known, str) else known
     file = Path("~/.ssh/known_hosts").expanduser()
     return [str(file)] if os.access(file, os.R_OK) else []
 

@@ -30,6 +30,7 @@ class LoginAttempt:
     Attributes:
         known_hosts: None if the user's own file was used.
         has_credentials: False if this machine has neither a key nor a password to offer.
+        learned_keys: The file with the keys of the inventory's VMs and instances.
     """
 
     host: str
@@ -38,6 +39,7 @@ class LoginAttempt:
     known_hosts: str | None
     timeout: float
     has_credentials: bool = True
+    learned_keys: Path | None = None
 
 
 def reason_of_errno(code: int | None) -> ConnectReason:
@@ -108,6 +110,8 @@ def _explain_host_key(error: asyncssh.HostKeyNotVerifiable, attempt: LoginAttemp
         )
     path, host, port = Path(attempt.known_hosts or "~/.ssh/known_hosts").expanduser(), attempt.host, attempt.port
     name = host if port == 22 else f"[{host}]:{port}"  # noqa: PLR2004  known_hosts omits this port
+    if not attempt.known_hosts and attempt.learned_keys and _lines_of_host(attempt.learned_keys, host, port):
+        path = attempt.learned_keys
     lines = _lines_of_host(path, host, port)
     if lines:
         return (

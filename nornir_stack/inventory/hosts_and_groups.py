@@ -164,6 +164,8 @@ def _hint(problem: schema.ValidationProblem, data_keys: Iterable[str]) -> str:
 def build(sources: Sources, hosts: Mapping[str, Entry], groups: Mapping[str, Entry], defaults: DefaultsEntry) -> Inventory:
     """Build Nornir's inventory. Report unknown groups and cycles of groups, and leave them out."""
     made_defaults = RoutedDefaults(**_attributes(defaults))
+    hosts_file = Path(sources.hosts.file)
+    made_defaults.folder = hosts_file.absolute().parent if hosts_file.is_file() else None
     made_groups = DeclaredGroups({n: Group(name=n, defaults=made_defaults, **_attributes(e)) for n, e in groups.items()})
     made_hosts = Hosts({name: StackHost(name=name, defaults=made_defaults, **_attributes(e)) for name, e in hosts.items()})
     for name, entry in groups.items():

@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 import fcntl
+import hmac
 import os
+import re
+from base64 import b64decode
 from collections.abc import Sequence
 from pathlib import Path
 
 from nornir.core.inventory import Host
 
-from nornir_stack import Node, Secret, login_parameters
+from nornir_stack import Node, RefusedError, Secret, login_parameters
+from nornir_stack.inventory import learned_keys_file
+from nornir_stack.tasks.system.settings import find_public_key
 from nornir_stack.text import format_diff
 
-_DEFAULT_FILE = Path("~/.ssh/known_hosts")
+_USER_FILE = Path("~/.ssh/known_hosts")  # only read
+_HASHED_NAME = re.compile(r"\|1\|([A-Za-z0-9+/]{27}=)\|([A-Za-z0-9+/]{27}=)")
 
 
 def generate_host_key() -> tuple[Secret, str]:
@@ -30,25 +36,54 @@ def generate_host_key() -> tuple[Secret, str]:
     return Secret(literal=private), key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
 
 
-def add_known_host(node: Node, vm: Host, public_key: str) -> None:
-    """Add the host key of a VM to the known_hosts file of its SSH connection, on this machine. Remove its other keys.
+def add_known_host(node: Node, vm: Host, public_key: str, *, is_new: bool = False) -> None:
+    """Trust the host key of a VM, in the inventory's file known_hosts, or in the file that its SSH connection names.
 
-    The key comes from the hypervisor, through a connection with a checked host key.
+    Args:
+        node: The hypervisor or the cloud that reports the key.
+        vm: The VM or instance.
+        public_key: Its type and the key.
+        is_new: This run has created the VM, so a known key of its address belongs to an earlier one.
+
+    Raises:
+        RefusedError: The text is not exactly one key, or another key is known for a VM that is not new.
     """
+    if public_key != " ".join(find_public_key(public_key) or ()) or not public_key:
+        raise RefusedError(f"{node.name} reports a host key of {vm.name} that is not one key. Check who has changed {vm.name}.")
     given = login_parameters(vm, "ssh")
-    path = Path((given.get("extras") or {}).get("known_hosts") or _DEFAULT_FILE).expanduser()
+    path = Path(given["extras"].get("known_hosts") or learned_keys_file(vm.defaults)).expanduser()
     label = known_hosts_name(str(given["hostname"] or vm.name), given.get("port"))
-    current = path.read_text().splitlines() if path.exists() else []
-    if with_key(current, label, public_key) == current:
+    known = _lines_of(path, label)
+    trusted = known or ([] if given["extras"].get("known_hosts") else _lines_of(_USER_FILE.expanduser(), label))
+    if any(public_key in line for line in trusted):
         return
-    if node.dry_run and node.gate.pending:
-        public_key = "(the future key)"
+    if trusted and not is_new:
+        file = path if known else _USER_FILE
+        raise RefusedError(
+            f"{node.name} reports another host key of {vm.name} than {file} has. If {vm.name} was reinstalled, remove the old key"
+            f" with: ssh-keygen -R '{label}' -f {file}"
+        )
+    shown = "(the future key)" if node.dry_run and node.gate.pending else public_key
     node.gate.change(
-        f"add the host key of {vm.name} to {path}",
+        f"replace the host key of {vm.name} in {path}" if known else f"add the host key of {vm.name} to {path}",
         lambda: _replace_file(path, label, public_key),
-        diff=format_diff(str(path), added=[f"{label} {public_key}"]),
+        diff=format_diff(str(path), removed=known, added=[f"{label} {shown}"]),
         idempotent=True,
     )
+
+
+def _lines_of(path: Path, label: str) -> list[str]:
+    """Return the lines of a known_hosts file that name a host."""
+    lines = path.read_text("utf-8", "replace").splitlines() if path.is_file() else []
+    return [line for line in lines if _names_host(line.strip().partition(" ")[0], label)]
+
+
+def _names_host(names: str, label: str) -> bool:
+    """Tell whether the first word of a line names a host, also as `|1|SALT|HASH` (HashKnownHosts in ssh_config(5))."""
+    hashed = _HASHED_NAME.fullmatch(names)
+    if not hashed:
+        return label in names.split(",")
+    return hmac.digest(b64decode(hashed[1]), label.encode(), "sha1") == b64decode(hashed[2])
 
 
 def known_hosts_name(hostname: str, port: int | None) -> str:
@@ -57,14 +92,14 @@ def known_hosts_name(hostname: str, port: int | None) -> str:
 
 
 def with_key(lines: Sequence[str], label: str, public_key: str) -> list[str]:
-    """Return the lines with one key for a host. Lines of other hosts, and lines with a marker or a hashed name, stay."""
+    """Return the lines with one key for a host. Lines of other hosts, and lines with a marker, stay."""
     wanted = f"{label} {public_key}"
     kept = []
     for line in lines:
         names, _, rest = line.strip().partition(" ")
-        if names.startswith(("#", "@", "|")) or label not in names.split(",") or line == wanted:
+        if names.startswith(("#", "@")) or not _names_host(names, label) or line == wanted:
             kept.append(line)
-        elif others := [each for each in names.split(",") if each != label]:
+        elif others := [name for name in names.split(",") if not _names_host(name, label)]:
             kept.append(f"{','.join(others)} {rest}")
     return kept if wanted in kept else [*kept, wanted]
 

@@ -236,7 +236,7 @@ def _create_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
         for disk in created:
             volumes.delete_volume(virt, disk)
         raise
-    hostkeys.add_known_host(node, host, identity.host_public_key)
+    hostkeys.add_known_host(node, host, identity.host_public_key, is_new=True)
 
 
 def _check_disks_are_new(vm: str, disks: Iterable[VolumeSpec], state: HypervisorState) -> None:

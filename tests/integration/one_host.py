@@ -122,7 +122,7 @@ class User:
     def ssh(self, login: str, script: str, *, jump: bool = False) -> str:
         """Run a script by OpenSSH, which must know the host key. Return its output, or '' if it fails."""
         options = [
-            f"UserKnownHostsFile={self.folder.parent}/.ssh/known_hosts",
+            f"UserKnownHostsFile={self.folder}/inventory/known_hosts",
             "StrictHostKeyChecking=yes",
             "ConnectTimeout=60",
         ]

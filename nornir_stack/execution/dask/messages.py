@@ -124,7 +124,7 @@ def _reduce_trimmed(value: Any) -> tuple[Any, ...]:
         state = state[0], {**state[1], "connections": {}}
     elif isinstance(value, RoutedDefaults):
         jump_hosts = {route.jump_host: value.hosts[route.jump_host] for route in value.routes}
-        state = {"routes": value.routes, "hosts": jump_hosts}, state[1]
+        state = {"routes": value.routes, "hosts": jump_hosts, "folder": value.folder}, state[1]
     else:
         state = {**state, "host": None}
     return create, arguments, state

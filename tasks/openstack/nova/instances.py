@@ -85,18 +85,41 @@ def deploy_instances(run: Run) -> None:
     _, *others = instances
     tasks: list[BoundTask] = [bind(begin_instance, instance=name) for name in others]
     tasks += [bind(instance, instance=name) for name in instances]
+    members = tuple(name for name, declared in instances.items() if isinstance(declared, InstanceSettings))
+    missing = _list_missing(run, members)
     run.stage("instances", tasks, CLOUD)
 
     with_virtual_ip = [name for name, declared in instances.items() if declared.virtual_ip]
     if with_virtual_ip:
         run.stage("virtual IPs", [bind(allow_virtual_ip, instance=name) for name in with_virtual_ip], CLOUD)
-    members = tuple(name for name, declared in instances.items() if isinstance(declared, InstanceSettings))
     if members:
         answer = ssh_check(hosts(*members), timeout=_SSH_SECONDS)
-        run.stage("host keys", [bind(trust_host_keys, instances=members)], CLOUD, after=answer)
+        run.stage("host keys", [bind(trust_host_keys, instances=members, new=missing)], CLOUD, after=answer)
     if ssh_from:
         _check_by_ssh(run, ssh_from)
     run.conclude(f"The cloud has the declared instances: {shorten_list(list(instances))}.")
+
+
+def _list_missing(run: Run, instances: tuple[str, ...]) -> tuple[str, ...]:
+    """Return those of the instances that the cloud does not have yet."""
+    if not instances:
+        return ()
+    clouds = run.read(bind(missing_instances, instances=instances), CLOUD, name="new instances")
+    clouds.require_all()
+    (missing,) = clouds.values()
+    return missing
+
+
+def missing_instances(task: Task, *, instances: tuple[str, ...]) -> Result[tuple[str, ...]]:
+    """List those of the declared instances that do not exist."""
+    node = Node(task)
+    cloud = OpenStackClient(node)
+    missing = []
+    for name in instances:
+        read = partial(api.read_instance, name=name, desired=declared_item(task, "instances", name))
+        if not cloud.read(f"instance {name}", read, ignore_pending=True).id:
+            missing.append(name)
+    return node.result(tuple(missing))
 
 
 def _ssh_sources(inventory: Inventory, instances: Mapping[str, Instance]) -> dict[str, str]:
@@ -164,15 +187,17 @@ def instance_status(task: Task, *, instances: tuple[str, ...]) -> Result[dict[st
     return node.result(found)
 
 
-def trust_host_keys(task: Task, *, instances: tuple[str, ...]) -> Result[None]:
+def trust_host_keys(task: Task, *, instances: tuple[str, ...], new: tuple[str, ...] = ()) -> Result[None]:
     """Add the SSH host keys of instances to known_hosts, as cloud-init prints them on the console.
 
     Nova keeps only the end of a long console. So the key is also saved as metadata of the instance.
 
     Args:
         instances: Names of hosts with `instance:`.
+        new: Those that this run has created. Only they may replace a known key.
 
     Raises:
+        RefusedError: An instance has another key than the known one.
         TimedOutError: A console shows no host keys.
     """
     node = Node(task)
@@ -182,7 +207,7 @@ def trust_host_keys(task: Task, *, instances: tuple[str, ...]) -> Result[None]:
         if found.key and not found.is_saved:
             cloud.change(f"save the host key of {name}", partial(api.save_host_key, found=found), idempotent=True)
         if found.key:
-            add_known_host(node, task.nornir.inventory.hosts[name], found.key)
+            add_known_host(node, task.nornir.inventory.hosts[name], found.key, is_new=name in new)
     return node.result()
 
 

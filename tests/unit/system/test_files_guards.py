@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import subprocess
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from nornir_stack import Node, bind
+from nornir_stack.inventory import learned_keys_file
 from nornir_stack.tasks.system.authorized_keys import authorized_keys
 from nornir_stack.tasks.system.hostnames import hostname, hosts_file
 from nornir_stack.tasks.system.known_hosts import add_known_host, generate_host_key
@@ -65,21 +67,51 @@ def test_other_keys_are_removed_only_on_request(site: Site, arguments: dict[str,
     assert site["db1"].files[KEYS_FILE].splitlines() == keys
 
 
-def test_a_host_key_is_replaced_once(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The keys of other hosts stay in known_hosts."""
+def trust(task: Task, *, key: str = NEW_KEY, is_new: bool = False) -> Result[None]:
+    node = Node(task)
+    add_known_host(node, task.host, key, is_new=is_new)
+    return node.result()
 
-    def add(task: Task) -> Result[None]:
-        node = Node(task)
-        add_known_host(node, task.host, NEW_KEY)
-        return node.result()
 
+@pytest.fixture
+def learned(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the file for the keys that the library learns. The user has an empty ~/.ssh."""
     monkeypatch.setenv("HOME", str(tmp_path))
-    path = tmp_path / ".ssh/known_hosts"
-    path.parent.mkdir()
-    path.write_text(f"db1 {OLD_KEY}\ndb10 {OLD_KEY}\n")
-    assert site.run(add).ok
-    assert site.run(add).changed == ()
-    assert path.read_text() == f"db10 {OLD_KEY}\ndb1 {NEW_KEY}\n"
+    (tmp_path / ".ssh").mkdir()
+    path = learned_keys_file(site.nr.inventory.defaults)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    return path
+
+
+def test_only_a_new_vm_replaces_a_host_key(site: Site, learned: Path) -> None:
+    """The report says so, and the keys of other hosts stay."""
+    learned.write_text(f"db1 {OLD_KEY}\ndb10 {OLD_KEY}\n")
+    assert f"ssh-keygen -R 'db1' -f {learned}" in site.refusal(trust)
+    assert site.run(bind(trust, is_new=True)).ok
+    assert site.run(trust).changed == ()
+    assert site.changes == [f"db1: replace the host key of db1 in {learned}"]
+    assert learned.read_text() == f"db10 {OLD_KEY}\ndb1 {NEW_KEY}\n"
+
+
+@pytest.mark.parametrize("is_hashed", [False, True])
+def test_the_users_file_is_only_read(site: Site, learned: Path, tmp_path: Path, is_hashed: bool) -> None:
+    """A hypervisor cannot add a second key for a host that the user knows."""
+    own = tmp_path / ".ssh/known_hosts"
+    own.write_text(f"db1 {OLD_KEY}\n")
+    if is_hashed:
+        subprocess.run(["ssh-keygen", "-q", "-H", "-f", str(own)], check=True, capture_output=True)
+    before = own.read_text()
+    assert "than ~/.ssh/known_hosts has" in site.refusal(trust)
+    assert site.run(bind(trust, key=OLD_KEY)).changed == ()
+    assert site.run(bind(trust, is_new=True)).ok
+    assert (own.read_text(), learned.read_text()) == (before, f"db1 {NEW_KEY}\n")
+
+
+@pytest.mark.parametrize("text", ["KEY\n* KEY", "KEY comment", "@cert-authority * KEY", "ssh-ed25519 AAAA", ""])
+def test_a_hypervisor_can_report_only_one_key(site: Site, learned: Path, text: str) -> None:
+    """A second line would make this machine trust the hypervisor's key for all hosts."""
+    assert "is not one key" in site.refusal(bind(trust, key=text.replace("KEY", NEW_KEY), is_new=True))
+    assert not learned.exists()
 
 
 def test_names_of_others_stay(site: Site) -> None:

@@ -216,15 +216,15 @@ def test_a_host_is_trusted_with_the_key_on_its_console(
     scripted: Script, cloud: InstanceCloud, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The chain waits for the key, saves it once, and fails while the host does not answer."""
-    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     cloud.add_web()
     cloud.console = "booting"
     cloud.work.append(lambda: setattr(cloud, "console", CONSOLE))
     site = scripted(cloud_fleet({"instance": ["web"]}, {"web": {"instance": WEB}}))
     site["web"].answer("uname -r", "6.12")
     report = site.run(deploy_instances())
-    assert (report.ok, [stage.name for stage in report.stages]) == (True, ["instances", "host keys"])
-    assert (tmp_path / ".ssh/known_hosts").read_text().endswith(f" {KEY}\n")
+    assert (report.ok, [stage.name for stage in report.stages]) == (True, ["new instances", "instances", "host keys"])
+    assert (tmp_path / "nornir-stack/known_hosts").read_text().endswith(f" {KEY}\n")
     site["web"].reachable = False
     assert "web: no answer" in site.refusal(deploy_instances())
 

@@ -188,12 +188,13 @@ def test_host_keys_come_from_the_console(tmp_path: Path, monkeypatch: pytest.Mon
     nr = inventory(tmp_path, HOSTS).nornir()
     chain = Chain("c", Stage("keys", [bind(trust_host_keys, instances=("db1",))], role("cloud")))
     changes = []
-    for machine in ("one", "one", "two"):
-        monkeypatch.setenv("HOME", str(tmp_path / machine))
+    for is_copied in (False, True, False):
+        if not is_copied:
+            (tmp_path / "known_hosts").unlink(missing_ok=True)
         report = chain.run(nr)
         assert report.ok, report
         changes.append(len(report.changed))
-        assert (tmp_path / machine / ".ssh/known_hosts").read_text().startswith("203.0.113.101 ssh-ed25519 AAAA")
+        assert (tmp_path / "known_hosts").read_text().startswith("203.0.113.101 ssh-ed25519 AAAA")
     assert changes == [2, 0, 1]
 
 
