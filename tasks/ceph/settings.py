@@ -18,6 +18,7 @@ from nornir_stack.settings import (
 )
 
 CEPH = role("ceph")
+PORTS = ("3300/tcp", "6789/tcp", "6800-7568/tcp")  # Ceph's manual, "Network Configuration Reference"
 # Shares of an OSD. Ceph stops all writes at FULL, but a fast writer passes it by more than a GiB. The rest is the reserve from
 # which `ceph.unfreeze` gives. Ceph's own limits (0.85, 0.90, 0.95) leave too little on small disks.
 NEARFULL, BACKFILLFULL, FULL = 0.70, 0.80, 0.85

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from typing import cast
 
 from cryptography import x509
@@ -17,12 +17,18 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from nornir_stack import Node, Secret
 
-RENEWAL = timedelta(days=30)
+RENEWAL = timedelta(days=30)  # at the latest. A certificate is renewed in the last quarter of its life
 _CLOCK_ERROR = timedelta(days=1)  # of a host
 # A member with an expired certificate cannot join. Commands renew certificates, so the validity must exceed the time between two runs.
 _VALIDITY = timedelta(days=5 * 365)
 _BROWSER_VALIDITY = timedelta(days=820)  # Apple's systems refuse certificates of more than 825 days (support.apple.com/103769)
 _AUTHORITY_VALIDITY = timedelta(days=30 * 365)
+_LIMITED_VALIDITY = timedelta(days=10 * 365)  # of a CA that users import
+_NAME = "nornir-stack CA"
+_MAX_COMMON_NAME = 64  # RFC 5280, ub-common-name
+# A CA without a limit for names could sign any. And without a name in a certificate, clients take its common name for one.
+_NO_NAME = "nornir-stack.invalid"
+_PURPOSES = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
 _ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551  # of SECP256R1 (SEC 2, section 2.4.2)
 _CA_USAGE = x509.KeyUsage(
     digital_signature=False,
@@ -39,19 +45,34 @@ _CA_USAGE = x509.KeyUsage(
 
 def new_authority() -> Secret:
     """Generate the key and the certificate of a CA, both in PEM."""
-    return _signed("nornir-stack CA", ec.generate_private_key(ec.SECP256R1()), None, _AUTHORITY_VALIDITY)
+    return _signed(_NAME, ec.generate_private_key(ec.SECP256R1()), None, _AUTHORITY_VALIDITY)
 
 
-def derive_authority(secret: Secret) -> Secret:
+def derive_authority(secret: Secret, permitted: Sequence[str] = ()) -> Secret:
     """Return the CA that belongs to a secret, both its key and its certificate in PEM.
 
     The same secret always gives the same key. So no host needs to store the key, and clients still trust the CA after its host was
     installed again. Only the dates of the certificate are new each time.
+
+    Args:
+        secret: A secret for only this purpose.
+        permitted: Domains, and at least one address or network. Clients then accept the CA only for TLS, and only within these.
     """
     digest = hashlib.sha512(secret.reveal().encode())
     key = ec.derive_private_key(int(digest.hexdigest(), 16) % (_ORDER - 1) + 1, ec.SECP256R1())
     identifier = x509.SubjectKeyIdentifier.from_public_key(key.public_key()).digest.hex()
-    return _signed(f"nornir-stack CA {identifier[:8]}", key, None, _AUTHORITY_VALIDITY)
+    name = f"{_NAME} {identifier[:8]}"
+    if not permitted:
+        return _signed(name, key, None, _AUTHORITY_VALIDITY)
+    subtrees = [_subtree(text) for text in dict.fromkeys((*permitted, _NO_NAME))]
+    return _signed(name, key, None, _LIMITED_VALIDITY, [x509.NameConstraints(subtrees, None), _PURPOSES])
+
+
+def _subtree(text: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ip_network(text))
+    except ValueError:
+        return x509.DNSName(text)
 
 
 def sign_certificate(authority: Secret, *names: str, for_browsers: bool = False) -> Secret:
@@ -63,13 +84,22 @@ def sign_certificate(authority: Secret, *names: str, for_browsers: bool = False)
         for_browsers: Browsers and clients of HTTPS accept the certificate for all these names.
     """
     key = ec.generate_private_key(ec.SECP256R1())
-    if for_browsers:
-        return _signed(names[0], key, authority, _BROWSER_VALIDITY, names)
-    return _signed(names[0], key, authority, _VALIDITY)
+    if not for_browsers:
+        return _signed(names[0], key, authority, _VALIDITY)
+    subjects = [_general_name(name) for name in names]
+    domains = [name.value for name in subjects if isinstance(name, x509.DNSName) and len(name.value) <= _MAX_COMMON_NAME]
+    if not domains:
+        domains = [_NO_NAME]
+        subjects.append(x509.DNSName(_NO_NAME))
+    return _signed(domains[0], key, authority, _BROWSER_VALIDITY, [x509.SubjectAlternativeName(subjects), _PURPOSES])
 
 
 def _signed(
-    name: str, key: ec.EllipticCurvePrivateKey, authority: Secret | None, validity: timedelta, names: Sequence[str] = ()
+    name: str,
+    key: ec.EllipticCurvePrivateKey,
+    authority: Secret | None,
+    validity: timedelta,
+    extensions: Sequence[x509.ExtensionType] = (),
 ) -> Secret:
     subject = issuer = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
     signer = key
@@ -93,9 +123,8 @@ def _signed(
     )
     if authority is None:
         builder = builder.add_extension(_CA_USAGE, critical=True)
-    if names:
-        builder = builder.add_extension(x509.SubjectAlternativeName([_general_name(one) for one in names]), critical=False)
-        builder = builder.add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
+    for extension in extensions:
+        builder = builder.add_extension(extension, critical=isinstance(extension, x509.NameConstraints))
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     return Secret(literal=(private + builder.sign(signer, hashes.SHA256()).public_bytes(Encoding.PEM)).decode())
 
@@ -119,9 +148,40 @@ def is_valid(present: Secret, authority: Secret, *addresses: str) -> bool:
         certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.reveal().encode()))
     except (ValueError, InvalidSignature):
         return False
-    return {*addresses} <= certificate_names(certificate) and (
-        certificate.not_valid_after_utc - datetime.now(timezone.utc) > RENEWAL
-    )
+    return {*addresses} <= certificate_names(certificate) and not expires_soon(certificate)
+
+
+def expires_soon(certificate: x509.Certificate) -> bool:
+    """Tell whether a certificate is in the last quarter of its life, or in its last days."""
+    life = certificate.not_valid_after_utc - certificate.not_valid_before_utc
+    return certificate.not_valid_after_utc - datetime.now(timezone.utc) <= max(RENEWAL, life / 4)
+
+
+def choose_authority_text(present: str | None, authority: Secret) -> str:
+    """Return the text for a file with the certificate of the CA: the present one, unless it has other limits or expires soon."""
+    wanted = authority_certificate(authority)
+    try:
+        old = x509.load_pem_x509_certificate((present or "").encode("ascii"))
+    except ValueError:
+        return wanted.decode()
+    new = x509.load_pem_x509_certificate(wanted)
+    is_same = (old.public_key(), list(old.extensions)) == (new.public_key(), list(new.extensions))
+    return str(present) if is_same and not expires_soon(old) else wanted.decode()
+
+
+def is_own_authority(text: str) -> bool:
+    """Tell whether a certificate is that of a CA of this library, with any key."""
+    try:
+        return any(name.startswith(_NAME) for name in certificate_names(x509.load_pem_x509_certificate(text.encode())))
+    except ValueError:
+        return False
+
+
+def write_authority(node: Node, authority: Secret, path: str) -> str:
+    """Write the certificate of the CA, unless the file has a current one. Return its text."""
+    text = choose_authority_text(node.read_file(path, ignore_pending=True), authority)
+    node.write_file(path, text, mode="0644", owner="root:root", ignore_pending=True)
+    return text
 
 
 def certificate_names(certificate: x509.Certificate) -> set[str]:
@@ -164,10 +224,7 @@ def write_host_certificate(
         for_browsers: See `sign_certificate`.
     """
     node.make_directory(path.rpartition("/")[0], mode="0755", owner="root:root")
-    present_ca = node.read_file(ca, ignore_pending=True)
-    if not present_ca or not is_valid(Secret(literal=present_ca), authority):
-        present_ca = authority_certificate(authority).decode()
-    node.write_file(ca, present_ca, mode="0644", owner="root:root", ignore_pending=True)
+    write_authority(node, authority, ca)
     present = read_secret_file(node, path)
     is_current = present is not None and is_valid(present, authority, *names)
     new = present if present and is_current else sign_certificate(authority, *names, for_browsers=for_browsers)

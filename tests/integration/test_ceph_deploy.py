@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
 
 HOSTS = ("c1", "c2", "c3")
-SECRET = "the-secret-of-this-ceph"
+SECRET = "the-secret-of-this-ceph-q8Zr1mVx"
 FAILED, WARNED = 1, 3  # exit codes
 CHECKSUM = "timeout 120 rbd export volumes/data - | sha256sum"
 WRITE = "rbd bench volumes/filler --io-type write --io-size 4M --io-threads {threads} --io-total {mib}M"

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 import struct
 from base64 import b64encode
 from collections.abc import Mapping
@@ -13,6 +11,7 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack import Secret
 from nornir_stack.tasks.ceph.settings import ceph_hosts
+from nornir_stack.tasks.system.master_secret import derive_lasting
 
 # The type AES, a time of creation in seconds and nanoseconds, and the length of the key (Ceph's src/auth/Crypto.h, CryptoKey).
 _KEY_HEADER = struct.pack("<HIIH", 1, 1, 0, 16)
@@ -37,4 +36,4 @@ def format_keyring(inventory: Inventory, entity: str, caps: Mapping[str, str]) -
 
 def _derive(inventory: Inventory, purpose: str) -> bytes:
     secret = next(iter(ceph_hosts(inventory).values())).secret
-    return hmac.new(secret.reveal().encode(), f"ceph {purpose}".encode(), hashlib.sha256).digest()[:16]
+    return derive_lasting(secret, f"ceph {purpose}")[:16]

@@ -53,7 +53,9 @@ class CephModel:
     def __init__(self, scripted: Script, **settings: dict[str, Any]) -> None:
         data = {}
         for number, (name, own) in enumerate(settings.items(), 1):
-            data[name] = {"ceph": {"address": f"10.0.0.{number}", "secret": Secret(literal="a-long-secret"), **own}}
+            data[name] = {
+                "ceph": {"address": f"10.0.0.{number}", "secret": Secret(literal="a-long-secret-q8Zr1mVx4Tn7Lb0W"), **own}
+            }
         self.site = scripted(fleet({"ceph": list(settings)}, data))
         self.fsid = derive_uuid(self.site.nr.inventory, "fsid")
         self.hosts = {name: CephHost(InstalledHost(self.site[name])) for name in settings}

@@ -1,0 +1,54 @@
+"""The one secret from which the passwords and keys of a cloud are derived.
+
+After `site.change_secret` it has two parts: `NEW+first=FIRST`. Passwords and certificates follow the new part. Values on which
+stored data depend follow the first secret for good.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import secrets
+
+from nornir_stack import Secret, UsageError
+
+_FIRST = "+first="
+# Users see values that are derived from the secret, such as the key of the CA. So they can test guesses as fast as they like.
+_MIN_LENGTH, _MIN_DISTINCT = 24, 10
+_RANDOM_BYTES = 32
+
+
+def require_strong(secret: Secret) -> None:
+    """Raise UsageError if a secret is short or repeats a few characters."""
+    current = secret.reveal().partition(_FIRST)[0]
+    if len(current) < _MIN_LENGTH or len(set(current)) < _MIN_DISTINCT:
+        raise UsageError(
+            f"{secret.where or 'The inventory'}: the secret is easy to guess, and all keys of the cloud are derived from it. It"
+            f" needs at least {_MIN_LENGTH} random characters. Create one with: openssl rand -base64 32"
+        )
+
+
+def derive(secret: Secret, purpose: str) -> bytes:
+    """Return 32 bytes for a purpose. They change with the secret."""
+    require_strong(secret)
+    return _digest(secret.reveal().partition(_FIRST)[0], purpose)
+
+
+def derive_lasting(secret: Secret, purpose: str) -> bytes:
+    """Return 32 bytes for a purpose. They are the same for the secret and for all its successors."""
+    require_strong(secret)
+    return _digest(_first_secret(secret), purpose)
+
+
+def next_secret(secret: Secret) -> Secret:
+    """Generate the successor of a secret."""
+    return Secret(literal=f"{secrets.token_urlsafe(_RANDOM_BYTES)}{_FIRST}{_first_secret(secret)}")
+
+
+def _first_secret(secret: Secret) -> str:
+    current, _, first = secret.reveal().partition(_FIRST)
+    return first or current
+
+
+def _digest(key: str, purpose: str) -> bytes:
+    return hmac.new(key.encode(), purpose.encode(), hashlib.sha256).digest()
