@@ -10,13 +10,12 @@ from nornir_stack import Cluster, MemberState, Node, Result, Secret, read_script
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.ceph.parts.clients import CONFIG, ceph_user, write_config, write_keyring
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
-from nornir_stack.tasks.ceph.settings import CEPH, Ceph, ceph_hosts
+from nornir_stack.tasks.ceph.settings import CEPH, PORTS, Ceph, ceph_hosts
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 
 _PACKAGES = ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd")
-_PORTS = ("3300/tcp", "6789/tcp", "6800-7568/tcp")  # Ceph's manual, "Network Configuration Reference"
 _READ = read_script("read_monitor.sh")
 _CREATE = read_script("create_monitor.sh")
 _ALL = "allow *"
@@ -68,7 +67,7 @@ def _open_ports(task: Task) -> Result[None]:
     node = Node(task)
     network = networks_of(task.host.defaults).get(settings_of(task.host, Ceph).network)
     peers = [str(host.address) for host in ceph_hosts(task.nornir.inventory).values()]
-    firewall(task, purpose="ceph", ports=_PORTS, sources=[str(network.cidr)] if network else peers)
+    firewall(task, purpose="ceph", ports=PORTS, sources=[str(network.cidr)] if network else peers)
     return node.result()
 
 

@@ -23,6 +23,8 @@ def declared_options(inventory: Inventory) -> dict[tuple[str, str], str]:
         ("global", "osd_pool_default_size"): str(copies),
         ("global", "mon_allow_pool_size_one"): "true",
         ("global", "mon_warn_on_pool_no_redundancy"): "true" if copies > 1 else "false",
+        # Encrypt all connections. By default, only those to the monitors are.
+        **{("global", f"ms_{kind}_mode"): "secure" for kind in ("client", "cluster", "service")},
         ("mon", "auth_allow_insecure_global_id_reclaim"): "false",  # CVE-2021-20288
         ("mon", "mon_data_avail_warn"): str(FREE_PERCENT),
         # The default scheduler runs a benchmark on each new OSD, and limits the OSD by its result for good.
