@@ -14,7 +14,8 @@ from nornir_stack.tasks.system.templates import format_yaml, render
 
 CONFIG = "/etc/prometheus/alertmanager.yml"
 # A single Alertmanager needs no port for others. With this port it refuses to start on a host that only has public addresses.
-ALERTMANAGER = Program("prometheus-alertmanager", 9093, "--cluster.listen-address=")
+# Its page has no login, can silence alerts, and shows the webhook in release 0.25. So only its own host reaches it.
+ALERTMANAGER = Program("prometheus-alertmanager", 9093, "--cluster.listen-address= --web.listen-address=127.0.0.1:9093")
 _URL = re.compile(r"https?://([^\x00-\x20\x7f%]|%[0-9A-Fa-f]{2})+")  # what Alertmanager parses
 _TEMPLATE = Path(__file__).with_name("templates") / "alertmanager.yml.j2"
 

@@ -19,6 +19,7 @@ from nornir_stack.tasks.monitoring.deploy import deploy
 from nornir_stack.tasks.monitoring.prometheus import DASHBOARDS
 from nornir_stack.tasks.monitoring.prometheus_config import FOLDER
 from tests import CASES_DIR
+from tests.integration.cloud_lab import address
 from tests.integration.cluster_lab import DB, GALERA, inside
 from tests.integration.conftest import nornir
 from tests.integration.shown_output import shown_blocks
@@ -98,6 +99,8 @@ def test_a_dead_member_is_an_alert_until_it_returns(lab: Lab, nr: Nornir) -> Non
     Before, a dry run changes nothing, and a second run of the chain changes nothing. What others wrote in prometheus.yml stays.
     """
     deploy_twice(lab, nr)
+    connections = [lab.enter("db1", "bash", "-c", f": </dev/tcp/{address(lab, 'mon1')}/{port}") for port in (9090, 9093)]
+    assert [connection.returncode for connection in connections] == [0, 1]  # Alertmanager shows the webhook
     replay_cases(lab)
     evaluate_dashboards(lab)
     wait_for_alerts(lab, [])
