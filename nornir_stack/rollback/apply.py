@@ -125,7 +125,8 @@ def apply_with_rollback(
 
 
 def _write_command(step: WriteFile, now: files.FileState | None) -> Command:
-    return files.write_command(step.path, reveal(step.content), mode=step.mode, now=now)
+    mode = files.choose_mode(step.path, step.content, now, mode=step.mode, owner="")
+    return files.write_command(step.path, reveal(step.content), mode=mode, now=now)
 
 
 def _diff(steps: Sequence[Command | WriteFile], now: Mapping[str, files.FileState | None], why: Sequence[str]) -> str:

@@ -108,7 +108,11 @@ class Image:
 
 @dataclass(frozen=True, kw_only=True)
 class HypervisorSettings:
-    """A hypervisor: its libvirt networks, storage pools and images. `reserved` is memory that VMs cannot use."""
+    """A hypervisor: its libvirt networks, storage pools and images.
+
+    `reserved` is memory that VMs cannot use. `open_to_instances` are private networks or addresses that instances may reach,
+    such as a package mirror in the LAN.
+    """
 
     key: ClassVar[str] = "hypervisor"
 
@@ -118,6 +122,7 @@ class HypervisorSettings:
     image_pool: Name = "default"
     accelerator: Literal["auto", "kvm", "emulated"] = "auto"
     reserved: Size = field(default=Size(1 << 30))
+    open_to_instances: tuple[IPv4Network, ...] = ()
 
     @staticmethod
     def jump_routes(mine: Mapping[str, "HypervisorSettings"], inventory: Inventory) -> Iterator[Route]:

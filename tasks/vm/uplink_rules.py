@@ -1,20 +1,24 @@
 """The nftables rules that protect the provider's network from a hypervisor with public networks.
 
 The host answers ARP only for its own ranges, and drops foreign ARP in both directions. It drops packets to other addresses, and
-packets from instances with a foreign source address. Instances cannot connect to the gateway address of the host.
+packets from instances with a foreign source address. Neither instances nor the uplink reach the private addresses of the host and
+of its VMs, and instances do not reach other private networks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from nornir_stack.tasks.networking.observe import NetworkState, RouteState
 from nornir_stack.tasks.networking.uplink_settings import UplinkMode
+from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, format_chain, format_names, format_set, format_tables
 
 # Hosts have a table of this name. A new name would leave the old rules loaded.
 TABLE = "nornir_stack_external"
-FAMILIES = ("ip", "arp", "bridge")
+FAMILIES = ("ip", "ip6", "arp", "bridge")
+_REJECT = "reject with icmp admin-prohibited"
+_NEW = "ct state new ct status & dnat == 0"  # a forwarded port is meant to be open
 # The source of an ARP probe, before a host uses an address (RFC 5227).
 _ARP_PROBE = "0.0.0.0"  # noqa: S104  an address in a rule
 
@@ -35,30 +39,43 @@ class PublicNetwork:
     host_networks: tuple[str, ...] = ()
 
 
-def rules(networks: Sequence[PublicNetwork], routed_networks: Sequence[str] = ()) -> str:
+@dataclass(frozen=True, kw_only=True)
+class Isolation:
+    """What a hypervisor keeps apart. libvirt has some of these rules too, but loses them when nftables restarts.
+
+    Attributes:
+        instance_bridges: Each bridge on which the host routes for instances, with its network.
+        gateways: The addresses of the host on these bridges.
+        uplinks: The interfaces to the outside.
+        private_networks: The networks of its VMs that are isolated or behind NAT.
+        masqueraded: The networks behind NAT, each with its only way out or ''.
+        open_networks: Private networks that instances may reach.
+    """
+
+    instance_bridges: Mapping[str, str] = field(default_factory=dict)
+    gateways: tuple[str, ...] = ()
+    uplinks: tuple[str, ...] = ()
+    private_networks: tuple[str, ...] = ()
+    masqueraded: Mapping[str, str] = field(default_factory=dict)
+    open_networks: tuple[str, ...] = ()
+
+
+def rules(networks: Sequence[PublicNetwork], routed_networks: Sequence[str] = (), isolation: Isolation | None = None) -> str:
     """Write a file for `nft -f` that replaces earlier rules in one transaction.
 
     Args:
         networks: The public networks of the host.
         routed_networks: Other networks that can be reached through the host.
+        isolation: What instances and outsiders must not reach.
     """
-    bodies = {"ip": list(_ip(networks, routed_networks)), "arp": list(_arp(networks)), "bridge": list(_bridge(networks))}
-    deletions = [f"table {family} {TABLE}\ndelete table {family} {TABLE}" for family in FAMILIES]
-    tables = [f"table {family} {TABLE} {{\n" + "\n".join(lines) + "\n}" for family, lines in bodies.items() if lines]
-    return "\n".join(["# written by nornir_stack from `uplinks` in the inventory", *deletions, *tables, ""])
-
-
-def _chain(name: str, hook: str, lines: Sequence[str]) -> Iterator[str]:
-    if lines:
-        yield f"    chain {name} {{"
-        # Before the filters of other programs, so that these do not accept what must be dropped.
-        yield f"        type filter hook {hook} priority -5; policy accept;"
-        yield from (f"        {line}" for line in lines)
-        yield "    }"
-
-
-def _set(addresses: Sequence[str]) -> str:
-    return "{ " + ", ".join(dict.fromkeys(addresses)) + " }"
+    isolation = isolation or Isolation()
+    bodies = {
+        "ip": list(_ip(networks, routed_networks, isolation)),
+        "ip6": _ip6(isolation),
+        "arp": list(_arp(networks)),
+        "bridge": list(_bridge(networks)),
+    }
+    return format_tables(TABLE, bodies, comment="written by nornir_stack from `uplinks` and `hypervisor` in the inventory")
 
 
 def _by_interface(networks: Sequence[PublicNetwork]) -> dict[str, list[PublicNetwork]]:
@@ -68,22 +85,71 @@ def _by_interface(networks: Sequence[PublicNetwork]) -> dict[str, list[PublicNet
     return found
 
 
-def _ip(networks: Sequence[PublicNetwork], routed_networks: Sequence[str]) -> Iterator[str]:
+def _ip(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isolation: Isolation) -> Iterator[str]:
     routed = [network for network in networks if network.mode != "bridged"]
     forward, gateway = [], []
     for interface, mine in _by_interface(routed).items():
-        reachable = _set([*(address for each in mine for address in each.ranges), *routed_networks])
+        reachable = format_set([*(address for each in mine for address in each.ranges), *routed_networks])
         # A packet for a forwarded port has the address of a VM or container behind NAT at this point.
-        forward.append(f'iifname "{interface}" ct state new ct status & dnat == 0 ip daddr != {reachable} drop')
+        forward.append(f'iifname "{interface}" {_NEW} ip daddr != {reachable} drop')
     for network in routed:
-        own = _set(network.ranges)
+        own = format_set(network.ranges)
         forward.append(f'iifname "{network.bridge}" ip saddr != {own} drop')
         forward.append(f'oifname "{network.bridge}" ip daddr != {own} drop')
         if network.gateway:
             match = f'iifname "{network.bridge}" ip daddr {network.gateway} ct state new'
-            gateway.append(f"{match} reject with icmp admin-prohibited")
-    yield from _chain("forward", "forward", forward)
-    yield from _chain("input", "input", gateway)
+            gateway.append(f"{match} {_REJECT}")
+    yield from format_chain("forward", [*forward, *_isolate_forwarded(isolation)])
+    yield from format_chain("input", [*gateway, *_isolate_host(isolation)])
+    yield from format_chain("postrouting", _masquerade(isolation), kind="nat", priority=110)  # after libvirt's
+
+
+def _isolate_host(isolation: Isolation) -> list[str]:
+    lines = []
+    closed = [*isolation.private_networks, *isolation.gateways]
+    if isolation.uplinks and closed:
+        match = f"iifname {format_names(isolation.uplinks)} ct state new meta l4proto {{ tcp, udp }}"
+        lines.append(f"{match} ip daddr {format_set(closed)} drop")
+    if isolation.instance_bridges:
+        match = f"iifname {format_names(isolation.instance_bridges)}"
+        lines.append(f"{match} udp dport 67 accept")  # libvirt's DHCP
+        if isolation.gateways:
+            lines.append(f"{match} ip daddr {format_set(isolation.gateways)} udp dport 53 accept")  # and its name server
+        if isolation.open_networks:
+            lines.append(f"{match} ip daddr {format_set(isolation.open_networks)} accept")
+        lines += [f"{match} ct state new ip daddr {format_set(each)} {_REJECT}" for each in (PRIVATE_RANGES, closed) if each]
+    return lines
+
+
+def _isolate_forwarded(isolation: Isolation) -> list[str]:
+    lines = []
+    outside = [*isolation.uplinks, *isolation.instance_bridges]
+    if outside and isolation.private_networks:
+        lines.append(f"iifname {format_names(outside)} {_NEW} ip daddr {format_set(isolation.private_networks)} drop")
+    if isolation.instance_bridges:
+        match = f"iifname {format_names(isolation.instance_bridges)}"
+        lines.append(f"{match} meta l4proto {{ tcp, udp }} th dport 53 accept")  # the name server of the LAN
+        lines += [
+            f"{match} ip daddr {each} accept" for each in (*isolation.instance_bridges.values(), *isolation.open_networks)
+        ]
+        lines.append(f"{match} {_NEW} ip daddr {format_set(PRIVATE_RANGES)} {_REJECT}")
+    return lines
+
+
+def _masquerade(isolation: Isolation) -> list[str]:
+    lines = []
+    for network, uplink in isolation.masqueraded.items():
+        way_out = f'oifname "{uplink}" ' if uplink else ""
+        lines.append(f"{way_out}ip saddr {network} ip daddr != {{ {network}, 224.0.0.0/24, 255.255.255.255 }} masquerade")
+    return lines
+
+
+def _ip6(isolation: Isolation) -> list[str]:
+    """Close the link-local address of the host, and its private ones."""
+    if not isolation.instance_bridges:
+        return []
+    match = f"iifname {format_names(isolation.instance_bridges)} ct state new meta l4proto {{ tcp, udp }}"
+    return format_chain("input", [f"{match} ip6 daddr {{ fc00::/7, fe80::/10 }} drop"])
 
 
 def _arp(networks: Sequence[PublicNetwork]) -> Iterator[str]:
@@ -91,13 +157,13 @@ def _arp(networks: Sequence[PublicNetwork]) -> Iterator[str]:
     for interface, mine in _by_interface([network for network in networks if network.mode == "proxy_arp"]).items():
         own = [address for network in mine for address in network.ranges]
         host = list(dict.fromkeys(address for network in mine for address in network.host_networks))
-        asked = " ".join(f"arp daddr ip != {each}" for each in (_set(own), *host))
+        asked = " ".join(f"arp daddr ip != {each}" for each in (format_set(own), *host))
         received.append(f'iifname "{interface}" arp operation request {asked} drop')
-        received.append(f'iifname "{interface}" arp saddr ip {_set(own)} drop')
-        named = " ".join(f"arp saddr ip != {each}" for each in (_set([*own, _ARP_PROBE]), *host))
+        received.append(f'iifname "{interface}" arp saddr ip {format_set(own)} drop')
+        named = " ".join(f"arp saddr ip != {each}" for each in (format_set([*own, _ARP_PROBE]), *host))
         sent.append(f'oifname "{interface}" {named} drop')
-    yield from _chain("input", "input", received)
-    yield from _chain("output", "output", sent)
+    yield from format_chain("input", received)
+    yield from format_chain("output", sent)
 
 
 def _bridge(networks: Sequence[PublicNetwork]) -> Iterator[str]:
@@ -105,11 +171,11 @@ def _bridge(networks: Sequence[PublicNetwork]) -> Iterator[str]:
     lines = []
     for interface, mine in _by_interface([network for network in networks if network.mode == "bridged"]).items():
         own = [address for network in mine for address in network.ranges]
-        lines.append(f'oifname "{interface}" arp saddr ip != {_set([*own, _ARP_PROBE])} drop')
-        lines.append(f'oifname "{interface}" ip saddr != {_set(own)} drop')
-        lines.append(f'iifname "{interface}" arp operation request arp daddr ip != {_set(own)} drop')
-        lines.append(f'iifname "{interface}" arp saddr ip {_set(own)} drop')
-    yield from _chain("forward", "forward", lines)
+        lines.append(f'oifname "{interface}" arp saddr ip != {format_set([*own, _ARP_PROBE])} drop')
+        lines.append(f'oifname "{interface}" ip saddr != {format_set(own)} drop')
+        lines.append(f'iifname "{interface}" arp operation request arp daddr ip != {format_set(own)} drop')
+        lines.append(f'iifname "{interface}" arp saddr ip {format_set(own)} drop')
+    yield from format_chain("forward", lines)
 
 
 def proxied_routes(state: NetworkState, interface: str) -> list[RouteState]:

@@ -23,7 +23,6 @@ from nornir_stack import (
     apply_with_rollback,
     command,
     interrupts_host,
-    read_script,
     refuse,
     role,
     settings_of,
@@ -36,8 +35,9 @@ from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.observe import NetworkState, read_network
 from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
+from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
 from nornir_stack.tasks.vm.settings import HypervisorSettings
-from nornir_stack.tasks.vm.uplink_rules import FAMILIES, TABLE, PublicNetwork, proxied_routes, rules
+from nornir_stack.tasks.vm.uplink_rules import FAMILIES, TABLE, Isolation, PublicNetwork, proxied_routes, rules
 
 # Hosts have files of these names. New names would leave the old rules loaded.
 RULES = "/etc/nornir-stack/external.nft"
@@ -45,7 +45,6 @@ UNIT = "nornir-stack-external.service"
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
 _FORWARD = "/proc/sys/net/ipv4/ip_forward"
 _TARGETS = ("multi-user.target", "nftables.service")
-_COMPARE = read_script("uplink_rules.sh")
 
 
 @dataclass(frozen=True)
@@ -84,6 +83,9 @@ def deploy_uplinks() -> Chain:
 def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
     """Load the nftables rules for public networks, and enable forwarding and proxy ARP where it is declared.
 
+    The rules keep instances and the uplink away from the private addresses of the host and of its VMs. Instances reach other
+    private networks only for DNS, unless `hypervisor: open_to_instances` names them.
+
     If the host becomes unreachable, it restores the earlier state.
 
     Args:
@@ -94,7 +96,7 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
     """
     node = Node(task)
     settings = settings_of(task.host, UplinkSettings)
-    if not settings.networks and node.file_state(RULES) is None:
+    if not has_public_network(task.host) and node.file_state(RULES) is None:
         return node.result(PublicRanges({}))
     plan = networks_of(task.host.defaults)
     problems = [
@@ -107,12 +109,58 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
     networks = {name: _public_network(plan[name], settings, name, state) for name in settings.networks}
     blocked = [route for network in networks.values() for route in check_routes(network, state, node.name)]
     desired = ForwardingRules(
-        rules=rules(list(networks.values()), routed_vm_networks(task.host, plan)),
+        rules=rules(list(networks.values()), routed_vm_networks(task.host, plan), plan_isolation(task.host, plan, state)),
         interfaces=sorted({network.interface for network in networks.values() if network.mode == "proxy_arp"}),
         forward=any(network.mode != "bridged" for network in networks.values()),
     )
     _apply(node, desired, state, timeout)
     return node.result(PublicRanges({name: each.ranges for name, each in networks.items()}, tuple(dict.fromkeys(blocked))))
+
+
+def has_public_network(host: Host) -> bool:
+    """Tell whether a hypervisor has an uplink, or a network of libvirt for public addresses."""
+    plan = networks_of(host.defaults)
+    names = [network.network or name for name, network in settings_of(host, HypervisorSettings).networks.items()]
+    return bool(settings_of(host, UplinkSettings).networks) or any(
+        plan[name].kind == "public" for name in names if name in plan
+    )
+
+
+def plan_isolation(host: Host, plan: Mapping[str, PlannedNetwork], state: NetworkState) -> Isolation:
+    """Decide what the rules keep apart. A hypervisor without a public network has no instances to keep out."""
+    if not has_public_network(host):
+        return Isolation()
+    hypervisor, uplinks = settings_of(host, HypervisorSettings), settings_of(host, UplinkSettings).networks
+    owners = {str(address.ip): name for name, link in state.links.items() for address in link.addresses}
+    routed = {name: uplink for name, uplink in uplinks.items() if uplink.mode != "bridged"}
+    bridges = {uplink.bridge: str(plan[name].cidr) for name, uplink in routed.items()}
+    gateways = [str(plan[name].gateway) for name in routed]
+    private, masqueraded = [], {}
+    for name, virtual in hypervisor.networks.items():
+        network = plan.get(virtual.network or name)
+        if network is None or network.cidr.version != 4 or virtual.mode == "bridge":  # noqa: PLR2004  IPv4
+            continue
+        bridge = virtual.bridge or owners.get(str(virtual.address))
+        if network.kind == "public" and bridge and virtual.address:
+            bridges[bridge] = str(network.cidr)
+            gateways.append(str(virtual.address))
+        elif network.kind == "private" and virtual.mode != "route":
+            private.append(str(network.cidr))
+        if virtual.mode == "nat":
+            masqueraded[str(network.cidr)] = virtual.uplink or ""
+
+    outside = {route.link for route in state.routes if route.table == "main" and route.target.prefixlen == 0 and route.link}
+    outside |= {uplink.bridge if uplink.mode == "bridged" else uplink.interface for uplink in uplinks.values()}
+    # A default route through a VM, such as a firewall, does not make the network of that VM an uplink.
+    inside = {owners.get(str(virtual.address)) for virtual in hypervisor.networks.values()}
+    return Isolation(
+        instance_bridges=bridges,
+        gateways=tuple(dict.fromkeys(gateway for gateway in gateways if gateway != host.hostname)),
+        uplinks=tuple(sorted(outside - inside - set(bridges))),
+        private_networks=tuple(private),
+        masqueraded=masqueraded,
+        open_networks=tuple(map(str, hypervisor.open_to_instances)),
+    )
 
 
 def routed_vm_networks(host: Host, plan: Mapping[str, PlannedNetwork]) -> list[str]:
@@ -184,6 +232,7 @@ def unit_file(interfaces: Sequence[str], *, forward: bool = False) -> str:
     return f"""[Unit]
 Description=Rules and proxy ARP for public networks behind this host
 After=network.target nftables.service firewalld.service
+Before=libvirtd.service
 PartOf=nftables.service
 ReloadPropagatedFrom=nftables.service
 [Service]
@@ -207,16 +256,18 @@ def proxy_arp_interfaces(unit: str) -> list[str]:
 
 
 def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: float) -> None:
-    canonical, loaded = _compare_rules(node, desired.rules)
-    files = ((RULES, desired.rules), (UNIT_FILE, unit_file(desired.interfaces, forward=desired.forward)))
+    is_loaded = has_tables(node, TABLE, desired.rules)
+    drop_in = reload_drop_in(RULES)
+    files = ((RULES, desired.rules), (UNIT_FILE, unit_file(desired.interfaces, forward=desired.forward)), drop_in)
     steps: list[Command | WriteFile] = [WriteFile(path, text) for path, text in files if node.read_file(path) != text]
     former = proxy_arp_interfaces(node.read_file(UNIT_FILE) or "")
     disable = [each for each in former if each not in desired.interfaces and each in state.proxy_arp]
     complete = set(desired.interfaces) <= set(state.proxy_arp) and state.forwarding >= desired.forward
-    if not steps and canonical == loaded and complete:
+    if not steps and is_loaded and complete:
         return
-    if node.file_state(RULES.rpartition("/")[0]) is None:
-        steps.insert(0, command("mkdir", "-p", RULES.rpartition("/")[0]))
+    folders = [path.rpartition("/")[0] for path in (RULES, drop_in[0])]
+    if missing := [folder for folder in folders if node.file_state(folder) is None]:
+        steps.insert(0, command("mkdir", "-p", *missing))
     reload = command("systemctl", "daemon-reload")
     steps += [_set_proxy_arp(interface, enabled=False) for interface in disable]  # the new unit does not know these
     steps += [reload, command("systemctl", "enable", UNIT), command("systemctl", "restart", UNIT)]
@@ -235,25 +286,11 @@ def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: f
 
 
 def _remaining_problems(node: Node, desired: ForwardingRules) -> list[str]:
-    canonical, loaded = _compare_rules(node, desired.rules)
     state = read_network(node)
-    found = [] if canonical == loaded else [f"The loaded rules are not those of {RULES}."]
+    found = [] if has_tables(node, TABLE, desired.rules) else [f"The loaded rules are not those of {RULES}."]
     found += ["Forwarding is disabled."] if desired.forward and not state.forwarding else []
     return found + [f"Proxy ARP is disabled on {each}." for each in desired.interfaces if each not in state.proxy_arp]
 
 
 def _set_proxy_arp(interface: str, *, enabled: bool) -> Command:
     return sh('echo "$2" >"$1"', _proxy_arp(interface), str(int(enabled)))
-
-
-def _compare_rules(node: Node, desired: str) -> tuple[str, str]:
-    """Return the desired rules as the kernel lists them, and the loaded rules."""
-    output = node.read(sh(_COMPARE, TABLE, stdin=desired, label="compare the rules for public networks"), exit_codes=(0, 3))
-    if output.exit_code:
-        raise RefusedError(f"{node.name}: nft refuses the rules: {output.stderr.strip()}")
-    if output.text == "missing":
-        raise RefusedError(
-            f"{node.name}: nftables is not installed. Install it. The host would answer for foreign addresses without rules."
-        )
-    canonical, _, loaded = output.stdout.partition("\x1e")
-    return canonical, loaded

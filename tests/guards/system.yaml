@@ -24,7 +24,7 @@ dangerous:
     danger: Replaces the name of a host, and lines of /etc/hosts.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_hostnames.py]
   tasks/system/known_hosts.py:
-    danger: Removes keys from the operator's known_hosts.
+    danger: Decides which host keys this machine trusts.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_known_hosts.py]
   tasks/system/packages.py:
     danger: Removes packages, and releases held ones.

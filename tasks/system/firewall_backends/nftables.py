@@ -39,8 +39,8 @@ _VERSIONS = {"ip": (IPV4,), "ip6": (IPV6,), "inet": (IPV4, IPV6)}
 _FAMILIES = {IPV4: "ip", IPV6: "ip6"}
 # After these verdicts the packet does not reach the rules below.
 _REJECTING = {"drop", "reject", "return", "queue", "goto"}
-# The table of `vm.deploy_uplinks` only keeps instances away from their gateway, and must not get openings.
-_OTHER_TABLES = frozenset({"firewalld", "nornir_stack_external"})
+# The library's own tables keep instances and outsiders out, and must not get openings.
+_OTHER_TABLES = frozenset({"firewalld", "nornir_stack_external", "nornir_stack_ports"})
 _IPTABLES_CHAINS = {("ip", "filter", "INPUT"), ("ip6", "filter", "INPUT")}
 
 _Json = Any  # the output of `nft -j`, libnftables-json(5)

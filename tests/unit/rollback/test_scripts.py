@@ -61,7 +61,7 @@ def test_a_file_that_is_a_step_is_written_whole(content: str | bytes | Secret, t
     subprocess.run(["sh", "-e"], input=scripts.steps_script([step]).encode(), check=True)
     wanted = content.reveal() if isinstance(content, Secret) else content
     assert path.read_bytes() == (wanted if isinstance(wanted, bytes) else wanted.encode())
-    assert path.stat().st_mode & 0o777 == 0o640
+    assert path.stat().st_mode & 0o777 == (0o600 if isinstance(content, Secret) else 0o640)
     assert (step.line, "s3cret" in repr(step)) == (f"write {path}", False)
 
 

@@ -164,7 +164,7 @@ def test_rules_are_loaded_before_forwarding(tmp_path: Path, monkeypatch: pytest.
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     now = NetworkState(links={name: LinkState(name) for name in ("peth0", "virbr2")}, routes=(route(OWN, "virbr2"),))
     monkeypatch.setattr("nornir_stack.tasks.vm.uplinks.read_network", lambda _: now)
-    monkeypatch.setattr("nornir_stack.tasks.vm.uplinks._compare_rules", lambda *_: ("wanted", ""))
+    monkeypatch.setattr("nornir_stack.tasks.vm.uplinks.has_tables", lambda *_: False)
     register_connections()
     uplink = {"mode": "routed", "interface": "peth0", "bridge": "virbr2"}
     nr = fleet({"hypervisor": ["h"]}, {"h": {"connection": "local", "uplinks": {"networks": {"external": uplink}}}})
@@ -178,5 +178,5 @@ def test_rules_are_loaded_before_forwarding(tmp_path: Path, monkeypatch: pytest.
     assert task.error == ""
     (change,) = task.changes
     assert "systemctl restart nornir-stack-external.service" in change
-    start = next(line for line in task.diff.splitlines() if "ExecStart" in line)  # also at boot
+    start = next(line for line in task.diff.splitlines() if "ExecStart=" in line)  # also at boot
     assert start.index("nft -f") < start.index("echo 1 >/proc/sys/net/ipv4/ip_forward")

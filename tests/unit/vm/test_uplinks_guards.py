@@ -12,7 +12,8 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import RefusedError, hosts
-from nornir_stack.tasks.vm.uplinks import _COMPARE, RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
+from nornir_stack.tasks.system.nft_tables import _COMPARE, reload_drop_in
+from nornir_stack.tasks.vm.uplinks import RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
 from tests.unit.fleets import fleet
 from tests.unit.scripted import _CLOCK, Reply, reasons
 from tests.unit.vm.hypervisors import HV1
@@ -83,7 +84,7 @@ def test_rules_are_loaded_with_a_rollback_of_all_that_changes(site: Site) -> Non
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
     assert len(site.changes) == 1
     links = [f"/etc/systemd/system/{target}.wants/{UNIT}" for target in ("multi-user.target", "nftables.service")]
-    assert saved_files(host) == [RULES, UNIT_FILE, *links]
+    assert saved_files(host) == [RULES, UNIT_FILE, *links, reload_drop_in(RULES)[0]]
     steps = sent_script(host, "steps.sh")
     assert steps.index("eth1/proxy_arp 0") < steps.index(f"systemctl restart {UNIT}")
     restore = sent_script(host, "restore.sh")
@@ -98,6 +99,7 @@ def test_host_as_declared_stays(site: Site) -> None:
     site.run(uplink_rules, on=HV1)
     host.files[RULES] = str(host.commands("compare the rules")[0].stdin)
     host.files[UNIT_FILE] = unit_file(["eth0"], forward=True)
+    host.files |= dict([reload_drop_in(RULES)])
     site.changes.clear()
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
     assert site.changes == []
@@ -166,7 +168,7 @@ def test_script_tries_the_rules_only_in_a_new_network_namespace(tmp_path: Path) 
         (tmp_path / name).write_text(f'#!/bin/sh\necho {name} "$1" >>{tmp_path}/calls\n')
         (tmp_path / name).chmod(0o755)
     subprocess.run(["/bin/sh", "-c", _COMPARE, "sh", "table"], input=b"", env={"PATH": str(tmp_path)}, check=True)
-    assert (tmp_path / "calls").read_text().splitlines() == ["unshare --net", "nft -s", "nft -s", "nft -s"]
+    assert (tmp_path / "calls").read_text().splitlines() == ["unshare --net", *["nft -s"] * 5]
 
 
 @pytest.mark.parametrize(("broken", "changed"), [("net1", []), ("hv1", []), ("hv2", ["hv1"]), ("gate", ["hv1", "hv2"])])

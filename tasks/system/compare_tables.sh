@@ -4,7 +4,7 @@
 command -v nft >/dev/null || { echo missing; exit; }
 # The single quotes are correct: the inner shell expands $1, $f and $list.
 # shellcheck disable=SC2016
-list='for f in ip arp bridge; do nft -s list table $f "$1" 2>/dev/null; done; :'
+list='for f in ip ip6 inet arp bridge; do nft -s list table $f "$1" 2>/dev/null; done; :'
 # The new network namespace keeps the host unchanged.
 unshare --net sh -c "nft -f - || exit 3; $list" sh "$1" || exit
 printf '\036'
