@@ -3,8 +3,9 @@ clouds:
   demo:
     region_name: RegionOne
     interface: internal
+    cacert: inventory/demo-cloud/access/ca.pem # the first run writes it
     auth:
-      auth_url: http://services.demo.internal:5000/v3
+      auth_url: https://services.demo.internal:5000/v3
       username: admin
       project_name: admin
       user_domain_name: Default

@@ -2,9 +2,10 @@
 clouds:
   cloud1:
     region_name: RegionOne
-    interface: internal # the private network. The public endpoints use HTTPS
+    interface: internal # the private network
+    cacert: inventory/one-host-cloud/access/ca.pem # the first run writes it
     auth:
-      auth_url: http://services.cloud1.internal:5000/v3
+      auth_url: https://services.cloud1.internal:5000/v3
       username: admin
       project_name: admin
       user_domain_name: Default

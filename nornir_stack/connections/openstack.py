@@ -196,6 +196,10 @@ def _connect(
 
         def request(self, url: str, method: str, *args: Any, **kwargs: Any) -> Any:
             remaining = check_request(method, url, kwargs.get("json"))
+            if isinstance(self.verify, str) and not Path(self.verify).exists():
+                raise ConnectError(
+                    f"{cloud}: {self.verify} does not exist. Correct `cacert` in clouds.yaml, or deploy the cloud."
+                )
             kwargs["timeout"] = min(kwargs.get("timeout") or _ANSWER_SECONDS, remaining)
             return super().request(url, method, *args, **kwargs)
 

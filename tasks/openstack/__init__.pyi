@@ -12,6 +12,8 @@ from . import swift as swift
 from .cloud import CLOUD as CLOUD
 from .cloud import INSTANCES as INSTANCES
 from .deploy import deploy as deploy
+from .firewall.deploy import deploy_firewall as deploy_firewall
+from .renew_certificates import renew_certificates as renew_certificates
 from .service_probe import HostServices as HostServices
 from .service_probe import service_status as service_status
 from .settings import CinderSettings as CinderSettings

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import re
+import ssl
 from collections.abc import Iterable
 from typing import Any
 
 import pymysql
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 from nornir.core.task import Task
 
 from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, sh
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
+from nornir_stack.tasks.openstack.services.common_options import DATABASE_AUTHORITY
 from nornir_stack.tasks.openstack.services.service import Database, Service
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import Topology, database_user, get_topology
@@ -57,6 +61,8 @@ def databases(task: Task) -> Result[tuple[str, ...]]:
     existing = {str(row["SCHEMA_NAME"]) for row in sql.read("SELECT SCHEMA_NAME FROM information_schema.SCHEMATA")}
     for user in dict.fromkeys(map(database_user, names)):
         _create_user(sql, user, native_hash(topology.password(f"database {user}").reveal()))
+        if topology.is_encrypted:
+            _require_tls(sql, user)
     for name in names:
         if name not in existing:
             sql.change(f"CREATE DATABASE {quote_identifier(name)} CHARACTER SET utf8mb3", idempotent=True)
@@ -77,6 +83,39 @@ def _create_user(sql: MySqlClient, user: str, password_hash: str) -> None:
             description=f"{description} {user}@%",
             idempotent=True,
         )
+
+
+def _require_tls(sql: MySqlClient, user: str) -> None:
+    rows = sql.read("SELECT ssl_type FROM mysql.user WHERE User = %s AND Host = '%%'", user, ignore_pending=True)
+    if not rows or not rows[0]["ssl_type"]:
+        sql.change("ALTER USER %s@'%%' REQUIRE SSL", user, description=f"require TLS from {user}@%", idempotent=True)
+
+
+def read_database_authority(task: Task) -> Result[str]:
+    """Show the certificate of the CA by which clients can check this member.
+
+    Raises:
+        RefusedError: The member has no such CA.
+    """
+    node = Node(task)
+    path = MySqlClient(node).read("SELECT @@ssl_ca AS path", ignore_pending=True)[0]["path"]
+    text = node.read_file(str(path), ignore_pending=True) if path else None
+    try:
+        certificates = x509.load_pem_x509_certificates((text or "").encode())
+    except ValueError:
+        raise RefusedError(
+            f"{node.name}: MariaDB does not offer TLS with a CA, which the services need. Run galera.enable_tls, then galera.deploy.",
+            run="galera.enable_tls",
+        ) from None
+    return node.result("".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in certificates))
+
+
+def trust_database(task: Task, *, authority: str) -> Result[None]:
+    """Give the services of this host the certificate of the CA of Galera's members."""
+    node = Node(task)
+    node.make_directory(DATABASE_AUTHORITY.rpartition("/")[0], mode="0755", owner="root:root")
+    node.write_file(DATABASE_AUTHORITY, authority, mode="0644", owner="root:root", ignore_pending=True)
+    return node.result()
 
 
 def _grant_all(sql: MySqlClient, database: str) -> None:
@@ -159,8 +198,9 @@ def query_as_service(node: Node, topology: Topology, database: str, sql: str) ->
         RefusedError: The database does not answer or rejects the user.
     """
     address = "{}:{}".format(*topology.database)
+    tls = _tls_context(node) if topology.is_encrypted else None
     try:
-        return node.gate.read(sql, lambda: list(_fetch(node, topology, database, sql)), ignore_pending=True)
+        return node.gate.read(sql, lambda: list(_fetch(node, topology, database, sql, tls)), ignore_pending=True)
     except pymysql.MySQLError as error:
         code = error.args[0] if error.args else 0
         if code in {_NO_TABLE, _NO_DATABASE} or (code in _DENIED and node.dry_run):
@@ -176,13 +216,22 @@ def query_as_service(node: Node, topology: Topology, database: str, sql: str) ->
         raise RefusedError(f"{node.name}: cannot connect to the database at {address}. Check that it is running.") from None
 
 
-def _fetch(node: Node, topology: Topology, database: str, sql: str) -> Iterable[tuple[Any, ...]]:
+def _tls_context(node: Node) -> ssl.SSLContext:
+    """Trust what the services of this host trust."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    if authority := node.read_file(DATABASE_AUTHORITY, ignore_pending=True):
+        context.load_verify_locations(cadata=authority)
+    return context
+
+
+def _fetch(node: Node, topology: Topology, database: str, sql: str, tls: ssl.SSLContext | None) -> Iterable[tuple[Any, ...]]:
     socket = node.connection.open_socket(topology.database)
     try:
         socket.settimeout(_TIMEOUT)
         user = database_user(database)
         connection: pymysql.Connection[pymysql.cursors.Cursor] = pymysql.Connection(
-            user=user, password=topology.password(f"database {user}").reveal(), database=database, defer_connect=True
+            user=user, password=topology.password(f"database {user}").reveal(), database=database, ssl=tls, defer_connect=True
         )
         connection.connect(socket)
         with connection, connection.cursor() as cursor:

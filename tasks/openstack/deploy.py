@@ -10,11 +10,13 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.openstack.certificates import PROXY_CERTIFICATE, trust_authority
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
-from nornir_stack.tasks.openstack.databases import databases, local_database
+from nornir_stack.tasks.openstack.databases import databases, local_database, read_database_authority, trust_database
+from nornir_stack.tasks.openstack.deployment.access_files import write_access_files
 from nornir_stack.tasks.openstack.deployment.api_proxy import CONFIG as PROXY_CONFIG
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy
 from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
@@ -34,6 +36,7 @@ from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, prepare_rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import register_services
 from nornir_stack.tasks.openstack.deployment.service import deploy_service
+from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
 from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
@@ -44,6 +47,8 @@ from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
+from nornir_stack.tasks.openstack.permissions import protect_files
+from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
 from nornir_stack.tasks.openstack.services import cinder, glance
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
@@ -53,6 +58,7 @@ from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, 
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, Topology, get_topology
+from nornir_stack.tasks.system.master_secret import require_strong
 
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200
@@ -80,7 +86,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     inventory's Galera cluster, behind its load balancer. Without a cluster they are on the controller. The hosts need Debian 13.
 
     If the inventory has hosts of the role ceph, images, volumes and the disks of instances are in Ceph. If the controller is also a
-    load balancer with a public address, all clients use the two virtual IPs. An existing cloud cannot change either of these.
+    load balancer with a public address, all clients use the two virtual IPs, and TLS. An existing cloud cannot change either of these.
+    Each host gets the rules of `openstack.deploy_firewall` before its services start.
 
     Args:
         horizon: Install the dashboard too.
@@ -92,6 +99,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     inventory = run.inventory
     cloud_settings(inventory, NeutronSettings)  # raises unless the inventory has exactly one cloud
     topology = get_topology(inventory)
+    require_strong(topology.secret)
     layout = get_layout(inventory)
     agents = expected_agents(inventory)
     if topology.uses_iscsi:
@@ -101,6 +109,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     old_site = controllers[topology.controller]
     moved = moved_endpoints(inventory) if topology.https or old_site else ()
 
+    run.include(deploy_firewall())
+    run.stage("secret", [record_secret], CONTROLLER)
     _deploy_foundation(run, topology)
     keystone = bind(deploy_service, service="keystone")
     run.stage("keystone", [keystone], CONTROLLER, after=_apis_answer(("identity",), timeout))
@@ -127,6 +137,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     if horizon:
         page_answers = Check(login_page_status, login_page_problems, CONTROLLER, timeout=120)
         run.stage("horizon", [deploy_horizon], CONTROLLER, after=page_answers)
+    run.stage("permissions", [protect_files], OPENSTACK_HOSTS)
     run.include(check_endpoints())
     run.stage("access", [bind(access_info, horizon=horizon)], CONTROLLER)
 
@@ -135,14 +146,15 @@ def inspect_controller(task: Task) -> Result[SiteNames | None]:
     """Show the names in the HTTPS site of an earlier deployment, if the controller has one.
 
     Raises:
-        RefusedError: The cloud has another network driver, another storage or another shape than the inventory. Or it cannot get
-            the declared names.
+        RefusedError: The cloud has another network driver, another storage, another shape or another secret than the inventory.
+            Or it cannot get the declared names.
     """
     node = Node(task)
     topology = get_topology(task.nornir.inventory)
     if topology.runs_instances:
         require_server_driver(node, topology.network_driver)
     _require_same_shape(node, topology)
+    require_same_secret(node, topology.secret)
     old_site = read_site_names(node)
     if old_site:
         _check_new_names(node, topology, old_site)
@@ -167,9 +179,14 @@ def _require_same_shape(node: Node, topology: Topology) -> None:
         raise RefusedError(f"{node.name}: this cloud has its data in files, and cannot move to Ceph. Remove the role ceph.")
     if not topology.ceph and glance.CEPH_BACKEND in backends:
         raise RefusedError(f"{node.name}: this cloud has its data in Ceph. Declare the hosts of the role ceph again.")
-    has_proxy = node.file_state(PROXY_CONFIG) is not None
+    proxy_config = node.read_file(PROXY_CONFIG)
+    has_proxy = proxy_config is not None
     if has_proxy and not topology.virtual_ips:
         raise RefusedError(f"{node.name}: this cloud is behind virtual IPs. Declare 'loadbalancer: public' again.")
+    if proxy_config and PROXY_CERTIFICATE not in proxy_config:
+        raise RefusedError(
+            f"{node.name}: this cloud was built without TLS between its services. Build it again on empty hosts."
+        )
     if topology.virtual_ips and not has_proxy and node.file_state("/etc/keystone/fernet-keys/0"):
         raise RefusedError(f"{node.name}: this cloud was built without virtual IPs. Remove 'loadbalancer: public'.")
 
@@ -207,11 +224,20 @@ def _databases_in_cluster(run: Run) -> None:
             "No member of the Galera cluster is Synced. Run galera.status, then galera.deploy or galera.recover.",
             run="galera.status",
         )
+    topology = get_topology(run.inventory)
+    if topology.is_encrypted:
+        authorities = run.read(read_database_authority, hosts(synced[0]), name="TLS")
+        authorities.require_all()
+        clients = hosts(topology.controller, *topology.volume_nodes)
+        run.stage("trust", [bind(trust_database, authority=authorities[synced[0]])], clients)
     run.stage("create databases", [databases], hosts(synced[0]))
 
 
 def _deploy_foundation(run: Run, topology: Topology) -> None:
     """Create what the services need before their first start: databases, pools, and the clusters behind the virtual IPs."""
+    if topology.is_encrypted:
+        run.stage("CA", [trust_authority], OPENSTACK_HOSTS)
+        run.stage("files for clients", [write_access_files], CLOUD)
     if topology.database_members:
         run.include(_databases_in_cluster())
     else:
@@ -226,7 +252,7 @@ def _deploy_foundation(run: Run, topology: Topology) -> None:
 
 def _deploy_clusters(run: Run, topology: Topology) -> None:
     """Start HAProxy for the services, and RabbitMQ and OVN as clusters. The units of the services would start RabbitMQ alone."""
-    run.stage("HAProxy", [api_proxy], CONTROLLER)
+    run.stage("HAProxy", [api_proxy], hosts(topology.controller, *get_layout(run.inventory).nodes))
     run.stage("prepare rabbitmq", [prepare_rabbitmq], CONTROLLER)
     run.include(RABBITMQ.form())
     if topology.runs_instances and topology.network_driver == "ovn":

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -14,16 +12,19 @@ from nornir_stack.tasks.ceph.parts.identity import derive_uuid
 from nornir_stack.tasks.ceph.settings import CEPH, count_copies
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
+from nornir_stack.tasks.openstack.services.common_options import DATABASE_AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import ConsoleProxy
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate, OpenStackSettings, SwiftSettings
+from nornir_stack.tasks.system.master_secret import derive, derive_lasting
 from nornir_stack.text import did_you_mean
 
 CONTROLLER, STORAGE = role("controller"), role("storage")
 NETWORK, COMPUTE = role("network"), role("compute")
 CLOUD_CEPH = CEPH - INSTANCES
-DATABASE_PORT, RABBITMQ_PORT, MEMCACHED_PORT = 3306, 5672, 11211
+DATABASE_PORT, MEMCACHED_PORT = 3306, 11211
+RABBITMQ_PORT, RABBITMQ_TLS_PORT = 5672, 5671
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -100,6 +101,16 @@ class Topology:
     has_swift: bool = False
 
     @property
+    def is_encrypted(self) -> bool:
+        """Whether the services use TLS between hosts. The APIs then listen at the loopback address, behind HAProxy."""
+        return self.virtual_ips is not None
+
+    @property
+    def scheme(self) -> str:
+        """The protocol of internal URLs."""
+        return "https" if self.is_encrypted else "http"
+
+    @property
     def internal_host(self) -> str:
         """The name or address in internal URLs."""
         return self.virtual_ips.internal_name if self.virtual_ips else self.dns_name or self.address
@@ -146,16 +157,21 @@ class Topology:
 
     @property
     def keystone_url(self) -> str:
-        return f"http://{self.internal_host}:5000"
+        return f"{self.scheme}://{self.internal_host}:5000"
 
     @property
     def transport_url(self) -> Secret:
         """The URL of RabbitMQ with its password."""
-        return Secret(literal=f"rabbit://openstack:{self.password('messages').reveal()}@{self.service_host}:{RABBITMQ_PORT}/")
+        port = RABBITMQ_TLS_PORT if self.is_encrypted else RABBITMQ_PORT
+        return Secret(literal=f"rabbit://openstack:{self.password('messages').reveal()}@{self.service_host}:{port}/")
 
     def password(self, purpose: str) -> Secret:
         """Return the password for a purpose, such as `database nova`. The same purpose always gives the same password."""
         return derive_password(self.secret, purpose)
+
+    def lasting_password(self, purpose: str) -> Secret:
+        """Return a password on which stored data depend. Unlike `password`, it survives `site.change_secret`."""
+        return lasting_password(self.secret, purpose)
 
     def database_url(self, database: str) -> Secret:
         """Return the URL of a database for oslo.db.
@@ -165,21 +181,32 @@ class Topology:
         host, port = self.database
         user = database_user(database)
         password = self.password(f"database {user}").reveal()
-        return Secret(literal=f"mysql+pymysql://{user}:{password}@{host}:{port}/{database}")
+        # Any member may answer at the virtual IP, and a member's certificate has only its own address.
+        tls = f"?ssl_ca={DATABASE_AUTHORITY}&ssl_check_hostname=false" if self.is_encrypted else ""
+        return Secret(literal=f"mysql+pymysql://{user}:{password}@{host}:{port}/{database}{tls}")
 
 
 def derive_password(secret: Secret, purpose: str) -> Secret:
     """Return the password for a purpose from the secret of a cloud."""
-    digest = hmac.new(secret.reveal().encode(), purpose.encode(), hashlib.sha256).hexdigest()
-    return Secret(literal=digest[:32])
+    return Secret(literal=derive(secret, purpose).hex()[:32])
 
 
-def cloud_password(inventory: Inventory, purpose: str) -> Secret:
-    """Return what `Topology.password` does, also for several controllers. Raise UsageError without `openstack: secret`."""
+def lasting_password(secret: Secret, purpose: str) -> Secret:
+    """Return the password for a purpose, which is the same for all successors of the secret."""
+    return Secret(literal=derive_lasting(secret, purpose).hex()[:32])
+
+
+def cloud_secret(inventory: Inventory) -> Secret:
+    """Return `Topology.secret`, also for several controllers. Raise UsageError without `openstack: secret`."""
     secret = controller_settings(inventory).secret
     if secret is None:
         raise UsageError("openstack.secret is missing. Add it to the inventory.")
-    return derive_password(secret, purpose)
+    return secret
+
+
+def cloud_password(inventory: Inventory, purpose: str) -> Secret:
+    """Return what `Topology.password` does, also for several controllers."""
+    return derive_password(cloud_secret(inventory), purpose)
 
 
 def database_user(database: str) -> str:
@@ -290,7 +317,7 @@ def console_proxy(host: Host) -> ConsoleProxy:
     own = settings_of(host, OpenStackSettings)
     virtual_ips = get_virtual_ips(host)
     return ConsoleProxy(
-        address_of(host),
+        LOOPBACK if virtual_ips else address_of(host),
         certificate=own.console_certificate,
         key=own.console_key,
         keymap=own.keymap,

@@ -1,29 +1,24 @@
-"""What the operator has after `site.deploy_cloud`, and the files that users need for the cloud."""
+"""What the operator has after `site.deploy_cloud`."""
 
 from __future__ import annotations
 
-import json
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, NornirStackError, Result, Secret
+from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.cloud import read_cloud
 from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
-from nornir_stack.tasks.openstack.deployment.https import https_authority
+from nornir_stack.tasks.openstack.deployment.access_files import access_folder
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.instance_api import read_instance
 from nornir_stack.tasks.openstack.swift.s3 import find_s3_url
-from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.authority import authority_certificate, is_valid
+from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.text import shorten_list
-
-_HEADER = "# Written by nornir_stack (site.deploy_cloud). Copy it for each user, and change the user and the project there.\n"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,64 +37,6 @@ class CloudAccess(AccessInfo):
     has_own_authority: bool = False
     s3: str = ""
     instances: Mapping[str, str] = field(default_factory=dict)
-
-
-def access_folder(task: Task) -> Path | None:
-    """Return the folder `access` next to the clouds.yaml of the inventory. None without that file, or without virtual IPs."""
-    clouds_file = (task.host.get_connection_parameters("openstack").extras or {}).get("clouds_file")
-    if not (clouds_file and get_topology(task.nornir.inventory).virtual_ips):
-        return None
-    return Path(clouds_file).expanduser().absolute().with_name("access")
-
-
-def write_access_files(task: Task) -> Result[None]:
-    """Write a clouds.yaml for the public endpoints, and the certificate of the CA, on this machine. Neither has a secret."""
-    node, topology = Node(task), get_topology(task.nornir.inventory)
-    folder = access_folder(task)
-    if folder is None:
-        return node.result()
-    authority_file = folder / "ca.pem" if topology.https is True else None
-    if authority_file:
-        authority = https_authority(topology)
-        if not (authority_file.is_file() and is_valid(Secret(literal=authority_file.read_text("ascii", "replace")), authority)):
-            _write(node, authority_file, authority_certificate(authority).decode())
-    clouds_file, text = folder / "clouds.yaml", format_clouds(node.name, topology, authority_file)
-    if not clouds_file.is_file() or clouds_file.read_text("utf-8", "replace") != text:
-        _write(node, clouds_file, text)
-    return node.result()
-
-
-def format_clouds(name: str, topology: Topology, authority_file: Path | None) -> str:
-    """Return a clouds.yaml for the user admin. The `openstack` command asks for the password."""
-    lines = [
-        "clouds:",
-        f"  {name}:",
-        f"    region_name: {json.dumps(topology.region)}",
-        *([f"    cacert: {json.dumps(str(authority_file))}"] if authority_file else []),
-        "    auth:",
-        f"      auth_url: https://{topology.public_host}/identity/v3",
-        "      username: admin",
-        "      project_name: admin",
-        "      user_domain_name: Default",
-        "      project_domain_name: Default",
-    ]
-    return _HEADER + "".join(f"{line}\n" for line in lines)
-
-
-def _write(node: Node, path: Path, text: str) -> None:
-    """Write a file of this machine. An old one stays as NAME.old, because somebody may have edited it."""
-
-    def write() -> None:
-        try:
-            path.parent.mkdir(exist_ok=True)
-            if path.exists():
-                path.replace(f"{path}.old")
-            path.write_text(text, encoding="utf-8")
-        except OSError as error:
-            raise NornirStackError(f"Cannot write {path} on this machine: {error.strerror}.") from None
-
-    old = f", and keep the old file as {path.name}.old" if path.exists() else ""
-    node.gate.change(f"write {path} on this machine{old}", write, idempotent=True)
 
 
 def read_access(task: Task) -> Result[CloudAccess]:

@@ -8,7 +8,19 @@ from pathlib import Path
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, Survey, bind, chain, settings_of
+from nornir_stack import (
+    DeviceClient,
+    LibvirtClient,
+    Node,
+    OpenStackClient,
+    Result,
+    Run,
+    Survey,
+    bind,
+    chain,
+    hosts,
+    settings_of,
+)
 from nornir_stack.tasks.ceph.deploy import check_hosts as check_ceph_hosts
 from nornir_stack.tasks.ceph.deploy import deploy as deploy_ceph
 from nornir_stack.tasks.ceph.parts.osd_plan import list_disks_to_wipe
@@ -30,13 +42,15 @@ from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
-from nornir_stack.tasks.site.access import describe_access, read_access, write_access_files
+from nornir_stack.tasks.site.access import describe_access, read_access
 from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.master_secret import require_strong
+from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
-from nornir_stack.tasks.vm.uplinks import deploy_uplinks
+from nornir_stack.tasks.vm.uplinks import deploy_uplinks, has_public_network, uplink_rules
 
 
 @chain(
@@ -65,6 +79,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     inventory = run.inventory
     neutron = cloud_settings(inventory, NeutronSettings)
     topology = get_topology(inventory)
+    require_strong(topology.secret)
     nova = cloud_settings(inventory, NovaSettings)
     instances = declared_instances(inventory)
     has_swift = bool(get_layout(inventory).devices)
@@ -89,7 +104,6 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
         run.include(deploy_projects())
     if instances:
         run.include(deploy_instances())
-    run.stage("access", [write_access_files], CLOUD)
     for access in run.read(read_access, CLOUD, name="result").values():
         run.conclude(describe_access(access))
 
@@ -101,8 +115,12 @@ def _deploy_foundation(run: Run, confirm: str) -> None:
     if hypervisors:
         run.include(deploy_vms())
         run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs")))
-    if has_uplinks:
-        run.include(deploy_uplinks())
+    if exposed := [host.name for host in hypervisors if has_public_network(host)]:
+        run.stage("nftables", [bind(packages, present=("nftables",), no_start=True)], hosts(*exposed))
+        if has_uplinks:
+            run.include(deploy_uplinks())
+        else:
+            run.stage("isolation", [uplink_rules], hosts(*exposed), serial=1)
     # An existing cloud of another shape is refused before its controller gets a database cluster.
     run.stage("controller", [inspect_controller], CONTROLLER)
     run.stage("names", [hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE)

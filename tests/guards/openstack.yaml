@@ -1,5 +1,20 @@
 # OpenStack without Nova, Neutron, Octavia and Cinder, and the chain for a whole site.
 dangerous:
+  tasks/site/change_secret.py:
+    danger: Replaces the secret from which all keys are derived.
+    tests: [tests/unit/openstack/test_secret.py]
+  tasks/openstack/secret_record.py:
+    danger: Decides whether a run may change all passwords.
+    tests: [tests/unit/openstack/test_secret.py]
+  tasks/openstack/firewall/deploy.py:
+    danger: Loads packet filters, which can cut off hosts from each other.
+    tests: [tests/unit/openstack/test_firewall.py]
+  tasks/openstack/certificates.py:
+    danger: Replaces the certificates of QEMU, and adds a CA to the system.
+    tests: [tests/unit/openstack/test_certificates.py]
+  tasks/openstack/renew_certificates.py:
+    danger: Replaces certificates and restarts services, without an operator.
+    tests: [tests/unit/openstack/test_certificates.py]
   tasks/openstack/verification/leftovers.py:
     danger: Deletes projects with their instances, volumes and networks.
     tests: [tests/unit/openstack/test_verify.py]
@@ -205,7 +220,8 @@ dangerous:
     danger: Bootstraps and restarts OVN's databases.
     tests: [tests/unit/openstack/test_cloud_shape.py]
 harmless:
+  tasks/openstack/permissions.py: Only sets owners and modes with which each service can still read its files.
   tasks/openstack/verification/verify.py: Only creates a flavor and an image, and runs Tempest in its own projects.
   tasks/openstack/deployment/ceph_access.py: Only creates pools, and users with derived keys.
-  tasks/site/access.py: Writes two files without secrets on this machine, and keeps the old ones.
+  tasks/openstack/deployment/access_files.py: Writes two files without secrets on this machine, and keeps the old ones.
   tasks/openstack/horizon/sessions.py: Only installs and starts memcached, and writes its own file of settings.

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import base64
 import shutil
+import socket
 import time
+from collections import Counter
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,15 +16,16 @@ import nornir_stack
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import site
+from nornir_stack.tasks.openstack.topology import get_topology
 from scripts.demo_cloud import INVENTORY, ask_instance
 from tests import ROOT
-from tests.integration.cloud_lab import ADMIN, enter, well
+from tests.integration.cloud_lab import ADMIN, address, enter, well
 from tests.integration.cloud_site import ALICE, MASTER
 from tests.integration.cluster_lab import measured
 from tests.integration.test_site_deploy_cloud_ovn import NODE
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator, Sequence
 
     from nornir_stack import Chain, Report
     from nornir_stack.lab import Lab
@@ -41,6 +45,19 @@ dpkg -i /srv/mirror/ethtool_*.deb
 ip address add 172.16.99.11/24 dev data1
 ip link set data1 up
 ethtool -K data1 tx off
+"""
+_PROOF_OF_CAPTURE = "sent in clear text on purpose"
+_START_CAPTURE = """set -e
+mkdir /root/capture && cd /root/capture && printf '%s\\n' "$1" >texts && shift
+for device; do
+    systemd-run --quiet --same-dir --setenv=LC_ALL=C --unit "capture-$device" sh -c \\
+        "tcpdump -i $device -B 65536 -U -w - 2>$device.log | grep -aoFf texts >$device.found"
+    until grep -qs listening "$device.log"; do sleep 0.1; done
+done
+"""
+_STOP_CAPTURE = """sleep 2; pkill tcpdump
+while systemctl is-active --quiet 'capture-*'; do sleep 0.1; done
+systemctl reset-failed 'capture-*'; cat /root/capture/*.found; rm -r /root/capture
 """
 
 
@@ -94,6 +111,7 @@ def _write_inventory(cloud: Cloud) -> None:
         "          nic: ex1": "          nic: ex1\n          shared: true",
         "          allow_tcp:": f"          users: {{alice: !secret 'file:{folder}/alice'}}\n          allow_tcp:",
         "      flavors:": "      flavors:\n        larger: {vcpus: 1, ram: 256, disk: 1}",
+        "  networks:\n    data:": "  networks:\n    tunnels: {cidr: 172.16.99.0/24, static: {control1: 172.16.99.11}}\n    data:",
         "10.77.32.": cloud.address(0).removesuffix("0"),
         f"{_STATE}/secrets": str(folder),
         f"{_STATE}/image": str(folder),
@@ -131,3 +149,23 @@ def create_instance(api: Any, name: str, network: str = "main", user_data: str =
 
 def wait_for_answer(address: str, line: str, expected: str) -> None:
     wait_for(lambda: ask_instance(line, address=address, timeout=30) == expected, 400, f"'{expected}' from {address}: {line}")
+
+
+@contextmanager
+def capture(cloud: Cloud, host: str, *devices: str, more: Sequence[str] = ()) -> Iterator[dict[str, int]]:
+    """Count the secrets that can be read in the packets of a host, and further texts. The result is complete after the block."""
+    with nornir_stack.open(cloud.folder) as nr:
+        topology = get_topology(nr.inventory)
+    purposes = [f"{kind} {service.name}" for kind in ("keystone", "database") for service in topology.services]
+    passwords = [topology.password(purpose).reveal() for purpose in (*purposes, "keystone swift", "messages", "metadata")]
+    fernet_token, message, statement = "gAAAAAB", "oslo.message", "SELECT "
+    texts = [*passwords, ADMIN, ALICE, fernet_token, message, statement, *more, _PROOF_OF_CAPTURE]
+    enter(cloud.lab, host, _START_CAPTURE, "\n".join(texts), *devices)
+    readable: dict[str, int] = {}
+    try:
+        yield readable
+    finally:
+        with socket.socket(type=socket.SOCK_DGRAM) as sender:
+            sender.sendto(_PROOF_OF_CAPTURE.encode(), (address(cloud.lab, host), 9))
+        readable |= Counter(enter(cloud.lab, host, _STOP_CAPTURE).splitlines())
+    assert readable.pop(_PROOF_OF_CAPTURE)

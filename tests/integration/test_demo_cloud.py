@@ -144,7 +144,7 @@ def test_no_client_names_the_controller(demo: Demo) -> None:
             names = (tls.getpeercert() or {})["subjectAltName"]
         assert names == (("DNS", PUBLIC_NAME), ("IP Address", PUBLIC_ADDRESS))
     for port in (3306, 5000, 5672, 8774, 11211):
-        with pytest.raises(ConnectionRefusedError):
+        with pytest.raises(OSError, match="No route to host"):
             socket.create_connection((PUBLIC_ADDRESS, port), 60)
 
 

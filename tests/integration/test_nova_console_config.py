@@ -23,7 +23,10 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
 
 pytestmark = pytest.mark.cloud
-SETTINGS = {"secret": Secret(literal="the-files-labs-master"), "admin_password": Secret(literal="the-files-labs-admin")}
+SETTINGS = {
+    "secret": Secret(literal="the-files-labs-master-q8Zr1mVx"),
+    "admin_password": Secret(literal="the-files-labs-admin"),
+}
 PEOPLE = {
     "url": "ldap://10.0.0.9",
     "suffix": "dc=example,dc=test",

@@ -31,7 +31,7 @@ pytestmark = [
 ]
 DB, NODES = ("db1", "db2", "db3"), ("c1", "n1", "n2")
 WRITES = 3307
-MASTER = "galera-below-the-trial"
+MASTER = "galera-below-the-trial-q8Zr1mVx"
 GAP_SECONDS, COPIED_SECONDS, JOINED_SECONDS = 30.0, 120.0, 120.0
 SETTINGS = {"secret": Secret(literal=MASTER), "admin_password": Secret(literal=ADMIN), "workers": 1, "compute_driver": "fake"}
 GALERA = {

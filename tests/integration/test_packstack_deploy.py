@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
     from nornir_stack.results import Report
 
-MASTER, ADMIN = "the-packs-lab-master", "the-packs-lab-admin"
+MASTER, ADMIN = "the-packs-lab-master-q8Zr1mVx", "the-packs-lab-admin"
 PROGRAM = "/usr/local/bin/packstack"
 # The script waits at the second manifest until the test continues it. It rewrites its answer file as packstack does, and can
 # fail.

@@ -14,7 +14,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import nova, openstack, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import enter, well
-from tests.integration.tenant_cloud import Cloud, create_instance, deploy_cloud, wait_for_answer
+from tests.integration.tenant_cloud import Cloud, capture, create_instance, deploy_cloud, wait_for_answer
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -179,6 +179,8 @@ def test_objects(cloud: Cloud) -> None:
 
 
 def test_tempests_smoke_tests_pass_and_leave_nothing(cloud: Cloud) -> None:
+    """No password and no token passes between the controller and the other hosts in clear text."""
+
     def list_resources(api: Any) -> set[str]:
         lists = (api.identity.projects, api.identity.users, api.network.ports, api.compute.flavors, api.image.images)
         return {resource.id for list_all in lists for resource in list_all()}
@@ -186,5 +188,7 @@ def test_tempests_smoke_tests_pass_and_leave_nothing(cloud: Cloud) -> None:
     with pytest.raises(socket.gaierror):
         socket.getaddrinfo("demo.internal", 443)
     before = cloud.login("admin")(list_resources)
-    assert ", 0 failed" in well(cloud.run(openstack.verify())).answer
+    with capture(cloud, "control1", "host0") as readable:
+        assert ", 0 failed" in well(cloud.run(openstack.verify())).answer
+    assert readable == {}
     assert cloud.login("admin")(list_resources) == before

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import socket
 import ssl
+import sys
 import time
 from typing import TYPE_CHECKING
 
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from tests.integration.cloud_lab import enter, well
+from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.one_host import (
     FOLDER,
@@ -24,7 +25,9 @@ from tests.integration.one_host import (
     prepare_machine,
     replace_vm,
 )
+from tests.integration.scans import SCANNER, neighbour
 from tests.unit.reports.browser import DESKTOP, open_browser
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -39,6 +42,7 @@ NICS = {
 }
 NAME = "my-cloud.internal"
 VIRTUAL_IP, FLOATING_IP = 2, 14  # of the public addresses
+PRIVATE_ADDRESSES = ("192.168.10.1", "192.168.10.11", "172.16.99.1", "172.16.99.10", "172.16.99.11")
 # Open vSwitch in userspace sends the packets of a tunnel only from one of its own bridges, and leaves its NICs to the kernel too.
 TUNNEL_END = r"""
 set -e
@@ -129,11 +133,11 @@ def test_the_instance_writes_to_a_volume(user: User) -> None:
 
 def test_users_need_no_tunnel(user: User, tmp_path: Path) -> None:
     """With the DNS record and the CA, admin logs in from outside of the machine, and sees the instance and its screen."""
-    address = user.public(VIRTUAL_IP)
+    public = user.public(VIRTUAL_IP)
     trust = ssl.create_default_context(cafile=user.folder / "inventory/access/ca.pem")
-    with socket.create_connection((address, 443), 60) as plain:
+    with socket.create_connection((public, 443), 60) as plain:
         trust.wrap_socket(plain, server_hostname=NAME).close()
-    with open_browser(f"--host-resolver-rules=MAP {NAME} {address}", "--no-proxy-server") as browser:
+    with open_browser(f"--host-resolver-rules=MAP {NAME} {public}", "--no-proxy-server") as browser:
         page = browser.new_page(**DESKTOP, ignore_https_errors=True)
         page.set_default_timeout(120_000)
         page.goto(f"https://{NAME}/horizon/auth/login/")
@@ -151,6 +155,55 @@ def test_users_need_no_tunnel(user: User, tmp_path: Path) -> None:
         assert page.goto(f"https://{NAME}:8443/info").json()["s3api"]
 
 
+def scan(user: User, *, all_ports: bool) -> dict[str, set[str]]:
+    """Return what answers an instance and a neighbour. Without `all_ports`, try those at which a program listens."""
+    ports = "1-65535"
+    if not all_ports:
+        lines = [line for host in NICS for line in enter(user.lab, host, "ss -Hltn").splitlines()]
+        ports = ",".join({line.split()[3].rpartition(":")[2] for line in lines})
+    machine = address(user.lab, "host1")
+    words = [ports, machine, user.public(1), user.public(VIRTUAL_IP), *PRIVATE_ADDRESSES]
+    with neighbour(user.lab, router=machine) as run_there:
+        from_neighbour = run_there(sys.executable, str(SCANNER), *words)
+    from_instance = in_instance(user, f"sudo python3 - {' '.join(words)} <<'END'\n{SCANNER.read_text()}END")
+    return {"instance": set(from_instance.split()), "neighbour": set(from_neighbour.split())}
+
+
+def only_https(user: User) -> dict[str, set[str]]:
+    """The machine's address in the lab is a private one, so instances do not reach its SSH."""
+    https = {f"{user.public(VIRTUAL_IP)}:{port}" for port in (80, 443, 8443)}
+    return {"instance": https, "neighbour": {*https, f"{address(user.lab, 'host1')}:22"}}
+
+
+def test_a_scan_finds_only_https_and_ssh(user: User) -> None:
+    """The neighbour has routes to the private networks. The instance does not reach the machine's LAN either."""
+    began = time.monotonic()
+    assert scan(user, all_ports=True) == only_https(user)
+    measured(f"two scans of all ports: {time.monotonic() - began:.0f} s")
+    assert (
+        in_instance(user, f"timeout 20 bash -c ': </dev/tcp/{user.lab.spec.gateway}/80' 2>/dev/null || echo closed")
+        == "closed\n"
+    )
+    assert "from other hosts and the network of instances" in well(user.run("maintenance.audit")).to_json()
+
+
+def test_the_rules_survive_nftables(user: User) -> None:
+    """Debian's file flushes all tables, also those of libvirt. The control VM still has its way out."""
+    for host in NICS:
+        enter(user.lab, host, "systemctl start nftables && systemctl restart nftables")
+    assert scan(user, all_ports=False) == only_https(user)
+    enter(user.lab, "control1", f"ping -c 1 -w 20 -I eth0 {user.lab.spec.gateway}")
+
+
+def test_the_audit_finds_an_open_machine(user: User) -> None:
+    """Without the rules, the scan finds the console too. The advised command closes it."""
+    enter(user.lab, "host1", "nft flush ruleset")
+    assert "172.16.99.1:5900" in scan(user, all_ports=False)["instance"]
+    assert "answers the network of instances at 172.16.99.1. Run site.deploy_cloud" in reasons(user.run("maintenance.audit"))
+    well(user.run("site.deploy_cloud"))
+    well(user.run("maintenance.audit"))
+
+
 def test_all_returns_after_a_silent_power_cut(user: User) -> None:
     """The VM, the clusters, Ceph and the instance start without a command, and the instance has its data."""
     began = time.monotonic()
@@ -166,3 +219,4 @@ def test_all_returns_after_a_silent_power_cut(user: User) -> None:
     assert openstack(user, "volume list -f value -c Status") == "in-use\n"
     assert enter(user.lab, "host1", "virsh domstate control1").strip() == "running"
     assert well(user.run("site.deploy_cloud")).changed == ()
+    assert scan(user, all_ports=False) == only_https(user)

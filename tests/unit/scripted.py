@@ -14,6 +14,7 @@ What a shell script does on a host is not proved here. Tests with the fixtures `
 
 from __future__ import annotations
 
+import re
 import sys
 import threading
 import time
@@ -164,7 +165,7 @@ class ScriptedHost:
         rest = f"||/var/lib/nornir-stack/files|||{path}\n"
         if path in self.files:
             content = self.files[path]
-            mode, owner = self.attributes.get(path, ("0644", "root:root"))
+            mode, owner = self.attributes.get(path, _packaged_attributes(path))
             user, _, group = owner.partition(":")
             return f"regular file|{mode.lstrip('0')}|{user}:0|{group or 'root'}:0|{len(reveal(content))}{rest}{content}"
         if path in self.folders or any(name.startswith(f"{path}/") for name in self.files):
@@ -179,6 +180,12 @@ class ScriptedHost:
 
     def _remove_file(self, command: Command) -> None:
         del self.files[command.argv[4]]
+
+
+def _packaged_attributes(path: str) -> tuple[str, str]:
+    """Return the mode and the owner of a file that a test has given to a host. Debian closes the files of most services."""
+    service = re.match(r"/etc/(keystone|glance|placement|nova|neutron|cinder|gnocchi|ceilometer|octavia)/", path)
+    return ("0640", f"root:{service[1]}") if service else ("0644", "root:root")
 
 
 def _has(command: Command, text: str) -> bool:

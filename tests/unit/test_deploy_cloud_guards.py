@@ -94,7 +94,7 @@ def test_existing_hosts_get_only_the_declared_parts(scripted: Script, monkeypatc
     site = new_site(scripted, monkeypatch, {})
     report = site.run(deploy_cloud())
     assert (report.ok, site.changes) == (True, SERVICES)
-    assert [stage.name for stage in report.stages[4:]] == ["names", "deploy_openstack/deploy_openstack", "access", "result"]
+    assert [stage.name for stage in report.stages[4:]] == ["names", "deploy_openstack/deploy_openstack", "result"]
 
 
 @pytest.mark.parametrize(("declared", "changes"), [((), SERVICES), (("vm1",), [])])
@@ -170,6 +170,7 @@ def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatc
     site.nr.inventory.hosts["ctl"].data["uplinks"] = {
         "networks": {"public": {"mode": "routed", "interface": "eth0", "bridge": "br-ex"}}
     }
+    site["ctl"].answer("read the state of packages", "ii \tnftables\t1\n")
     assert site.run(deploy_cloud()).ok
     assert site.changes == ["cloud1: deploy_vms", "cloud1: deploy_uplinks", *SERVICES]
 

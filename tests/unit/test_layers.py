@@ -73,6 +73,7 @@ TASKS = (
 OPENSTACK = (
     *(
         "verification",
+        "renew_certificates",
         "deploy",
         "deployment",
         "hardware",
@@ -82,12 +83,14 @@ OPENSTACK = (
         "horizon",
         "octavia",
         "nova",
+        "firewall",
         "cinder",
         "databases",
         "neutron",
         "swift",
     ),
-    *("keystone", "service_probe", "http_probe", "config", "systems", "topology", "services", "cloud", "settings"),
+    *("keystone", "service_probe", "http_probe", "config", "certificates", "permissions", "secret_record"),
+    *("systems", "topology", "services", "cloud", "settings"),
 )
 # Modules that tasks may import, in addition to the names of the package itself.
 PUBLIC = (
@@ -160,6 +163,8 @@ def rank(name: str) -> tuple[int, ...]:
         return (len(TASKS) + 1, ENGINE.index(parts[0]))
     if len(parts) == 1:
         return (-1, len(ABOVE_TASKS))
+    if parts[1:] == ["openstack", "nova", "settings"]:  # the firewall needs the addresses of instances, and Nova the firewall
+        parts = ["tasks", "openstack", "settings"]
     if parts[1] == "openstack" and len(parts) > 2:
         return (TASKS.index("openstack"), OPENSTACK.index(parts[2]))
     return (TASKS.index(parts[1]),)

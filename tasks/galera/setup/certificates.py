@@ -183,5 +183,9 @@ def reload_certificate(node: Node) -> None:
         "wsrep_provider_socket_ssl_reload = ON" if member.provider_plugin else "wsrep_provider_options = 'socket.ssl_reload=1'"
     )
     sql = MySqlClient(node)
-    if sql.read("SELECT @@wsrep_provider_options LIKE '%socket.ssl_cert = /%' AS encrypts", ignore_pending=True)[0]["encrypts"]:
+    query = "SELECT @@wsrep_provider_options LIKE '%socket.ssl_cert = /%' AS encrypts, @@ssl_cert AS for_clients"
+    (row,) = sql.read(query, ignore_pending=True)
+    if row["encrypts"]:
         sql.change(f"SET GLOBAL {option}", idempotent=True)
+    if row.get("for_clients") == LIBRARY_TLS.cert:
+        sql.change("FLUSH LOCAL SSL", idempotent=True)

@@ -99,7 +99,7 @@ def render_config(
         "provider_options": quote_value("; ".join(provider_options(galera, accepts_plain=accepts_plain))),
         "ssl": {"ca": galera.tls.ca, "cert": galera.tls.cert, "key": galera.tls.private_key} if galera.tls else None,
         "sst_encryption": sst_encryption(galera),
-        "ssl_for_clients": galera.tls != LIBRARY_TLS,  # clients do not know the CA of this library
+        "ssl_for_clients": galera.tls != LIBRARY_TLS or serves_openstack,  # other clients do not know the CA of this library
         "serves_openstack": serves_openstack,
         "server_options": [(name, quote_value(value)) for name, value in sorted(galera.server_options.items())],
     }

@@ -1,6 +1,7 @@
 """HAProxy in front of the services of a cloud, at its two virtual IPs.
 
-It is a second HAProxy next to that of `loadbalancer.deploy`, so that a change of the cloud never cuts the sessions of the database.
+The APIs listen only at the loopback address. HAProxy ends TLS for them at the address of their host. It is a second HAProxy next to that of
+`loadbalancer.deploy`, so that a change of the cloud never cuts the sessions of the database.
 """
 
 from __future__ import annotations
@@ -15,10 +16,20 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result
 from nornir_stack.tasks.loadbalancer.haproxy import check_config
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT
-from nornir_stack.tasks.openstack.services.nova import CONSOLE_PORT, METADATA_PORT
+from nornir_stack.tasks.openstack.certificates import PROXY_CERTIFICATE, write_service_certificate
+from nornir_stack.tasks.openstack.services.common_options import AUTHORITY, LOOPBACK
+from nornir_stack.tasks.openstack.services.nova import METADATA_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.swift.rings import get_layout
-from nornir_stack.tasks.openstack.topology import MEMCACHED_PORT, RABBITMQ_PORT, Topology, VirtualIps, address_of, get_topology
+from nornir_stack.tasks.openstack.topology import (
+    MEMCACHED_PORT,
+    RABBITMQ_TLS_PORT,
+    Topology,
+    VirtualIps,
+    address_of,
+    get_topology,
+)
+from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.sysctl import sysctl
 from nornir_stack.tasks.system.templates import render
@@ -27,7 +38,8 @@ PROXY_UNIT = "haproxy-openstack.service"
 CONFIG = "/etc/haproxy/openstack.cfg"
 # Debian's start scripts of all services read this file after they have set DAEMON_ARGS.
 START_OPTIONS = "/etc/default/openstack"
-_MARK = "# nornir_stack: listen only at this address, because HAProxy has the same ports on the virtual IP"
+_MARK = "# nornir_stack: listen only at this address, because HAProxy has the same ports at the others"
+SWIFT_GATEWAY_PORT = 8081  # at the loopback address. There Apache reaches the proxies of Swift
 _TEMPLATES = Path(__file__).with_name("templates")
 _HTTPS_PORT = 443
 
@@ -42,15 +54,16 @@ class ServiceListener:
     backends: Mapping[str, str]
 
 
-def list_listeners(inventory: Inventory, topology: Topology, virtual_ips: VirtualIps) -> list[ServiceListener]:
-    """List the listeners of the cloud. The public virtual IP has only those of HTTPS."""
-    controllers = {topology.controller: topology.address}
-    swift_proxies = {name: address_of(inventory.hosts[name]) for name in get_layout(inventory).nodes}
+def list_api_ports(topology: Topology) -> dict[str, int]:
+    """Return the ports of the controller's APIs by name."""
     ports = {service.name: service.catalog_entry.port for service in topology.services if service.catalog_entry}
-    ports |= {"rabbitmq": RABBITMQ_PORT, "memcached": MEMCACHED_PORT}
-    if topology.runs_instances:
-        ports |= {"console": CONSOLE_PORT, "metadata": METADATA_PORT}
+    return {**ports, "metadata": METADATA_PORT} if topology.runs_instances else ports
 
+
+def list_listeners(topology: Topology, virtual_ips: VirtualIps, swift_proxies: Mapping[str, str]) -> list[ServiceListener]:
+    """List the listeners at the virtual IPs, which pass TLS on as it is. The public one has only those of HTTPS."""
+    controllers = {topology.controller: topology.address}
+    ports = {**list_api_ports(topology), "rabbitmq": RABBITMQ_TLS_PORT, "memcached": MEMCACHED_PORT}
     internal, public = virtual_ips.internal_address, virtual_ips.public_address
     listeners = [ServiceListener(name, internal, port, controllers) for name, port in ports.items()]
     listeners.append(ServiceListener("https", public, _HTTPS_PORT, controllers))
@@ -60,8 +73,28 @@ def list_listeners(inventory: Inventory, topology: Topology, virtual_ips: Virtua
     return listeners
 
 
+def render_config(inventory: Inventory, virtual_ips: VirtualIps, host: str) -> str:
+    """Return the configuration for the controller, or for another host with a proxy of Swift."""
+    topology = get_topology(inventory)
+    swift_proxies = {name: address_of(inventory.hosts[name]) for name in get_layout(inventory).nodes}
+    is_controller = host == topology.controller
+    return _render(
+        "openstack.cfg",
+        listeners=list_listeners(topology, virtual_ips, swift_proxies) if is_controller else [],
+        apis=list_api_ports(topology) if is_controller else {},
+        swift_port=OBJECT_STORE.port,
+        has_swift=host in swift_proxies,
+        swift_gateway_port=SWIFT_GATEWAY_PORT,
+        swift_proxies=swift_proxies if is_controller else {},
+        address=address_of(inventory.hosts[host]),
+        name=virtual_ips.internal_name,
+        certificate=PROXY_CERTIFICATE,
+        authority=AUTHORITY,
+    )
+
+
 def api_proxy(task: Task) -> Result[None]:
-    """Make the services of this controller listen at its own address, and run HAProxy for them at the virtual IPs.
+    """Run HAProxy for the APIs of this host, and on the controller also at the virtual IPs.
 
     Raises:
         RefusedError: HAProxy rejects its configuration.
@@ -70,25 +103,29 @@ def api_proxy(task: Task) -> Result[None]:
     topology = get_topology(inventory)
     if topology.virtual_ips is None:
         return node.skipped("the cloud has no virtual IPs")
-    text = _render("openstack.cfg", listeners=list_listeners(inventory, topology, topology.virtual_ips))
-    check_config(node, text)
+    packages(task, present=("haproxy",), no_start=True)
+    write_service_certificate(node, PROXY_CERTIFICATE, group="root")
+    text = render_config(inventory, topology.virtual_ips, node.name)
+    if not node.gate.pending:  # HAProxy also reads the certificates
+        check_config(node, text)
 
     # During a boot, a service may start before its address exists.
     node.run_task(sysctl, values={"net.ipv4.ip_nonlocal_bind": 1}, label="virtual-address")
-    node.edit_lines(START_OPTIONS, lambda lines: with_own_address(lines, topology.address), ignore_pending=True)
+    if node.name == topology.controller:
+        node.edit_lines(START_OPTIONS, with_loopback_address, ignore_pending=True)
     unit_file = f"/etc/systemd/system/{PROXY_UNIT}"
     node.write_file(CONFIG, text, ignore_pending=True)
     if node.write_file(unit_file, _render(PROXY_UNIT, config=CONFIG, after=(UNIT, PUBLIC_UNIT)), ignore_pending=True):
         node.change("systemctl", "daemon-reload", idempotent=True)
-    node.run_task(restart_if_stale, unit=PROXY_UNIT, files=[CONFIG, unit_file])
+    node.run_task(restart_if_stale, unit=PROXY_UNIT, files=[CONFIG, unit_file, PROXY_CERTIFICATE])
     return node.result()
 
 
-def with_own_address(lines: list[str], address: str) -> list[str]:
+def with_loopback_address(lines: list[str]) -> list[str]:
     """Return the lines of /etc/default/openstack with one that gives uWSGI's socket an address."""
-    own = f"""DAEMON_ARGS=$(echo "$DAEMON_ARGS" | sed 's/-socket :/-socket {address}:/') {_MARK}"""
+    own = f"""DAEMON_ARGS=$(echo "$DAEMON_ARGS" | sed 's/-socket :/-socket {LOOPBACK}:/') {_MARK}"""
     return [*(line for line in lines if not line.endswith(_MARK)), own]
 
 
-def _render(name: str, **values: object) -> str:
+def _render(name: str, /, **values: object) -> str:
     return render(name, (_TEMPLATES / f"{name}.j2").read_text(), values)

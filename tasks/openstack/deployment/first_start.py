@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from base64 import urlsafe_b64encode
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
@@ -12,11 +13,12 @@ from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKU
 from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
-_KEY_FOLDERS = {"fernet": "fernet-keys", "credential": "credential-keys"}
+_CREDENTIAL_KEYS = "/etc/keystone/credential-keys"
 _BOOTSTRAP = read_script("bootstrap_keystone.sh")
 # The bootstrap creates these last. A second bootstrap would overwrite them, and create the user admin again if it was renamed.
 _KEYSTONE_ENDPOINTS = "SELECT 1 FROM endpoint JOIN service ON service.id = endpoint.service_id WHERE service.type = 'identity'"
@@ -38,9 +40,10 @@ def _prepare_keystone(node: Node, topology: Topology) -> None:
         node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
     else:
         node.run_task(service, unit="memcached.service", state="started", enabled=True)
-    for kind, folder in _KEY_FOLDERS.items():
-        if node.file_state(f"/etc/keystone/{folder}/0", ignore_pending=True) is None:
-            node.change("keystone-manage", f"{kind}_setup", "--keystone-user=keystone", "--keystone-group=keystone")
+    if node.file_state("/etc/keystone/fernet-keys/0", ignore_pending=True) is None:
+        node.change("keystone-manage", "fernet_setup", "--keystone-user=keystone", "--keystone-group=keystone")
+    if node.file_state(f"{_CREDENTIAL_KEYS}/0", ignore_pending=True) is None:
+        _write_credential_keys(node, topology)
     if not query_as_service(node, topology, "keystone", _KEYSTONE_ENDPOINTS):
         script = sh(
             _BOOTSTRAP,
@@ -49,6 +52,16 @@ def _prepare_keystone(node: Node, topology: Topology) -> None:
             stdin=Secret(literal=f"{topology.admin_password.reveal()}\n"),
         )
         node.change(script, description="keystone-manage bootstrap", idempotent=True)
+
+
+def _write_credential_keys(node: Node, topology: Topology) -> None:
+    """Write the keys that encrypt the credentials for S3 in the database. A rebuilt controller gets the same ones."""
+    node.make_directory(_CREDENTIAL_KEYS, mode="0700", owner="keystone:keystone")
+    for number in (1, 0):  # the primary key, and then the staged one, which marks the end
+        key = urlsafe_b64encode(derive_lasting(topology.secret, f"keystone credential key {number}")).decode()
+        path = f"{_CREDENTIAL_KEYS}/{number}"
+        if node.file_state(path, ignore_pending=True) is None:
+            node.write_file(path, Secret(literal=key), mode="0600", owner="keystone:keystone", ignore_pending=True)
 
 
 def _prepare_glance(node: Node, topology: Topology) -> None:
@@ -76,7 +89,7 @@ def _prepare_octavia(node: Node, topology: Topology) -> None:
         if node.write_file(f"{folder}/nornir-stack.conf", "[Service]\nRuntimeDirectoryPreserve=yes\n", ignore_pending=True):
             node.change("systemctl", "daemon-reload", idempotent=True)
     elif node.file_state(CERTIFICATES, ignore_pending=True) is None:
-        passphrase = Secret(literal=f"{topology.password('octavia ca').reveal()}\n")
+        passphrase = Secret(literal=f"{topology.lasting_password('octavia ca').reveal()}\n")
         script = sh(_CREATE_CERTIFICATES, CERTIFICATES, stdin=passphrase)
         node.change(script, description=f"create Octavia's certificates in {CERTIFICATES}")
 

@@ -16,16 +16,18 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Secret, bind, chain, hosts
+from nornir_stack.tasks.openstack.certificates import cloud_authority
 from nornir_stack.tasks.openstack.cloud import CLOUD, read_cloud
+from nornir_stack.tasks.openstack.deployment.api_proxy import SWIFT_GATEWAY_PORT
 from nornir_stack.tasks.openstack.deployment.register import service_entries, swift_host
 from nornir_stack.tasks.openstack.horizon.deploy import remove_default_site
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, catalog, endpoint
-from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
+from nornir_stack.tasks.openstack.services.common_options import AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import CONSOLE_PATH, CONSOLE_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.authority import certificate_names, derive_authority, read_secret_file, write_host_certificate
+from nornir_stack.tasks.system.authority import certificate_names, read_secret_file, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import restart_unit
@@ -36,7 +38,7 @@ _LIBRARY_CERTIFICATE = "/etc/nornir-stack/https/server.pem"  # with its key
 SITE = "/etc/apache2/sites-enabled/000-nornir-stack-https.conf"
 _TEMPLATE = Path(__file__).with_name("templates") / "https.conf.j2"
 _SERVER_NAME = re.compile(r"^\s*ServerName (\S+)$", re.MULTILINE)
-_KEYSTONE = re.compile(r'ProxyPass "http://([^":]+):5000"')
+_INTERNAL_NAME = re.compile(r"^# The services know each other as (\S+)$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -50,7 +52,7 @@ class MovedEndpoint:
 
 @dataclass(frozen=True)
 class SiteNames:
-    """The names in the HTTPS site of an earlier deployment: the one for users, and the one at which Apache reaches Keystone."""
+    """The names in the HTTPS site of an earlier deployment: the one for users, and the one for services."""
 
     public: str
     internal: str
@@ -61,7 +63,7 @@ def read_site_names(node: Node) -> SiteNames | None:
     text = node.read_file(SITE)
     if text is None:
         return None
-    public, internal = _SERVER_NAME.search(text), _KEYSTONE.search(text)
+    public, internal = _SERVER_NAME.search(text), _INTERNAL_NAME.search(text)
     return SiteNames(public[1] if public else "", internal[1] if internal else "")
 
 
@@ -77,7 +79,7 @@ def https_site(task: Task) -> Result[None]:
         if node.remove_file(SITE):
             node.run_task(restart_unit, unit="apache2.service")
         return node.result()
-    files = _certificate_files(node, topology)
+    files = certificate_files(node, topology)
     packages(task, present=("apache2",))
     remove_default_site(node)
     node.write_file(SITE, render_site(task.nornir.inventory, *files), ignore_pending=True)
@@ -89,31 +91,32 @@ def render_site(inventory: Inventory, certificate: str, key: str) -> str:
     """Return Apache's configuration. `certificate` and `key` are paths on the controller."""
     topology = get_topology(inventory)
     entries = [service.catalog_entry for service in topology.services if service.catalog_entry]
-    # Behind virtual IPs, HAProxy has the ports of HTTPS on the public one, and chooses the controller of each service.
-    backend = topology.service_host if topology.virtual_ips else "127.0.0.1"
-    objects = swift_host(inventory)
+    objects = f"{swift_host(inventory)}:{OBJECT_STORE.port}"
+    if topology.is_encrypted:
+        objects = f"{LOOPBACK}:{SWIFT_GATEWAY_PORT}"
     values = {
         "host": topology.public_host,
-        "listen": f"{topology.address}:" if topology.virtual_ips else "",
+        "internal_host": topology.internal_host,
+        "listen": f"{topology.address}:" if topology.virtual_ips else "",  # HAProxy has these ports at the public virtual IP
         "certificate": certificate,
         "key": key,
-        "services": {entry.https_path: f"http://{backend}:{entry.port}" for entry in entries},
+        "services": {entry.https_path: f"http://{LOOPBACK}:{entry.port}" for entry in entries},
         "console_path": CONSOLE_PATH,
-        "console": f"http://{topology.service_host}:{CONSOLE_PORT}" if topology.runs_instances else "",
-        "objects": f"http://{objects}:{OBJECT_STORE.port}" if objects else "",
+        "console": f"http://{topology.console.address}:{CONSOLE_PORT}" if topology.runs_instances else "",
+        "objects": f"http://{objects}" if swift_host(inventory) else "",
         "objects_port": OBJECT_STORE.https_port,
     }
     return render(_TEMPLATE.name, _TEMPLATE.read_text(), values)
 
 
-def _certificate_files(node: Node, topology: Topology) -> tuple[str, str]:
+def certificate_files(node: Node, topology: Topology) -> tuple[str, str]:
     """Return the paths of the certificate and of its key. Create or renew the library's own certificate."""
     address = topology.virtual_ips.public_address if topology.virtual_ips else topology.address
     names = dict.fromkeys((topology.public_host, address))
     if isinstance(topology.https, HttpsCertificate):
         require_certificate(node, topology.https, topology.public_host)
         return topology.https.certificate, topology.https.key
-    authority = https_authority(topology)
+    authority = cloud_authority(node.task.nornir.inventory)
     write_host_certificate(
         node, authority, *names, ca=AUTHORITY, path=_LIBRARY_CERTIFICATE, owner="root:root", for_browsers=True
     )
@@ -125,11 +128,6 @@ def require_certificate(node: Node, declared: HttpsCertificate, host: str) -> No
     text, private = node.read_file(declared.certificate), read_secret_file(node, declared.key)
     if problem := certificate_problem(text, private, host):
         raise RefusedError(f"{node.name}: {declared.certificate} {problem}.")
-
-
-def https_authority(topology: Topology) -> Secret:
-    """Return the key and the certificate of the CA that signs the library's certificate for HTTPS."""
-    return derive_authority(topology.password("https authority"))
 
 
 def certificate_problem(text: str | None, key: Secret | None, host: str) -> str:

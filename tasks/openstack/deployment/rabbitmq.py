@@ -15,7 +15,7 @@ _SET_USER = read_script("set_rabbitmq_user.sh")
 
 
 def rabbitmq(task: Task) -> Result[None]:
-    """Install RabbitMQ, and create the services' user."""
+    """Install RabbitMQ, create the services' user, and delete the user guest if it has its default password."""
     node = Node(task)
     require_debian_13(node)
     packages(task, present=("rabbitmq-server",))
@@ -24,5 +24,5 @@ def rabbitmq(task: Task) -> Result[None]:
     line = Secret(literal=f"{password.reveal()}\n")
     check = sh(_CHECK_USER, stdin=line, label="check the user openstack of RabbitMQ")
     if node.gate.pending or not node.read(check, exit_codes=None).ok:
-        node.change(sh(_SET_USER, stdin=line), description="the user openstack of RabbitMQ", idempotent=True)
+        node.change(sh(_SET_USER, stdin=line), description="the user openstack of RabbitMQ, in place of guest", idempotent=True)
     return node.result()

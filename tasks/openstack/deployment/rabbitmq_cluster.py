@@ -7,7 +7,8 @@ import json
 from nornir.core.task import Task
 
 from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, read_script, sh
-from nornir_stack.tasks.openstack.topology import CONTROLLER, RABBITMQ_PORT, address_of, cloud_password
+from nornir_stack.tasks.openstack.certificates import RABBITMQ_CERTIFICATE, write_service_certificate
+from nornir_stack.tasks.openstack.topology import CONTROLLER, RABBITMQ_TLS_PORT, address_of, cloud_secret, lasting_password
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
@@ -36,8 +37,12 @@ def prepare_rabbitmq(task: Task) -> Result[None]:
             f"{node.name}: /var/lib/rabbitmq has the data of another RabbitMQ. Use another host, or remove that one."
         )
     packages(task, present=("rabbitmq-server",), no_start=True)
+    write_service_certificate(node, RABBITMQ_CERTIFICATE, group="rabbitmq")
     options = [
-        f"listeners.tcp.1 = {address_of(task.host)}:{RABBITMQ_PORT}",
+        "listeners.tcp = none",
+        f"listeners.ssl.1 = {address_of(task.host)}:{RABBITMQ_TLS_PORT}",
+        f"ssl_options.certfile = {RABBITMQ_CERTIFICATE}",
+        f"ssl_options.keyfile = {RABBITMQ_CERTIFICATE}",
         "cluster_partition_handling = pause_minority",
         # Seconds until a silent member is given up. All members need the same value, so it cannot change while the cloud grows.
         "net_ticktime = 8",
@@ -45,7 +50,7 @@ def prepare_rabbitmq(task: Task) -> Result[None]:
     node.make_directory(_FOLDER)
     node.write_file(_CONFIG, _HEADER + "".join(f"{option}\n" for option in options), ignore_pending=True)
     if has_data:
-        node.run_task(restart_if_stale, unit=_UNIT, files=[_CONFIG])
+        node.run_task(restart_if_stale, unit=_UNIT, files=[_CONFIG, RABBITMQ_CERTIFICATE])
     return node.result()
 
 
@@ -68,7 +73,7 @@ def parse_rabbitmq(text: str) -> MemberState:
 def bootstrap_rabbitmq(task: Task) -> Result[None]:
     """Start RabbitMQ for the first time."""
     node = Node(task)
-    cookie = cloud_password(task.nornir.inventory, "erlang cookie")
+    cookie = lasting_password(cloud_secret(task.nornir.inventory), "erlang cookie")  # later members need the same one
     node.write_file("/var/lib/rabbitmq/.erlang.cookie", cookie, mode="0400", owner="rabbitmq:rabbitmq", ignore_pending=True)
     node.run_task(service, unit=_UNIT, state="started", enabled=True)
     return node.result()

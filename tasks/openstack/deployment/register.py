@@ -20,6 +20,8 @@ from nornir_stack.text import join_words
 PROJECT = "service"
 # Neutron lets only the role `service` bind ports for Nova since its release 2023.2. Older releases of Keystone do not have that role.
 ROLES = ("admin", "service")
+# Otherwise anybody could stop the cloud with five wrong passwords for the user nova.
+_NO_LOCKOUT = "ignore_lockout_failure_attempts"
 
 
 @dataclass(frozen=True)
@@ -44,6 +46,7 @@ class KeystoneState:
         services: Service to ID.
         endpoints: Service and interface of each endpoint.
         has_reseller_role: The role for Swift's quotas exists.
+        lockable: Name to ID of the services' users and of the library's own, if wrong passwords would lock them.
     """
 
     project: str
@@ -53,6 +56,7 @@ class KeystoneState:
     services: dict[str, str]
     endpoints: frozenset[tuple[str, str]]
     has_reseller_role: bool
+    lockable: dict[str, str]
 
 
 def swift_host(inventory: Inventory) -> str:
@@ -71,7 +75,9 @@ def service_entries(inventory: Inventory) -> tuple[ServiceEntry, ...]:
     if proxy := swift_host(inventory):
         addresses.append((SWIFT, proxy))
     return tuple(
-        ServiceEntry(service.name, entry.type, entry.url.format(address), entry.https_url(topology.public_host))
+        ServiceEntry(
+            service.name, entry.type, entry.internal_url(topology.scheme, address), entry.https_url(topology.public_host)
+        )
         if (entry := service.catalog_entry)
         else ServiceEntry(service.name)
         for service, address in addresses
@@ -103,6 +109,8 @@ def register_services(task: Task) -> Result[tuple[str, ...]]:
         ) from None
     if not state.project:
         cloud.change(f"create the project {PROJECT}", lambda c: c.identity.create_project(name=PROJECT, domain_id="default"))
+    for name, user in state.lockable.items():
+        cloud.change(f"exempt the user {name} from the lock-out", partial(_exempt, user=user), idempotent=True)
     for entry in entries:
         _set_user(cloud, topology, state, entry.name)
         if entry.url:
@@ -119,7 +127,7 @@ def _set_user(cloud: OpenStackClient, topology: Topology, state: KeystoneState, 
     if name not in state.users:
         cloud.change(
             f"create the user {name}",
-            lambda c: c.identity.create_user(name=name, password=password, domain_id="default"),
+            lambda c: c.identity.create_user(name=name, password=password, domain_id="default", options={_NO_LOCKOUT: True}),
         )
     elif name not in state.valid_logins:
         cloud.change(
@@ -133,6 +141,10 @@ def _set_user(cloud: OpenStackClient, topology: Topology, state: KeystoneState, 
             lambda c: _grant(c, name),
             idempotent=True,
         )
+
+
+def _exempt(cloud: Any, *, user: str) -> None:
+    cloud.identity.update_user(user, options={_NO_LOCKOUT: True})
 
 
 def _grant(cloud: Any, name: str) -> None:
@@ -165,7 +177,9 @@ def _create_endpoint(cloud: Any, *, service: str, interface: str, region: str, u
 def _read_state(cloud: Any, topology: Topology, entries: tuple[ServiceEntry, ...]) -> KeystoneState:
     identity = cloud.identity
     project = find_project(cloud, PROJECT)
-    users = {user.name: user.id for user in identity.users() if user.domain_id == "default"}
+    accounts = [user for user in identity.users() if user.domain_id == "default"]
+    users = {user.name: user.id for user in accounts}
+    own = {cloud.current_user_id, *(users.get(entry.name) for entry in entries)}
     services = {service.id: service.name for service in identity.services()}
     authorized: frozenset[str] = frozenset()
     if project:
@@ -186,6 +200,7 @@ def _read_state(cloud: Any, topology: Topology, entries: tuple[ServiceEntry, ...
             if each.region_id == topology.region and each.service_id in services
         ),
         has_reseller_role=identity.find_role(RESELLER_ROLE) is not None,
+        lockable={user.name: user.id for user in accounts if user.id in own and not (user.options or {}).get(_NO_LOCKOUT)},
     )
 
 

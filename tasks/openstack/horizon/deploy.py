@@ -8,6 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
+from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.packages import packages
@@ -26,6 +27,12 @@ _WSGI_OPTION = f"""\
 """
 # Horizon also offers formats from which Nova cannot boot, such as Docker and OVA.
 _IMAGE_FORMATS = [["", "Select format"], ["qcow2", "QCOW2"], ["raw", "Raw"], ["iso", "ISO"], ["vmdk", "VMDK"]]
+# The OpenStack Security Guide, Check-Dashboard-08 to 10.
+_PASSWORD_SETTINGS = """\
+ENFORCE_PASSWORD_CHECK = True
+HORIZON_CONFIG["disable_password_reveal"] = True
+HORIZON_CONFIG.setdefault("password_validator", {"regex": ".{12,}", "help_text": "Use at least 12 characters."})
+"""  # noqa: S105  settings
 _SETTINGS = "/etc/openstack-dashboard/local_settings.d/_0100_nornir_stack.py"
 
 
@@ -36,6 +43,7 @@ def dashboard_settings(topology: Topology) -> str:
         names.append(topology.virtual_ips.public_address)
     hosts = json.dumps(list(dict.fromkeys(names)))
     secure = bool(topology.https)
+    authority = f"OPENSTACK_SSL_CACERT = {json.dumps(AUTHORITY)}\n" if topology.is_encrypted else ""
     return (
         f"OPENSTACK_HOST = {json.dumps(topology.service_host)}\n"
         f"OPENSTACK_KEYSTONE_URL = {json.dumps(f'{topology.keystone_url}/v3')}\n"
@@ -47,6 +55,7 @@ def dashboard_settings(topology: Topology) -> str:
         f'OPENSTACK_IMAGE_BACKEND = {{"image_formats": {json.dumps(_IMAGE_FORMATS)}}}\n'
         'CREATE_IMAGE_DEFAULTS = {"image_visibility": "private"}  # members may not create public images\n'
         'FILE_UPLOAD_TEMP_DIR = "/var/tmp"  # /tmp is in memory\n'
+        f"{_PASSWORD_SETTINGS}{authority}"
     )
 
 

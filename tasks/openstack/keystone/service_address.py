@@ -26,7 +26,10 @@ def find_base_url(kind: str, old: str, hosts: Survey[HostServices], address: str
     if not kind:
         raise RefusedError("the type of this service is unknown")
     services = {host: [one for one in found.services if one.kind == kind] for host, found in hosts.items()}
-    services = {host: several for host, several in services.items() if several}
+    # A service behind a proxy for TLS also listens at the loopback address, without TLS.
+    services = {
+        host: sorted(several, key=lambda one: is_loopback(one.address)) for host, several in services.items() if several
+    }
     if address:
         return _at_address(address, services, hosts)
     if not services:

@@ -42,6 +42,7 @@ _QUERY = json.dumps(
     ]
 )
 _READ_CHASSIS = '[ ! -s /etc/openvswitch/conf.db ] || ! command -v ovsdb-tool >/dev/null || ovsdb-tool query "$1"'
+_CHASSIS_ROLE = "ovn-controller"
 _GATEWAY = "enable-chassis-as-gw"
 # `systemctl start` returns before the databases answer.
 _WAIT = "for _ in $(seq 120); do ovn-nbctl get-connection && ovn-sbctl get-connection && exit; sleep 0.5; done; exit 1"
@@ -58,7 +59,8 @@ def ovn_databases(task: Task) -> Result[None]:
     _use_certificate(node, "ovn-sbctl")
     address = url_host(topology.address)
     listen(node, "ovn-nbctl", "connection", f"ptcp:{NORTHBOUND_PORT}:127.0.0.1")
-    listen(node, "ovn-sbctl", "connection", f"ptcp:{SOUTHBOUND_PORT}:127.0.0.1", f"pssl:{SOUTHBOUND_PORT}:{address}")
+    listen(node, "ovn-sbctl", "connection", f"ptcp:{SOUTHBOUND_PORT}:127.0.0.1")
+    listen_for_chassis(node, f"pssl:{SOUTHBOUND_PORT}:{address}")
     return node.result()
 
 
@@ -177,19 +179,23 @@ def _use_certificate(node: Node, program: str) -> None:
         node.change(program, _TIMEOUT, "set-ssl", CERTIFICATE, CERTIFICATE, AUTHORITY, idempotent=True, keeps_connection=True)
 
 
-def listen(node: Node, program: str, table: str, *targets: str) -> None:
-    """Let a database listen at further addresses. `set-connection` and `set-manager` would remove the others."""
+def listen_for_chassis(node: Node, target: str) -> None:
+    """Let the southbound database listen with the role of a chassis, which may change only its own rows (ovn-architecture(7))."""
+    listen(node, "ovn-sbctl", "connection", target, f"role={_CHASSIS_ROLE}")
+
+
+def listen(node: Node, program: str, table: str, target: str, *columns: str) -> None:
+    """Let a database listen at a further address. `set-connection` and `set-manager` would remove the others."""
     root, column = {
         "ovn-nbctl": ("NB_Global", "connections"),
         "ovn-sbctl": ("SB_Global", "connections"),
         "ovs-vsctl": ("Open_vSwitch", "manager_options"),
     }[program]
-    present = node.read(program, _TIMEOUT, f"get-{table}").stdout.split()
-    for target in targets:
-        if target not in present:
-            node.change(
-                *(program, _TIMEOUT, "--", "--id=@new", "create", table, f'target="{target}"', f"inactivity_probe={_PROBE}"),
-                *("--", "add", root, ".", column, "@new"),
-                description=f"{program}: listen at {target}",
-                keeps_connection=True,
-            )
+    if target not in node.read(program, _TIMEOUT, f"get-{table}").stdout.split():
+        node.change(
+            *(program, _TIMEOUT, "--", "--id=@new", "create", table, f'target="{target}"', f"inactivity_probe={_PROBE}"),
+            *columns,
+            *("--", "add", root, ".", column, "@new"),
+            description=f"{program}: listen at {target}",
+            keeps_connection=True,
+        )

@@ -12,9 +12,15 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, read_script, sh
-from nornir_stack.tasks.openstack.neutron.ovn import AUTHORITY, CERTIFICATE, listen, write_chassis_certificate
+from nornir_stack.tasks.openstack.neutron.ovn import (
+    AUTHORITY,
+    CERTIFICATE,
+    listen,
+    listen_for_chassis,
+    write_chassis_certificate,
+)
 from nornir_stack.tasks.openstack.services.neutron import (
-    NORTHBOUND_PORT,
+    CONTROLLER_PORTS,
     OVN_AUTHORITIES,
     OVN_FOLDER,
     SOUTHBOUND_PORT,
@@ -43,6 +49,14 @@ def write_client_certificate(node: Node, user: str) -> str:
     return path
 
 
+def write_member_certificates(node: Node) -> None:
+    """Write the certificates of the databases and of ovn-northd. They read new files without a restart."""
+    write_chassis_certificate(node)
+    write_client_certificate(node, "root")
+    authorities = [node.read_file(path, ignore_pending=True) or "" for path in (_CONTROLLER_AUTHORITY, AUTHORITY)]
+    node.write_file(OVN_AUTHORITIES, "".join(authorities), ignore_pending=True)
+
+
 def prepare_ovn(task: Task) -> Result[None]:
     """Install OVN's databases with their certificates. Start them only if they have been members already.
 
@@ -54,10 +68,7 @@ def prepare_ovn(task: Task) -> Result[None]:
     if has_data and _HEADER not in (node.read_file(_OPTIONS) or ""):
         raise RefusedError(f"{node.name}: /var/lib/ovn has the databases of another OVN. Use another host, or remove that OVN.")
     packages(task, present=("ovn-central",), no_start=True)
-    write_chassis_certificate(node)
-    write_client_certificate(node, "root")
-    authorities = [node.read_file(path, ignore_pending=True) or "" for path in (_CONTROLLER_AUTHORITY, AUTHORITY)]
-    node.write_file(OVN_AUTHORITIES, "".join(authorities), ignore_pending=True)
+    write_member_certificates(node)
     if has_data:
         _start(node, seed="")
     return node.result()
@@ -72,7 +83,7 @@ def format_options(address: str, addresses: list[str], seed: str) -> str:
     for program, (certificate, authority) in files.items():
         options += [f"--ovn-{program}-ssl-{kind}={certificate}" for kind in ("key", "cert")]
         options.append(f"--ovn-{program}-ssl-ca-cert={authority}")
-    for database, port in (("nb", NORTHBOUND_PORT), ("sb", SOUTHBOUND_PORT)):
+    for database, port in CONTROLLER_PORTS.items():
         options += [f"--db-{database}-cluster-local-addr={address}", f"--db-{database}-cluster-local-proto=ssl"]
         if seed:
             options += [f"--db-{database}-cluster-remote-addr={seed}", f"--db-{database}-cluster-remote-proto=ssl"]
@@ -87,7 +98,8 @@ def _start(node: Node, *, seed: str) -> None:
     text = format_options(address_of(node.host), addresses, seed or (earlier[1] if earlier else ""))
     node.check_replaceable(_OPTIONS, text, header=_HEADER)
     node.write_file(_OPTIONS, text, ignore_pending=True)
-    node.run_task(restart_if_stale, unit="ovn-central.service", files=[_OPTIONS])  # the other units are parts of it
+    # The other units are parts of this one. Without a restart they would go on trusting an old CA.
+    node.run_task(restart_if_stale, unit="ovn-central.service", files=[_OPTIONS, OVN_AUTHORITIES])
     for unit in _UNITS:
         node.run_task(service, unit=unit, state="started")
 
@@ -130,8 +142,9 @@ def join_ovn(task: Task, *, seed: str) -> Result[None]:
 def open_ovn_databases(task: Task) -> Result[None]:
     """Let both databases accept clients with a certificate. All members share this setting, so it cannot name an address."""
     node = Node(task)
-    listen(node, "ovn-nbctl", "connection", f"pssl:{NORTHBOUND_PORT}")
-    listen(node, "ovn-sbctl", "connection", f"pssl:{SOUTHBOUND_PORT}")
+    for database, port in CONTROLLER_PORTS.items():
+        listen(node, f"ovn-{database}ctl", "connection", f"pssl:{port}")
+    listen_for_chassis(node, f"pssl:{SOUTHBOUND_PORT}")
     return node.result()
 
 

@@ -11,6 +11,7 @@ from nornir_stack import CommandError, Node, RefusedError, Result, read_script, 
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.ceph.parts.clients import install_client
 from nornir_stack.tasks.ceph.parts.identity import derive_key
+from nornir_stack.tasks.openstack.certificates import write_qemu_certificates
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
@@ -100,6 +101,8 @@ def compute_node(task: Task) -> Result[None]:
         if task.host.has_parent_group("hypervisor"):
             _hide_pools(node)
         node.run_task(migration_access)
+        if topology.is_encrypted:
+            write_qemu_certificates(node)
         _register_next_to_vms(node)
     node.run_task(restart_if_stale, unit="nova-compute.service", files=list(configuration))
     if topology.measures_instances:

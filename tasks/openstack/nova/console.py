@@ -110,7 +110,8 @@ def check_certificate_readable(task: Task) -> Result[None]:
 def console_page(task: Task) -> Result[int]:
     """Request the page of the SPICE proxy from the controller, and return the HTTP status, or 0 without an answer."""
     node = Node(task)
-    url = BaseUrl(get_console_proxy(task.nornir.inventory).scheme, address_of(task.host), CONSOLE_PORT)
+    proxy = get_console_proxy(task.nornir.inventory)
+    url = BaseUrl(proxy.scheme, proxy.address, CONSOLE_PORT)
     return node.result(http_get(node, url, CONSOLE_PAGE).status)
 
 

@@ -20,6 +20,7 @@ from cryptography.hazmat.primitives.serialization import (
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret
+from nornir_stack.tasks.openstack.services.nova import MIGRATION_PORT
 from nornir_stack.tasks.openstack.topology import COMPUTE, address_of, get_topology
 from nornir_stack.tasks.system.authority import read_secret_file
 from nornir_stack.tasks.system.packages import packages
@@ -27,7 +28,6 @@ from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.templates import render
 from nornir_stack.text import url_host
 
-PORT = 8022  # as in Kolla Ansible
 UNIT = "nova-migration-sshd.service"
 FOLDER = "/etc/nornir-stack/migration"
 CLIENT_CONFIG = "/etc/ssh/ssh_config.d/nornir-stack-migration.conf"
@@ -55,8 +55,8 @@ def migration_access(task: Task) -> Result[None]:
     values = {
         "host": node.name,
         "addresses": addresses,
-        "listen": f"{url_host(addresses[node.name])}:{PORT}",
-        "port": PORT,
+        "listen": f"{url_host(addresses[node.name])}:{MIGRATION_PORT}",
+        "port": MIGRATION_PORT,
         "folder": FOLDER,
         "alias": _HOST_KEY_ALIAS,
     }

@@ -6,8 +6,10 @@ from collections.abc import Sequence
 from functools import partial
 
 from nornir_stack import Check, OpenStackClient, Run, UsageError, bind, chain, hosts
+from nornir_stack.tasks.openstack.certificates import trust_authority
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, network_node
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
@@ -40,6 +42,8 @@ from nornir_stack.tasks.openstack.nova.node_rules import (
     unknown_node_blockers,
 )
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.permissions import protect_files
+from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.systems import SYSTEM, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, get_topology
@@ -69,13 +73,20 @@ def add_node(run: Run, *, node: str) -> None:
         run.explain([f"{node} belongs to an older cloud, and keeps its packages and files."])
     else:
         run.refuse(system_blockers(systems))
-        if get_topology(run.inventory).uses_iscsi:
+        topology = get_topology(run.inventory)
+        if topology.uses_iscsi:
             require_distinct_initiators(run, COMPUTE)
+        controllers = run.read(check_secret, CONTROLLER, name="secret")
+        controllers.require_all()
+        others = [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]
+        run.include(deploy_firewall(lost=[host for host in nodes.declared if host not in (node, *others)]))
+        if topology.is_encrypted:
+            run.stage("CA", [trust_authority], hosts(node))
         run.stage("network", [network_node], hosts(node))
         if node not in NETWORK.resolve(run.inventory):
             run.stage("bridges", [compute_bridges], hosts(node))
-        run.stage("compute", [compute_node], hosts(node))
-        if others := [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]:
+        run.stage("compute", [compute_node, protect_files], hosts(node))
+        if others:
             run.stage("migration", [migration_access], hosts(*others))
 
     if known and known.forced_down:

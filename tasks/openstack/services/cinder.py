@@ -14,12 +14,14 @@ from nornir_stack.tasks.openstack.services.common_options import (
     keystone_login,
     merge_sections,
     messaging,
+    trust,
 )
 from nornir_stack.tasks.openstack.services.service import (
     CatalogEntry,
     Database,
     Files,
     MigrationCommand,
+    Port,
     Purge,
     PurgeCommand,
     RestartRule,
@@ -59,7 +61,8 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
             "my_ip": address,
             "transport_url": topology.transport_url,
             "auth_strategy": "keystone",
-            "glance_api_servers": f"http://{topology.service_host}:9292",
+            "glance_api_servers": f"{topology.scheme}://{topology.service_host}:9292",
+            **trust(topology, "glance_ca_certificates_file"),
         },
         "database": {"connection": topology.database_url("cinder")},
         # Only a service may detach a volume from an instance (CVE-2023-2088).
@@ -69,7 +72,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
             "service_token_roles_required": True,
         },
         "service_user": {**keystone_login(topology, "cinder"), "send_service_user_token": True, "region_name": None},
-        "nova": {**keystone_login(topology, "nova"), "interface": "internal"},
+        "nova": {**keystone_login(topology, "cinder"), "interface": "internal"},
         **BEHIND_PROXY,
         **messaging(topology),
     }
@@ -127,6 +130,16 @@ def volume_configuration(topology: Topology, address: str, own: CinderSettings) 
     return {CINDER_CONF: sections}
 
 
+def _ports(topology: Topology) -> tuple[Port, ...]:
+    if not topology.volume_nodes:  # cinder-volume depends on the package of tgt, even if the volumes are in Ceph
+        return (Port("iSCSI", "3260/tcp", "controller", "controller", all_addresses=True),)
+    # Storage nodes attach volumes too, for backups and copies.
+    return (
+        Port("iSCSI", "3260/tcp", "storage", "compute", all_addresses=True),
+        Port("iSCSI", "3260/tcp", "storage", "storage", all_addresses=True),
+    )
+
+
 CINDER = Service(
     name="cinder",
     restart_rules=(
@@ -146,6 +159,8 @@ CINDER = Service(
     uwsgi=("/etc/cinder/cinder-api-uwsgi.ini",),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("volumev3", "http://{}:8776/v3/%(project_id)s"),
+    ports=_ports,
+    private_files=("cinder.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(Database("cinder", "cinder/db/migrations/versions"),),
     migrations=(MigrationCommand(("cinder-manage", "db", "sync")),),
     # cinder-manage(1), "db purge". Its argument is an age in days.

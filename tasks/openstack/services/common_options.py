@@ -14,7 +14,9 @@ if TYPE_CHECKING:
 # For services that eventlet patches. Its greenlets wait for each other across uWSGI's threads. After a while calls end in
 # MessagingTimeout (Nova) or never (Neutron, seen with 8 threads: each further request hung in eventlet's hub).
 ONE_THREAD = 1
-AUTHORITY = "/etc/nornir-stack/https/ca.pem"  # the cloud's own CA, on the controller
+AUTHORITY = "/etc/nornir-stack/https/ca.pem"  # the cloud's own CA
+DATABASE_AUTHORITY = "/etc/nornir-stack/https/database-ca.pem"  # a copy of the CA of Galera's members
+LOOPBACK = "127.0.0.1"
 # Links in answers then have the address that the client knows, also behind HTTPS (oslo.middleware, HTTPProxyToWSGI).
 BEHIND_PROXY: dict[str, Section] = {"oslo_middleware": {"enable_proxy_headers_parsing": True}}
 # Percent of Ceph's usable space that Cinder may promise, and as many for the disks of instances. Neither knows what the other has
@@ -33,7 +35,13 @@ def keystone_login(topology: Topology, user: str) -> dict[str, Value]:
         "username": user,
         "password": topology.password(f"keystone {user}"),
         "region_name": topology.region,
+        **trust(topology, "cafile"),
     }
+
+
+def trust(topology: Topology, option: str) -> dict[str, Value]:
+    """Return the option that names the cloud's CA. A client would otherwise parse all CAs of the system for each connection."""
+    return {option: AUTHORITY} if topology.is_encrypted else {}
 
 
 def authtoken(topology: Topology, user: str) -> dict[str, Value]:
@@ -46,9 +54,11 @@ def authtoken(topology: Topology, user: str) -> dict[str, Value]:
 
 
 def messaging(topology: Topology) -> dict[str, Section]:
-    """Return the section that makes a service use quorum queues, if the cloud may grow. Classic queues cannot be replicated."""
+    """Return the section that makes a service use TLS and quorum queues, if the cloud may grow. Classic queues have no copies."""
+    if not topology.virtual_ips:
+        return {}
     quorum: Section = {"rabbit_quorum_queue": True, "rabbit_transient_quorum_queue": True}
-    return {"oslo_messaging_rabbit": quorum} if topology.virtual_ips else {}
+    return {"oslo_messaging_rabbit": {**quorum, "ssl": True, **trust(topology, "ssl_ca_file")}}
 
 
 def notifications(topology: Topology) -> dict[str, Section]:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
 from nornir_stack.tasks.openstack.services.common_options import (
     BEHIND_PROXY,
+    LOOPBACK,
     authtoken,
     merge_sections,
     messaging,
@@ -60,7 +61,7 @@ def _configuration(topology: Topology) -> Files:
     sections: dict[str, Section] = {
         "DEFAULT": {
             **({"transport_url": topology.transport_url} if topology.telemetry else {}),
-            **({"bind_host": topology.address} if topology.virtual_ips else {}),
+            **({"bind_host": LOOPBACK} if topology.is_encrypted else {}),
             **workers(topology, "workers"),
         },
         **messaging(topology),
@@ -85,6 +86,9 @@ GLANCE = Service(
     driver_packages=lambda topology: ("python3-rbd", "qemu-utils") if topology.ceph else (),
     ceph_pools={POOL: "profile rbd"},
     configuration=_configuration,
+    # With web-download, members could make Glance request any private address. Its filters know no networks and no redirects.
+    defaults={GLANCE_CONF: {"DEFAULT": {"enabled_import_methods": "[glance-direct]"}}},
+    private_files=("glance-api.conf", "glance-api-paste.ini", "rootwrap.conf"),
     uwsgi=("/etc/glance/glance-api-uwsgi.ini",),
     catalog_entry=CatalogEntry("image", "http://{}:9292"),
     databases=(Database("glance", "glance/db/sqlalchemy/alembic_migrations/versions"),),

@@ -14,10 +14,12 @@ from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database
 if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.topology import Topology
 
+_CONF = "/etc/keystone/keystone.conf"
+
 
 def _configuration(topology: Topology) -> Files:
     return {
-        "/etc/keystone/keystone.conf": {
+        _CONF: {
             "database": {"connection": topology.database_url("keystone")},
             "token": {"provider": "fernet"},
             **BEHIND_PROXY,
@@ -29,11 +31,15 @@ def _configuration(topology: Topology) -> Files:
 
 KEYSTONE = Service(
     name="keystone",
-    restart_rules=(RestartRule(("/etc/keystone/keystone.conf",), ("keystone|apache2",), ("openstack-keystone|httpd",)),),
+    restart_rules=(RestartRule((_CONF,), ("keystone|apache2",), ("openstack-keystone|httpd",)),),
     needed=lambda _: True,
     packages=("keystone", "python3-pymysql", "python3-memcache", "memcached"),
     units=("keystone",),
     configuration=_configuration,
+    # Five wrong passwords lock a user for 15 minutes. `register_services` exempts the services and the library's own user.
+    defaults={_CONF: {"security_compliance": {"lockout_failure_attempts": 5, "lockout_duration": 900}}},
+    private_files=("keystone.conf", "logging.conf"),
+    files_owner="keystone",
     uwsgi=("/etc/keystone/keystone-uwsgi.ini",),
     catalog_entry=CatalogEntry("identity", "http://{}:5000/v3"),
     databases=(Database("keystone", "keystone/common/sql/migrations/versions"),),

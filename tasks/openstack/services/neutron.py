@@ -15,6 +15,7 @@ from nornir_stack.tasks.openstack.services.common_options import (
     merge_sections,
     messaging,
     notifications,
+    trust,
     workers,
 )
 from nornir_stack.tasks.openstack.services.service import (
@@ -22,6 +23,7 @@ from nornir_stack.tasks.openstack.services.service import (
     Database,
     Files,
     MigrationCommand,
+    Port,
     RestartRule,
     Section,
     Service,
@@ -46,6 +48,9 @@ OVN_HOST, OVN_CONTROLLER = "ovn-host", "ovn-controller"  # a package with its un
 OVN_WORKER = "neutron-ovn-maintenance-worker"
 _SERVER_UNITS = ("neutron-server|neutron-api", "neutron-rpc-server", "neutron-periodic-workers", OVN_WORKER)
 NORTHBOUND_PORT, SOUTHBOUND_PORT = 6641, 6642  # of OVN's databases
+# At SOUTHBOUND_PORT a chassis may change only its own rows. Controllers need a port without that limit.
+SOUTHBOUND_ADMIN_PORT = 16642
+CONTROLLER_PORTS = {"nb": NORTHBOUND_PORT, "sb": SOUTHBOUND_ADMIN_PORT}
 OVN_FOLDER = "/etc/nornir-stack/ovn"
 OVN_AUTHORITIES = f"{OVN_FOLDER}/authorities.pem"  # on a controller: the CA of the controllers, and that of the chassis
 # By network driver. The switch agent controls Open vSwitch on each network and compute node.
@@ -103,7 +108,7 @@ def ovn_connections(topology: Topology, user: str) -> dict[str, Section]:
     for database, port in (("nb", NORTHBOUND_PORT), ("sb", SOUTHBOUND_PORT)):
         options[f"ovn_{database}_connection"] = f"tcp:127.0.0.1:{port}"
         if topology.virtual_ips:
-            options[f"ovn_{database}_connection"] = f"ssl:{topology.address}:{port}"
+            options[f"ovn_{database}_connection"] = f"ssl:{topology.address}:{CONTROLLER_PORTS[database]}"
             options[f"ovn_{database}_private_key"] = options[f"ovn_{database}_certificate"] = ovn_certificate(user)
             options[f"ovn_{database}_ca_cert"] = OVN_AUTHORITIES
     return {"ovn": options}
@@ -136,7 +141,7 @@ def _configuration(topology: Topology) -> Files:
             },
             "database": {"connection": topology.database_url("neutron")},
             "keystone_authtoken": authtoken(topology, "neutron"),
-            "nova": {**keystone_login(topology, "nova"), "endpoint_type": "internal"},
+            "nova": {**keystone_login(topology, "neutron"), "endpoint_type": "internal"},
             **BEHIND_PROXY,
             **messaging(topology),
             **notifications(topology),
@@ -147,7 +152,12 @@ def _configuration(topology: Topology) -> Files:
 
 def metadata_options(topology: Topology) -> Section:
     """Return the options by which an agent passes the requests of instances to Nova's metadata service."""
-    return {"nova_metadata_host": topology.service_host, "metadata_proxy_shared_secret": topology.password("metadata")}
+    return {
+        "nova_metadata_host": topology.service_host,
+        "nova_metadata_protocol": topology.scheme,
+        "metadata_proxy_shared_secret": topology.password("metadata"),
+        **trust(topology, "auth_ca_cert"),
+    }
 
 
 def agent_configuration(topology: Topology, address: str, *, kernel: bool, network: bool, controller: bool) -> Files:
@@ -190,6 +200,21 @@ def agent_configuration(topology: Topology, address: str, *, kernel: bool, netwo
     return files
 
 
+def _ports(topology: Topology) -> tuple[Port, ...]:
+    if topology.network_driver != "ovn":
+        return (Port("VXLAN tunnels", "4789/udp", "nodes", "nodes", all_addresses=True),)
+    ports = [
+        Port("Geneve tunnels", "6081/udp", "nodes", "nodes", all_addresses=True),
+        Port("OVN southbound", f"{SOUTHBOUND_PORT}/tcp", "controller", "nodes", all_addresses=bool(topology.virtual_ips)),
+    ]
+    if topology.virtual_ips:
+        ports += [
+            Port("OVN", f"{port}/tcp", "controller", "controller", all_addresses=True) for port in CONTROLLER_PORTS.values()
+        ]
+        ports.append(Port("OVN clusters", "6643-6644/tcp", "controller", "controller"))
+    return tuple(ports)
+
+
 NEUTRON = Service(
     name="neutron",
     restart_rules=(
@@ -216,6 +241,8 @@ NEUTRON = Service(
     uwsgi=("/etc/neutron/neutron-api-uwsgi.ini",),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("network", "http://{}:9696"),
+    ports=_ports,
+    private_files=("neutron.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(Database("neutron", "neutron/db/migration/alembic_migrations/versions"),),
     migrations=(
         MigrationCommand(

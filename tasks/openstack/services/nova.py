@@ -17,6 +17,7 @@ from nornir_stack.tasks.openstack.services.common_options import (
     merge_sections,
     messaging,
     notifications,
+    trust,
     workers,
 )
 from nornir_stack.tasks.openstack.services.service import (
@@ -24,6 +25,7 @@ from nornir_stack.tasks.openstack.services.service import (
     Database,
     Files,
     MigrationCommand,
+    Port,
     Purge,
     PurgeCommand,
     RestartRule,
@@ -42,11 +44,13 @@ CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
 # `live_migration_scheme = ssh` would log in as root.
 _MIGRATION_URI = "qemu+ssh://nova@%s/system"
 METADATA_PORT = 8775
+MIGRATION_PORT = 8022  # of the second sshd, as in Kolla Ansible
 CONSOLE_PATH = "console"  # of the proxy behind Apache
 # Nova creates config drives with genisoimage, and consoles need QEMU's module for SPICE. The other packages only recommend both.
 COMPUTE_PACKAGES = ("nova-compute", "nova-compute-qemu", "genisoimage", "qemu-system-modules-spice")
 # A template, so that no password is on a command line or twice in a database (Nova's manual, "Template URLs for cell mappings").
 _CELL_URL = "{scheme}://{username}:{password}@{hostname}:{port}/{path}"
+_QUERY = "?{query}"  # it has the options for TLS
 _CELL = ("nova-manage", "cell_v2")
 # Tables that Nova's code no longer knows and that may still exist (REMOVED_TABLES in nova/db/main/models.py, 26.1.1). Deleted
 # rows stay in them.
@@ -114,10 +118,10 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
         "DEFAULT": {"my_ip": address, "transport_url": topology.transport_url},
         # Neutron gives instances their domain. Nova's own, `novalocal`, does not resolve.
         "api": {"auth_strategy": "keystone", "dhcp_domain": ""},
-        "keystone_authtoken": authtoken(topology, "nova"),
-        "glance": {"api_servers": f"http://{topology.service_host}:9292"},
-        "placement": keystone_login(topology, "placement"),
-        "neutron": keystone_login(topology, "neutron"),
+        "glance": {"api_servers": f"{topology.scheme}://{topology.service_host}:9292", **trust(topology, "cafile")},
+        # Always as Nova, so that a compute node has no password of another service.
+        "placement": keystone_login(topology, "nova"),
+        "neutron": keystone_login(topology, "nova"),
         "service_user": {**keystone_login(topology, "nova"), "send_service_user_token": True, "region_name": None},
         **({"cinder": volumes} if topology.has_volumes else {}),
         **console_options(topology.console, address),
@@ -134,6 +138,7 @@ def _configuration(topology: Topology) -> Files:
     sections: dict[str, Section] = {
         **merge_sections(_common(topology, topology.address), proxy_tls(topology.console), api),
         **BEHIND_PROXY,
+        "keystone_authtoken": authtoken(topology, "nova"),
         "database": {"connection": topology.database_url("nova")},
         "api_database": {"connection": topology.database_url("nova_api")},
         # Nova finds a new compute node without a command.
@@ -168,6 +173,7 @@ def compute_configuration(
             **compute["libvirt"],
             "live_migration_uri": _MIGRATION_URI,
             "live_migration_inbound_addr": address,
+            **({"live_migration_with_native_tls": True} if topology.is_encrypted else {}),
         }
     if topology.ceph and topology.compute_driver != "fake":
         compute = merge_sections(compute, _disks_in_ceph(topology.ceph))
@@ -192,6 +198,21 @@ def _disks_in_ceph(ceph: CephStorage) -> dict[str, Section]:
             "hw_disk_discard": "unmap",  # an instance can give space back
         },
     }
+
+
+def _ports(topology: Topology) -> tuple[Port, ...]:
+    ports = [
+        Port("metadata", f"{METADATA_PORT}/tcp", "controller", "nodes", all_addresses=not topology.is_encrypted),
+        # libvirt gives each instance the first free port from 5900 on. SPICE has no password, and the proxy cannot use TLS to it.
+        Port("consoles", "5900-6299/tcp", "compute", "controller"),
+        Port("logins for migrations", f"{MIGRATION_PORT}/tcp", "compute", "compute"),
+        Port("live migrations", "49152-49215/tcp", "compute", "compute", all_addresses=True),  # libvirt's qemu.conf
+    ]
+    if not topology.https:
+        ports.append(Port("console proxy", f"{CONSOLE_PORT}/tcp", "controller", "anyone"))
+    elif not topology.is_encrypted:
+        ports.append(Port("console proxy", f"{CONSOLE_PORT}/tcp", "controller", "controller"))
+    return tuple(ports)
 
 
 NOVA = Service(
@@ -228,6 +249,8 @@ NOVA = Service(
     uwsgi=("/etc/nova/nova-api-uwsgi.ini", "/etc/nova/nova-api-metadata-uwsgi.ini"),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("compute", "http://{}:8774/v2.1"),
+    ports=_ports,
+    private_files=("nova.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(
         Database("nova_api", "nova/db/api/migrations/versions"),
         Database("nova", "nova/db/main/migrations/versions"),
@@ -235,10 +258,16 @@ NOVA = Service(
     ),
     migrations=(
         MigrationCommand(("nova-manage", "api_db", "sync")),
-        MigrationCommand((*_CELL, "map_cell0", f"--database_connection={_CELL_URL}_cell0"), cell="cell0"),
+        MigrationCommand((*_CELL, "map_cell0", f"--database_connection={_CELL_URL}_cell0{_QUERY}"), cell="cell0"),
         MigrationCommand(("nova-manage", "db", "sync")),
         MigrationCommand(
-            (*_CELL, "create_cell", "--name=cell1", f"--database_connection={_CELL_URL}", f"--transport-url={_CELL_URL}"),
+            (
+                *_CELL,
+                "create_cell",
+                "--name=cell1",
+                f"--database_connection={_CELL_URL}{_QUERY}",
+                f"--transport-url={_CELL_URL}",
+            ),
             cell="cell1",
         ),
     ),

@@ -48,7 +48,10 @@ def _ovn_driver(topology: Topology) -> dict[str, Section]:
         "api_settings": {"enabled_provider_drivers": "ovn:OVN", "default_provider_driver": "ovn"},
         "driver_agent": {"enabled_provider_agents": "ovn"},
         # The provider ignores the interface, and would use the public endpoint (ovn_octavia_provider/common/clients.py).
-        "neutron": {**keystone_login(topology, "octavia"), "endpoint_override": f"http://{topology.internal_host}:9696"},
+        "neutron": {
+            **keystone_login(topology, "octavia"),
+            "endpoint_override": f"{topology.scheme}://{topology.internal_host}:9696",
+        },
         **ovn_connections(topology, "octavia"),
     }
 
@@ -69,8 +72,8 @@ def _fake_driver(topology: Topology) -> dict[str, Section]:
         "certificates": {
             "ca_certificate": f"{CERTIFICATES}/ca.crt",
             "ca_private_key": f"{CERTIFICATES}/ca.key",
-            "ca_private_key_passphrase": topology.password("octavia ca"),
-            "server_certs_key_passphrase": topology.password("octavia certificates"),
+            "ca_private_key_passphrase": topology.lasting_password("octavia ca"),
+            "server_certs_key_passphrase": topology.lasting_password("octavia certificates"),
         },
         "haproxy_amphora": {"client_cert": f"{CERTIFICATES}/client.pem", "server_ca": f"{CERTIFICATES}/ca.crt"},
         "health_manager": {"heartbeat_key": topology.password("octavia heartbeat")},

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.config.settings import Value
@@ -14,6 +14,38 @@ if TYPE_CHECKING:
 
 Section = Mapping[str, "Value"]
 Files = dict[str, dict[str, Section]]  # path to section to option
+
+
+# anyone: also users. private: the private networks of the inventory. nodes: network and compute nodes. The others are roles.
+Clients = Literal["anyone", "private", "nodes", "controller", "compute", "storage"]
+
+
+@dataclass(frozen=True)
+class Port:
+    """Ports of a service, and who may use them. The firewall denies them to all others.
+
+    Attributes:
+        name: What listens there, for people.
+        numbers: Such as `5000/tcp` or `5900-6299/tcp`.
+        on: The role of the hosts that have the ports, or `nodes`.
+        clients: Who may connect from another host.
+        all_addresses: The program listens at all addresses. Otherwise only the addresses of the cloud are closed.
+    """
+
+    name: str
+    numbers: str
+    on: str
+    clients: Clients
+    all_addresses: bool = False
+
+    @property
+    def protocol(self) -> str:
+        return self.numbers.partition("/")[2]
+
+    @property
+    def range(self) -> range:
+        first, _, last = self.numbers.partition("/")[0].partition("-")
+        return range(int(first), int(last or first) + 1)
 
 
 @dataclass(frozen=True)
@@ -34,7 +66,7 @@ class CatalogEntry:
 
     Attributes:
         type: The type of the service.
-        url: Its URL in the internal network. `{}` is the address of its host.
+        url: Its URL in the internal network, without TLS. `{}` is the address of its host.
         https_port: The port of the public endpoint with HTTPS. At port 443, each service has a path.
     """
 
@@ -50,6 +82,10 @@ class CatalogEntry:
     def https_path(self) -> str:
         """The path of the service at port 443, such as `volume` for the type volumev3."""
         return re.sub(r"v\d$", "", self.type)
+
+    def internal_url(self, scheme: str, host: str) -> str:
+        """Return the URL of the internal endpoint."""
+        return scheme + self.url.format(host).removeprefix("http")
 
     def https_url(self, host: str) -> str:
         """Return the URL of the public endpoint with HTTPS.
@@ -137,6 +173,9 @@ class Service:
         uwsgi: The uWSGI file of each API.
         threads: Threads of each uWSGI process.
         catalog_entry: The entry in Keystone's catalog.
+        ports: Returns its ports on all hosts, apart from that of `catalog_entry`.
+        private_files: Files in /etc/NAME that only the service may read.
+        files_owner: Their owner, and that of the folder. Their group is that of the service.
         databases: The service's databases.
         migrations: Commands that bring the databases to the installed release.
         purge: How deleted rows are removed.
@@ -156,6 +195,9 @@ class Service:
     uwsgi: tuple[str, ...] = ()
     threads: int = 8
     catalog_entry: CatalogEntry | None = None
+    ports: Callable[[Topology], tuple[Port, ...]] = lambda _: ()
+    private_files: tuple[str, ...] = ()
+    files_owner: str = "root"
     databases: tuple[Database, ...] = ()
     migrations: tuple[MigrationCommand, ...] = ()
     purge: Purge | None = None

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, RestartRule, Service
+from typing import TYPE_CHECKING
+
+from nornir_stack.tasks.openstack.services.service import CatalogEntry, Port, RestartRule, Service
+
+if TYPE_CHECKING:
+    from nornir_stack.tasks.openstack.topology import Topology
 
 # Clients of S3 sign the path of each request. So Apache must not change the path, and Swift has its own port.
 OBJECT_STORE = CatalogEntry("object-store", "http://{}:8080/v1/AUTH_%(project_id)s", https_port=8443)
@@ -24,6 +29,14 @@ def _rule(files: tuple[str, ...], *servers: str) -> RestartRule:
     return RestartRule(files, units, tuple(f"openstack-{unit}" for unit in units))
 
 
+def _ports(topology: Topology) -> tuple[Port, ...]:
+    return (
+        Port("swift", f"{OBJECT_STORE.port}/tcp", "storage", "private" if topology.https else "anyone"),
+        Port("Swift's back end", "6200-6202/tcp", "storage", "storage"),  # it asks for no token
+        Port("Swift's rsync", "873/tcp", "storage", "storage"),
+    )
+
+
 SWIFT = Service(
     name="swift",
     restart_rules=(
@@ -43,4 +56,6 @@ SWIFT = Service(
         "rsync",
     ),
     catalog_entry=OBJECT_STORE,
+    ports=_ports,
+    private_files=("swift.conf", "proxy-server.conf"),
 )

@@ -18,6 +18,7 @@ from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.selinux import file_context
 
 PROXY_CONF = "/etc/swift/proxy-server.conf"
+GROUP = ":swift"  # of the files with secrets. In Debian's package they belong to root, and all users can read them
 UNITS = ("swift-proxy.service", "openstack-swift-proxy.service")  # Debian, RDO
 _READ_STATE = read_script("read_proxy_state.sh")
 _DEFAULT_PORT = "8080"
@@ -62,7 +63,7 @@ def proxy_keystone(task: Task, *, keystone: str, public: str = "") -> Result[Non
     url = next((one for one in urls if probe_service(node, probe_url("identity", one)).kind == "identity"), keystone)
     login = _read_login(node, text, url)
     _create_signing_folder(node, proxy_config.get_filter(text, "authtoken").get("signing_dir", ""))
-    node.write_file(PROXY_CONF, proxy_config.with_keystone(text, login, public or url), ignore_pending=True)
+    node.write_file(PROXY_CONF, proxy_config.with_keystone(text, login, public or url), owner=GROUP, ignore_pending=True)
     node.run_task(restart_if_stale, unit=unit, files=[PROXY_CONF])
     return node.result()
 
@@ -83,7 +84,7 @@ def proxy_s3(task: Task, *, keystone: str) -> Result[None]:
         return node.skipped("Swift's proxy does not run here")
     text = _read_conf(node)
     login = _read_login(node, text, next(iter(proxy_config.keystone_urls(text)), keystone))
-    node.write_file(PROXY_CONF, proxy_config.with_s3(text, login), ignore_pending=True)
+    node.write_file(PROXY_CONF, proxy_config.with_s3(text, login), owner=GROUP, ignore_pending=True)
     node.run_task(restart_if_stale, unit=unit, files=[PROXY_CONF])
     return node.result()
 

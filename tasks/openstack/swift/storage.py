@@ -10,10 +10,11 @@ from nornir_stack import Node, RefusedError, Result, read_script, settings_of, s
 from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.settings import Value
+from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
-from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
+from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
@@ -144,12 +145,12 @@ def _set_hash_values(node: Node) -> None:
     topology = get_topology(node.task.nornir.inventory)
     have = proxy_config.get_section(node.read_file(HASHES, ignore_pending=True) or "", "swift-hash")
     words = {
-        key: topology.password(f"swift {key}")
+        key: topology.lasting_password(f"swift {key}")
         for key in ("swift_hash_path_suffix", "swift_hash_path_prefix")
         if have.get(key, "") in _UNSET
     }
     if words:
-        edit_config(node, HASHES, {"swift-hash": words})
+        edit_config(node, HASHES, {"swift-hash": words}, owner=GROUP)
 
 
 def _configure_proxy(node: Node, address: str) -> None:
@@ -159,8 +160,8 @@ def _configure_proxy(node: Node, address: str) -> None:
         raise RefusedError(f"{node.name}: {PROXY_CONF} does not exist. Install Swift's proxy first.")
     by = proxy_config.KeystoneLogin(topology.keystone_url, "swift", "service", topology.password("keystone swift").reveal())
     new = proxy_config.with_keystone(text, by, topology.keystone_url)
-    new = proxy_config.with_defaults(new, address, topology.workers)
+    new = proxy_config.with_defaults(new, LOOPBACK if topology.is_encrypted else address, topology.workers)
     realms = parse_ini(node.read_file(_SYNC_REALMS, ignore_pending=True) or "", dialect="paste")
     if not set(realms) - {"DEFAULT"}:
         new = proxy_config.without_container_sync(new)
-    node.write_file(PROXY_CONF, new, ignore_pending=True)
+    node.write_file(PROXY_CONF, new, owner=GROUP, ignore_pending=True)

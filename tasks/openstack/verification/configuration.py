@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TypeAlias
 
+from nornir_stack import RefusedError
 from nornir_stack.tasks.openstack.nova.settings import GlanceImage
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 
@@ -111,5 +112,12 @@ def format_options(sections: Sections) -> str:
     lines = ["# Written by nornir_stack (openstack.verify). Tempest gets the password in OS_AUTH__ADMIN_PASSWORD."]
     for section, options in sections.items():
         lines += ["", f"[{section}]"]
-        lines += [f"{key} = {str(value).replace('$', '$$')}" for key, value in options.items() if value not in {None, ""}]
+        lines += [_format_option(key, str(value)) for key, value in options.items() if value not in {None, ""}]
     return "".join(f"{line}\n" for line in lines)
+
+
+def _format_option(key: str, value: str) -> str:
+    """Return one line. Many values are names from the cloud, and a line break in one would add options."""
+    if not value.isprintable():
+        raise RefusedError(f"The cloud reports {value!r} for Tempest's option {key}. Remove the control characters there.")
+    return f"{key} = {value.replace('$', '$$')}"

@@ -25,10 +25,10 @@ from nornir_stack import (
     bind,
     chain,
 )
+from nornir_stack.tasks.openstack.certificates import cloud_authority
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
-from nornir_stack.tasks.openstack.deployment.https import https_authority
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
-from nornir_stack.tasks.openstack.topology import controller_settings, get_topology
+from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.configuration import NEEDED_ADDRESSES, PREFIX, usable_network
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, read_features
@@ -163,7 +163,7 @@ def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: st
 def _authority_files(inventory: Inventory) -> dict[str, str]:
     if controller_settings(inventory).https is not True:
         return {}
-    return {"ca.pem": authority_certificate(https_authority(get_topology(inventory))).decode()}
+    return {"ca.pem": authority_certificate(cloud_authority(inventory)).decode()}
 
 
 def _copy_image(cloud: Any, *, guest: Guest) -> str:

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
+    import pytest
     from nornir.core import Nornir
 
     from nornir_stack import Command
@@ -39,7 +40,10 @@ _FILES = (
 def cloud_fleet(roles: Mapping[str, list[str]], data: Mapping[str, dict[str, Any]] | None = None, **openstack: Any) -> Nornir:
     """Return an inventory with these roles and the cloud `cloud1`. All hosts of `ADDRESSES` get the settings `openstack`."""
     nr = fleet({"cloud": ["cloud1"], **roles}, data)
-    secrets = {"secret": Secret(literal="the-secret-of-all"), "admin_password": Secret(literal="the-word-of-admin")}
+    secrets = {
+        "secret": Secret(literal="the-secret-of-all-q8Zr1mVx4Tn7"),
+        "admin_password": Secret(literal="the-word-of-admin"),
+    }
     for name, host in nr.inventory.hosts.items():
         if host.has_parent_group("cloud"):
             host.data["connection"] = "openstack"
@@ -64,6 +68,14 @@ def run_script(command: Command, folder: Path, programs: Mapping[str, str], path
         words = [word.replace(old, str(new)) for word in words]
     process = subprocess.run(words, env={"PATH": f"{folder}:/usr/bin:/bin"}, capture_output=True, text=True, check=False)
     return Reply(process.stdout, process.returncode, process.stderr)
+
+
+def has_firewall(host: ScriptedHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a host have the declared rules and the right owners of its files already."""
+    for read in ("read addresses and routes", "read the firewall", "read owners and modes"):
+        host.answer(read)
+    host.answer("read the state of packages", lambda command: "".join(f"ii \t{name}\t1\n" for name in command.argv[4:]))
+    monkeypatch.setattr("nornir_stack.tasks.openstack.firewall.deploy._load", lambda *_: None)
 
 
 class Units:

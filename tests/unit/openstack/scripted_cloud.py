@@ -45,7 +45,7 @@ class Cloud:
         openstack: dict[str, Any] | None = None,
         **settings: Any,
     ) -> None:
-        secrets = {"secret": Secret(literal="master-word"), "admin_password": Secret(literal="admin-word")}
+        secrets = {"secret": Secret(literal="master-word-q8Zr1mVx4Tn7Lb0W"), "admin_password": Secret(literal="admin-word")}
         data: dict[str, dict[str, Any]] = {"cloud1": {"connection": "openstack", **settings}}
         for name, address in ADDRESSES.items():
             data[name] = {"openstack": {**secrets, "address": address, **(openstack or {})}, **settings}

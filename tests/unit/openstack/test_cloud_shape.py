@@ -69,7 +69,7 @@ def test_no_client_names_the_controller(nr: Nornir) -> None:
 def test_the_public_virtual_ip_has_only_https(nr: Nornir) -> None:
     topology = get_topology(nr.inventory)
     assert topology.virtual_ips
-    listeners = api_proxy.list_listeners(nr.inventory, topology, topology.virtual_ips)
+    listeners = api_proxy.list_listeners(topology, topology.virtual_ips, {"control1": CONTROLLER})
     assert [listener.port for listener in listeners if listener.address == "172.24.4.2"] == [443, 8443]
 
 
@@ -82,9 +82,10 @@ def test_all_hosts_get_the_names(nr: Nornir, scripted: Script) -> None:
 def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each cluster is prepared before it forms. The units of the services would otherwise start a RabbitMQ of its own."""
     steps = import_module(inspect_controller.__module__)
-    for name in ("ceph_access", "api_proxy", "prepare_rabbitmq", "prepare_ovn", "open_ovn_databases"):
+    for name in ("write_access_files", "ceph_access", "api_proxy", "prepare_rabbitmq", "prepare_ovn", "open_ovn_databases"):
         stand_in(monkeypatch, getattr(steps, name), note_task(name))
-    stand_in(monkeypatch, steps.node_packages, lambda task: nornir_stack.Node(task).result())
+    for quiet in (steps.node_packages, steps.trust_authority):
+        stand_in(monkeypatch, quiet, lambda task: nornir_stack.Node(task).result())
 
     def noting(name: str) -> Mock:
         return Mock(return_value=Chain(name, Stage("note", [note_task(name)], hosts("control1"))))
@@ -93,13 +94,14 @@ def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Scri
     monkeypatch.setattr(steps, "RABBITMQ", Mock(form=noting("form_rabbitmq")))
     monkeypatch.setattr(steps, "OVN", Mock(form=noting("form_ovn")))
 
-    @chain("foundation", hosts=hosts("host1", "control1"))
+    @chain("foundation", hosts=hosts("host1", "control1", "shop"))
     def foundation(run: Run) -> None:
         steps._deploy_foundation(run, get_topology(nr.inventory))
 
     site = scripted(nr)
     assert reasons(site.run(foundation())) == ""
     assert [change.partition(": ")[2] for change in site.changes] == [
+        "write_access_files",
         "databases",
         "ceph_access",
         "api_proxy",
@@ -112,8 +114,8 @@ def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Scri
 
 
 def test_start_options_of_others_stay() -> None:
-    first = api_proxy.with_own_address(["USE_SYSLOG=yes"], "10.0.0.1")
-    assert api_proxy.with_own_address(first, "10.0.0.2") == [line.replace("10.0.0.1", "10.0.0.2") for line in first]
+    first = api_proxy.with_loopback_address(["USE_SYSLOG=yes"])
+    assert api_proxy.with_loopback_address(first) == first
     assert first[0] == "USE_SYSLOG=yes"
 
 
@@ -124,6 +126,7 @@ def test_start_options_of_others_stay() -> None:
         ({glance.GLANCE_CONF: "[DEFAULT]\nenabled_backends = ceph:rbd\n"}, ("host1", "ceph"), "has its data in Ceph"),
         ({"/etc/keystone/fernet-keys/0": "key"}, None, "was built without virtual IPs"),
         ({api_proxy.CONFIG: ""}, ("control1", "loadbalancer"), "is behind virtual IPs"),
+        ({api_proxy.CONFIG: "listen keystone"}, None, "was built without TLS"),
     ],
 )
 def test_an_existing_cloud_keeps_its_shape(
@@ -167,8 +170,10 @@ def test_settings_that_do_not_fit_the_shape(nr: Nornir, data: dict[str, Any], re
 
 def test_a_rejected_configuration_of_haproxy_is_not_written(nr: Nornir, scripted: Script) -> None:
     site = scripted(nr)
+    site["control1"].answer("read the state of packages", "ii \thaproxy\t1\n")
     site["control1"].answer("haproxy -c", Reply(exit_code=1, err="[ALERT] (1) : config : wrong"))
-    assert "HAProxy rejects" in site.refusal(api_proxy.api_proxy, on=hosts("control1"))
+    assert "HAProxy rejects" in reasons(site.run(api_proxy.api_proxy, on=hosts("control1")))
+    assert api_proxy.CONFIG not in site["control1"].files
 
 
 def test_haproxy_is_set_up_once_and_only_for_virtual_ips(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -28,7 +28,7 @@ steps = import_module(deploy.__module__)
 
 TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
-READS = "node_packages agent_status cinder_status"
+READS = "node_packages record_secret protect_files agent_status cinder_status"
 CHECKS = "agent_problems volume_service_problems"
 DEVICES = ("10.0.0.6", "10.0.0.7")
 WHOLE = {"storage": ["st1"], "compute": ["n1"], "network": ["n1"]}
@@ -84,6 +84,7 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str
         stand_in(monkeypatch, getattr(steps, name), lambda task: Node(task).result())
     for name in CHECKS.split():
         stand_in(monkeypatch, getattr(steps, name), lambda *_, **__: [])
+    monkeypatch.setattr(steps, "deploy_firewall", lambda: Chain("firewall"))
     last = Chain("endpoints", Stage("check", [note_task("check_endpoints")], hosts("cloud1")))
     monkeypatch.setattr(steps, "check_endpoints", lambda: last)
     ports = {9292: "image", 8778: "placement", 8774: "compute", 9696: "network", 8776: "volume", 8041: "metric"}

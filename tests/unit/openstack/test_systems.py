@@ -22,6 +22,7 @@ from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.site.cloud import deploy_cloud
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
+from tests.unit.openstack.cloud_hosts import has_firewall
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -37,7 +38,10 @@ def cloud(roles: dict[str, list[str]] = ROLES, **data: dict[str, Any]) -> Nornir
     nr = fleet(roles, {"s1": {"cinder": {"volume_group": "volumes"}}, **data})
     for number, host in enumerate(nr.inventory.hosts.values(), 11):
         host.hostname = f"10.0.0.{number}"
-        host.data["openstack"] = {"secret": Secret(literal="systems-master"), "admin_password": Secret(literal="systems-admin")}
+        host.data["openstack"] = {
+            "secret": Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9"),
+            "admin_password": Secret(literal="systems-admin"),
+        }
     return nr
 
 
@@ -132,5 +136,7 @@ def test_a_drained_node_of_an_older_cloud_returns_without_an_installation(
     monkeypatch.setattr(nodes, "agent_status", lambda task: Node(task).result(()))
     monkeypatch.setattr(nodes, "agent_problems", lambda *_, **__: [])
     site = with_debian_12(scripted, *old)
+    for name in ("c1", "n1", "n2", "s1"):
+        has_firewall(site[name], monkeypatch)
     assert site.run(add_n2(monkeypatch, ComputeNode("n2", "id"))).ok
     assert site.changes == [*installation, "c1: discover_hosts", "cloud1: enable_node n2"]

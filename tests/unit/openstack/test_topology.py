@@ -29,7 +29,11 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.services.service import Files
     from nornir_stack.tasks.openstack.topology import Topology
 
-OWN = {"secret": Secret(literal="master-word"), "admin_password": Secret(literal="admin-word"), "compute_driver": "qemu"}
+OWN = {
+    "secret": Secret(literal="master-word-q8Zr1mVx4Tn7Lb0W"),
+    "admin_password": Secret(literal="admin-word"),
+    "compute_driver": "qemu",
+}
 BALANCER = {
     "virtual_address": "10.0.0.100",
     "listeners": {"writes": {"port": 3307, "mode": "single-writer"}, "reads": {"port": 3306}},
@@ -88,7 +92,7 @@ def test_clouds_of_other_installers_need_no_settings() -> None:
 
 def test_passwords_differ_and_stay() -> None:
     """Each purpose has its own password, which depends on the secret only."""
-    topology, other = get_topology(inventory()), get_topology(inventory(secret=Secret(literal="plane-other")))
+    topology, other = get_topology(inventory()), get_topology(inventory(secret=Secret(literal="plane-other-q8Zr1mVx4Tn7Lb0W")))
     words = [topology.password(f"{kind} {one.name}").reveal() for kind in ("keystone", "database") for one in SERVICES.values()]
     assert len(set(words)) == len(words)
     assert topology.password("messages") == get_topology(inventory()).password("messages")
@@ -143,7 +147,7 @@ def test_neutron_notifies_nova_of_its_ports() -> None:
     """Otherwise an instance waits five minutes for its port."""
     made = configuration("neutron", get_topology(inventory()))
     assert made["neutron.conf DEFAULT notify_nova_on_port_status_changes"] == "True"
-    assert made["neutron.conf nova username"] == "nova"
+    assert made["neutron.conf nova username"] == "neutron"
 
 
 def test_a_compute_nodes_console_is_its_own() -> None:
@@ -181,7 +185,7 @@ def test_the_catalog_can_have_a_name() -> None:
     site = inventory(dns_name="cloud.example.net")
     assert service_entries(site)[1].url == "http://cloud.example.net:9292"
     made = flat(compute_configuration(get_topology(site), "10.0.0.12"))
-    assert made["nova.conf keystone_authtoken auth_url"] == "http://cloud.example.net:5000"
+    assert made["nova.conf service_user auth_url"] == "http://cloud.example.net:5000"
     assert made["nova.conf spice html5proxy_base_url"] == "http://cloud.example.net:6082/spice_auto.html"
     assert made["nova.conf spice html5proxy_host"] == "10.0.0.11"
 

@@ -70,7 +70,7 @@ class Controller(Cloud):
         return "".join(f"== {folder}\nrevision = 'head'\n" for folder in command.argv[4:])
 
     def _query(self, *arguments: Any) -> Any:
-        rows = next((rows for words, rows in self.rows.items() if words in arguments[-1]), [(1,)])
+        rows = next((rows for words, rows in self.rows.items() if words in arguments[3]), [(1,)])
         if isinstance(rows, Exception):
             raise rows
         return rows
@@ -87,10 +87,10 @@ def test_keystone_is_bootstrapped_once(controller: Controller) -> None:
     assert [change.split()[1] for change in controller.commands("keystone")] == [
         "db_sync",
         "fernet_setup",
-        "credential_setup",
         "bootstrap",
     ]
     assert controller.site.changes[-1] == "ctl: systemctl start -- keystone.service"
+    assert len(controller.host.files[KEYS[1]]) == 44  # Fernet's format
     controller.rows = {"alembic_version": [("head",)]}
     controller.host.files |= dict.fromkeys(KEYS, "key")
     assert controller.run(bind(deploy_service, service="keystone")).ok
@@ -177,7 +177,7 @@ def test_a_complete_database_server_stays_unchanged(scripted: Script, monkeypatc
     assert site.changes[1:] == ["ctl: systemctl restart -- mariadb.service", "ctl: set the password of keystone@%"]
 
 
-@pytest.mark.parametrize(("exit_code", "changes"), [(0, []), (1, ["ctl: the user openstack of RabbitMQ"])])
+@pytest.mark.parametrize(("exit_code", "changes"), [(0, []), (1, ["ctl: the user openstack of RabbitMQ, in place of guest"])])
 def test_only_a_wrong_user_of_rabbitmq_changes(controller: Controller, exit_code: int, changes: list[str]) -> None:
     """The server does not restart."""
     controller.host.answer("check the user openstack", Reply(exit_code=exit_code))
@@ -224,7 +224,9 @@ def test_registered_services_keep_their_endpoints(
     for interface in ("public", "internal", "admin"):
         cloud.add_endpoint(service_id="swift", interface=interface, url="https://moved")
     identity = cloud.api.identity
-    identity.users.return_value = [SimpleNamespace(name="swift", id="u", domain_id="default")]
+    identity.users.return_value = [
+        SimpleNamespace(name="swift", id="u", domain_id="default", options={register._NO_LOCKOUT: True})
+    ]
     identity.find_role.return_value = SimpleNamespace(id="r")
     identity.role_assignments.return_value = [SimpleNamespace(user={"id": "u"}, role={"id": "r"})]
     monkeypatch.setattr(register, "_can_log_in", lambda *_: can_log_in)
@@ -244,3 +246,18 @@ def test_a_cloud_without_swift_refuses_backups_of_volumes(scripted: Script, monk
     controller = Controller(scripted, monkeypatch)
     assert controller.run(lambda task: first_start._prepare_cinder(Node(task), controller.topology)).ok
     assert controller.host.files[BACKUP_POLICY] == NO_BACKUPS
+
+
+def test_strangers_cannot_lock_out_the_services_or_the_library(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Other users keep the lock-out."""
+    cloud = Cloud(scripted, monkeypatch, {"storage": ["st1"]})
+    names = ("swift", "admin", "alice")
+    cloud.api.current_user_id = "admin"
+    cloud.api.identity.users.return_value = [
+        SimpleNamespace(name=name, id=name, domain_id="default", options={}) for name in names
+    ]
+    cloud.api.identity.role_assignments.return_value = []
+    monkeypatch.setattr(register, "_can_log_in", lambda *_: True)
+    cloud.site.run(register_services, on=hosts("cloud1"))
+    calls = [(call.args, call.kwargs) for call in cloud.api.identity.update_user.call_args_list]
+    assert calls == [((name,), {"options": {"ignore_lockout_failure_attempts": True}}) for name in names[:2]]

@@ -22,14 +22,16 @@ if TYPE_CHECKING:
         ("the-word", "/\\t^x\\t.*\\t.*", False),
     ],
 )
-def test_permissions_of_the_rabbitmq_user(word: str, given: str, right: bool, tmp_path: Path) -> None:
-    """After an interrupted run the user may have its password, but no permissions yet."""
+@pytest.mark.parametrize("has_guest", [False, True])
+def test_permissions_of_the_rabbitmq_user(word: str, given: str, right: bool, has_guest: bool, tmp_path: Path) -> None:
+    """After an interrupted run the user may have its password, but no permissions yet. Or guest can still log in."""
     rabbitmqctl = f"""#!/bin/sh
 case $* in "authenticate_user openstack") read -r word; [ "$word" = the-word ];;
+"authenticate_user guest") {"true" if has_guest else "false"};;
 *list_user_permissions*) printf '{given}\\n';; esac
 """
     (tmp_path / "rabbitmqctl").write_text(rabbitmqctl)
     (tmp_path / "rabbitmqctl").chmod(0o755)
     env = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
     done = subprocess.run(["/bin/sh", "-c", rabbitmq._CHECK_USER], env=env, input=f"{word}\n", text=True, check=False)
-    assert (done.returncode == 0) is right
+    assert (done.returncode == 0) is (right and not has_guest)

@@ -35,6 +35,7 @@ class Database:
         self.options: dict[str, str] = {}
         self.certificate = ""
         self.targets = ["ptcp:1"]
+        self.for_chassis: list[str] = []
         host.answer(f"{program} --timeout=60", self._run)
 
     def query(self, _: Command) -> str:
@@ -55,8 +56,10 @@ class Database:
             case ["set", "Open_vSwitch", ".", *words]:
                 pairs = [word.removeprefix("external_ids:").split("=", 1) for word in words]
                 self.options |= {key: json.loads(value) for key, value in pairs}
-            case ["--", "--id=@new", "create", _, target, _, "--", "add", *_]:
+            case ["--", "--id=@new", "create", _, target, _, *more]:
                 self.targets.append(json.loads(target.removeprefix("target=")))
+                if "role=ovn-controller" in more:
+                    self.for_chassis.append(self.targets[-1])
             case _:
                 raise LookupError(command.line)
         return ""
@@ -169,6 +172,7 @@ def test_the_databases_keep_their_other_listeners(scripted: Script) -> None:
         assert site.run(ovn_databases, on=C1).ok
         assert northbound.targets == ["ptcp:1", "ptcp:6641:127.0.0.1"]
         assert southbound.targets == ["ptcp:1", "ptcp:6642:127.0.0.1", "pssl:6642:192.0.2.10"]
+        assert southbound.for_chassis == ["pssl:6642:192.0.2.10"]
 
 
 def test_the_databases_keep_a_certificate_of_others(scripted: Script) -> None:

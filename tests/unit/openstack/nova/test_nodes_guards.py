@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.nova.deregister import deregister_node
 from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node, migrate_instances
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF
-from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, unit_changes
+from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, has_firewall, unit_changes
 from tests.unit.openstack.memory_cloud import ComputeCloud
 from tests.unit.openstack.neutron.examples import PUBLIC
 from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node
@@ -440,6 +440,8 @@ def test_a_node_that_is_up_is_not_removed_as_fenced(site: Site, cloud: ComputeCl
 
 @pytest.fixture
 def cell(site: Site, monkeypatch: pytest.MonkeyPatch) -> Cell:
+    for name in ("c1", "n1", "n2"):
+        has_firewall(site[name], monkeypatch)
     return Cell(site["c1"], monkeypatch)
 
 

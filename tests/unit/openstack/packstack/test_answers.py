@@ -18,7 +18,7 @@ from nornir_stack.tasks.openstack.packstack.parameters import answer_problem, pa
 if TYPE_CHECKING:
     from pathlib import Path
 
-MASTER, ADMIN = "packs-one-master", "packs-admin-own"
+MASTER, ADMIN = "packs-one-master-q8Zr1mVx4Tn7", "packs-admin-own"
 OWN = {"secret": Secret(literal=MASTER), "admin_password": Secret(literal=ADMIN), "compute_driver": "qemu"}
 PUBLIC = {
     "physical_network": "physnet1",

@@ -1,0 +1,194 @@
+"""`openstack.deploy_firewall`: close the ports of the cloud to all but their clients."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from nornir.core.inventory import Host, Inventory
+from nornir.core.task import Task
+
+from nornir_stack import (
+    Command,
+    Node,
+    Result,
+    Rollback,
+    Run,
+    WriteFile,
+    apply_with_rollback,
+    chain,
+    command,
+    hosts,
+    read_script,
+    settings_of,
+    sh,
+)
+from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS
+from nornir_stack.tasks.openstack.firewall.ports import (
+    CLIENTS,
+    CLOUD_HOSTS,
+    ROLES,
+    Address,
+    HostPorts,
+    host_ports,
+    own_addresses,
+    parse_address,
+    service_addresses,
+)
+from nornir_stack.tasks.openstack.firewall.rules import TABLE, render_rules
+from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
+from nornir_stack.tasks.openstack.settings import OpenStackSettings
+from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK
+from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
+from nornir_stack.tasks.system.packages import packages
+
+RULES = "/etc/nornir-stack/ports.nft"
+UNIT = "nornir-stack-ports.service"
+_UNIT_FILE, _UNIT_LINK = f"/etc/systemd/system/{UNIT}", f"/etc/systemd/system/sysinit.target.wants/{UNIT}"
+_UNIT_SOURCE = Path(__file__).with_name("templates") / "ports.service"
+_READ = read_script("read_sources.sh")
+_OWN_OPENINGS = frozenset({"ceph", "db", "loadbalancer"})  # their domains open the ports in other firewalls
+_ROLLBACK_SECONDS = 120.0
+
+
+@dataclass(frozen=True)
+class HostAddresses:
+    """The addresses that a host really has.
+
+    Attributes:
+        devices: The device of each address.
+        sources: For each service address of the cloud, the address from which this host connects to it.
+        operator: The address of the SSH client, if the host knows it.
+    """
+
+    devices: Mapping[Address, str]
+    sources: Mapping[Address, Address]
+    operator: Address | None = None
+
+
+@chain("openstack.deploy_firewall", hosts=CLOUD_HOSTS)
+def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
+    """Close the ports of the cloud's services on each host, to all but the hosts that need them.
+
+    `openstack.deploy` and `nova.add_node` include this chain. The rules are a table of nftables that only denies, so other ports and
+    other firewalls stay as they are. If a host has ufw, firewalld or its own rules, the needed ports are opened there.
+
+    Args:
+        lost: Hosts that are down. They keep their old rules.
+    """
+    remaining = CLOUD_HOSTS - hosts(*lost)
+    survey = run.read(read_addresses, remaining, name="addresses")
+    for name, addresses in survey.items():
+        run.refuse(source_blockers(run.inventory, name, addresses))
+        run.explain(operator_notes(run.inventory, name, addresses))
+    run.stage("firewall", [close_ports], remaining)
+
+
+def read_addresses(task: Task) -> Result[HostAddresses]:
+    """Show the addresses of this host, and which of them it uses towards the other hosts of the cloud."""
+    node, inventory = Node(task), task.nornir.inventory
+    others = [inventory.hosts[name] for name in CLOUD_HOSTS.resolve(inventory) if name != node.name]
+    targets = sorted(str(address) for host in others for address in service_addresses(host))
+    lines = node.read(sh(_READ, *targets, label="read addresses and routes"), ignore_pending=True).lines
+    devices, sources, operator = {}, {}, None
+    for kind, name, text in map(str.split, lines):
+        if kind == "device":
+            devices[parse_address(text)] = name
+        elif kind == "source":
+            sources[parse_address(name)] = parse_address(text)
+        else:
+            operator = parse_address(text)
+    return node.result(HostAddresses(devices, sources, operator))
+
+
+def source_blockers(inventory: Inventory, name: str, addresses: HostAddresses) -> list[str]:
+    """Report that a host connects to another one from an address that the firewall there would not know."""
+    declared = own_addresses(inventory.hosts[name])
+    for other in CLOUD_HOSTS.resolve(inventory):
+        for target in service_addresses(inventory.hosts[other]):
+            source = addresses.sources.get(target)
+            if source and source not in declared:
+                problem = (
+                    f"{name} reaches {other} from {source}, which the inventory does not declare. So {other} would deny it."
+                )
+                return [f"{problem} Declare the address for {name}, as 'openstack: address' or under 'static' in its network."]
+    return []
+
+
+def operator_notes(inventory: Inventory, name: str, addresses: HostAddresses) -> list[str]:
+    """Say if the internal endpoints would deny this machine."""
+    operator = addresses.operator
+    if operator is None or operator.is_loopback or not CONTROLLER.matches(inventory.hosts[name]):
+        return []
+    if any(operator in network for network in host_ports(inventory, inventory.hosts[name]).sources["private"]):
+        return []
+    problem = (
+        f"This machine ({operator}) is not in a private network of the inventory, so it can use only the public endpoints."
+    )
+    return [f"{problem} For the internal ones, declare its network under 'networks'."]
+
+
+def close_ports(task: Task) -> Result[None]:
+    """Load the rules of this host, and open its ports in its other firewalls. If the host becomes unreachable, it rolls back."""
+    node, inventory = Node(task), task.nornir.inventory
+    ports = host_ports(inventory, task.host)
+    node.run_task(_open_in_other_firewalls)
+    node.run_task(packages, present=("nftables",), no_start=True)
+    _load(node, desired_rules(inventory, task.host, ports, read_addresses(task).value))
+    return node.result()
+
+
+def _open_in_other_firewalls(task: Task) -> Result[None]:
+    node, ports = Node(task), host_ports(task.nornir.inventory, task.host)
+    for clients in CLIENTS:
+        numbers = [port.numbers for port in ports.ports if port.clients == clients and port.on not in _OWN_OPENINGS]
+        if numbers:
+            firewall(task, purpose=f"os-{clients[:7]}", ports=numbers, sources=list(map(str, ports.sources[clients])))
+    return node.result()
+
+
+def desired_rules(inventory: Inventory, host: Host, ports: HostPorts, addresses: HostAddresses) -> str:
+    """Return the rules of a host. A device that has one of its addresses is more than a cable for instances."""
+    private = sorted({*own_addresses(host), *ports.addresses}, key=str)
+    in_use = {addresses.devices.get(address) for address in private}
+    cables = [device for device in _outside_devices(inventory, host) if device not in in_use]
+    networks = sorted({str(network.cidr) for network in _provider_networks(inventory)})
+    return render_rules(ports, cables=cables, private_addresses=private, provider_networks=networks)
+
+
+def _provider_networks(inventory: Inventory) -> list[ProviderNetwork]:
+    clouds = [settings_of(inventory.hosts[name], NeutronSettings) for name in CLOUD.resolve(inventory)]
+    return [network for neutron in clouds for network in neutron.provider_networks.values()]
+
+
+def _outside_devices(inventory: Inventory, host: Host) -> list[str]:
+    devices = set()
+    if CLOUD_BALANCERS.matches(host) and (public := settings_of(host, LoadBalancer).public) and public.interface:
+        devices.add(public.interface)
+    if ROLES["nodes"].matches(host):
+        devices |= set(settings_of(host, OpenStackSettings).bridge_mappings.values())
+        for network in _provider_networks(inventory):
+            devices |= {network.bridge, network.nic} if NETWORK.matches(host) else {network.bridge}
+    return sorted(devices)
+
+
+def _load(node: Node, rules: str) -> None:
+    drop_in, drop_in_text = reload_drop_in(RULES)
+    files = {RULES: rules, _UNIT_FILE: _UNIT_SOURCE.read_text(), drop_in: drop_in_text}
+    changed = [WriteFile(path, text) for path, text in files.items() if node.read_file(path, ignore_pending=True) != text]
+    is_enabled = node.file_state(_UNIT_LINK, ignore_pending=True) is not None
+    if has_tables(node, TABLE, rules) and is_enabled and not changed:
+        return
+    reload = command("systemctl", "daemon-reload")
+    steps: list[Command | WriteFile] = [command("mkdir", "-p", RULES.rpartition("/")[0], drop_in.rpartition("/")[0]), *changed]
+    steps += [reload, command("systemctl", "enable", UNIT), command("systemctl", "restart", UNIT)]
+    apply_with_rollback(
+        node,
+        steps,
+        rollback=Rollback([_UNIT_LINK], [reload]),
+        check=lambda node: [] if has_tables(node, TABLE, rules) else [f"The loaded rules are not those of {RULES}."],
+        timeout=_ROLLBACK_SECONDS,
+    )

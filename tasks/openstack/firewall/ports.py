@@ -1,0 +1,207 @@
+"""Which ports each host of a cloud has, and which addresses may use them. No host is contacted here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network, summarize_address_range
+from typing import get_args
+
+from nornir.core.inventory import Host, Inventory
+
+from nornir_stack import Selector, settings_of
+from nornir_stack.inventory import addresses_of, networks_of
+from nornir_stack.tasks.ceph.settings import PORTS as CEPH_PORTS
+from nornir_stack.tasks.ceph.settings import Ceph
+from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, check_ports
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
+from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.nova.settings import InstanceSettings, NovaSettings
+from nornir_stack.tasks.openstack.services.service import Clients, Port
+from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE, SWIFT
+from nornir_stack.tasks.openstack.settings import OpenStackSettings
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
+from nornir_stack.tasks.openstack.topology import (
+    CLOUD_CEPH,
+    COMPUTE,
+    CONTROLLER,
+    DATABASE_PORT,
+    MEMCACHED_PORT,
+    NETWORK,
+    RABBITMQ_PORT,
+    RABBITMQ_TLS_PORT,
+    STORAGE,
+    Topology,
+    get_topology,
+)
+from nornir_stack.tasks.system.firewall_backends.rules import Network
+
+Address = IPv4Address | IPv6Address
+CLOUD_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH
+CLIENTS: tuple[Clients, ...] = get_args(Clients)
+PUBLIC_PORTS = (80, 443, OBJECT_STORE.https_port)
+ROLES: Mapping[str, Selector] = {
+    "controller": CONTROLLER,
+    "compute": COMPUTE,
+    "nodes": NETWORK | COMPUTE,
+    "storage": STORAGE & OPENSTACK_HOSTS,
+    "ceph": CLOUD_CEPH,
+    "db": CLOUD_DB,
+    "loadbalancer": CLOUD_BALANCERS,
+}
+_EVERYWHERE = (ip_network("0.0.0.0/0"), ip_network("::/0"))
+
+
+@dataclass(frozen=True, kw_only=True)
+class HostPorts:
+    """The ports of a host.
+
+    Attributes:
+        sources: The networks of each kind of clients.
+        addresses: Where the services of the cloud listen.
+        public_address: The public virtual IP, if the host has it. There only PUBLIC_PORTS are open.
+    """
+
+    ports: tuple[Port, ...]
+    sources: Mapping[Clients, tuple[Network, ...]]
+    addresses: tuple[Address, ...]
+    public_address: Address | None = None
+
+    def find(self, protocol: str, address: Address, number: int) -> list[Port]:
+        """Return the declarations of a port. The list is empty if the port belongs to others."""
+        same = [port for port in self.ports if port.protocol == protocol and number in port.range]
+        return [port for port in same if port.all_addresses or address in self.addresses]
+
+    def allows(self, source: Address, address: Address, number: int) -> bool:
+        """Tell whether the firewall is meant to let a TCP connection pass."""
+        if address == self.public_address:
+            return number in PUBLIC_PORTS
+        declared = self.find("tcp", address, number)
+        return not declared or any(source in network for port in declared for network in self.sources[port.clients])
+
+
+def host_ports(inventory: Inventory, host: Host) -> HostPorts:
+    """Collect the ports of all roles of a host."""
+    topology = get_topology(inventory)
+    ports = [*list_cloud_ports(topology), *_foundation_ports(inventory, host)]
+    addresses = service_addresses(host)
+    balancer = settings_of(host, LoadBalancer) if CLOUD_BALANCERS.matches(host) else None
+    if balancer:
+        addresses.add(balancer.virtual_address)
+    sources = {clients: client_networks(inventory, clients) for clients in CLIENTS}
+    declared = [network.cidr for network in networks_of(inventory.defaults).values() if network.kind == "private"]
+    if not any(address in cidr for address in addresses for cidr in declared):
+        sources["private"] = _EVERYWHERE  # the inventory does not say where the operator is
+    return HostPorts(
+        ports=tuple(port for port in ports if ROLES[port.on].matches(host)),
+        sources=sources,
+        addresses=_in_order(addresses),
+        public_address=balancer.public.address if balancer and balancer.public else None,
+    )
+
+
+def list_cloud_ports(topology: Topology) -> list[Port]:
+    """List the ports of OpenStack's services, and of the programs that `openstack.deploy` installs for them."""
+    everywhere = not topology.is_encrypted  # without HAProxy, these programs listen at all addresses
+    ports = [Port("dashboard", "80/tcp", "controller", "anyone", all_addresses=True)]
+    if topology.https:
+        ports += [Port("HTTPS", f"{port}/tcp", "controller", "anyone", all_addresses=True) for port in PUBLIC_PORTS[1:]]
+    for service in topology.services:
+        if entry := service.catalog_entry:
+            clients: Clients = "private" if topology.https else "anyone"
+            ports.append(Port(service.name, f"{entry.port}/tcp", "controller", clients, everywhere))
+        ports += service.ports(topology)
+    if topology.has_swift:
+        ports += SWIFT.ports(topology)
+
+    messages = f"{RABBITMQ_TLS_PORT if topology.is_encrypted else RABBITMQ_PORT}/tcp"
+    ports.append(Port("RabbitMQ", messages, "controller", "nodes", everywhere))
+    ports.append(Port("RabbitMQ", messages, "controller", "controller", everywhere))
+    ports += [Port("Erlang", f"{port}/tcp", "controller", "controller", all_addresses=True) for port in (4369, 25672)]
+    if topology.volume_nodes:
+        ports.append(Port("RabbitMQ", messages, "controller", "storage", everywhere))
+    if topology.virtual_ips:
+        ports.append(Port("memcached", f"{MEMCACHED_PORT}/tcp", "controller", "controller"))
+    if not topology.database_members:
+        ports.append(Port("MariaDB", f"{DATABASE_PORT}/tcp", "controller", "storage"))
+    return ports
+
+
+def _foundation_ports(inventory: Inventory, host: Host) -> list[Port]:
+    """List the ports of Ceph and Galera. Both have logins, and get new members by their own commands."""
+    ports = [Port("Ceph", numbers, "ceph", "private") for numbers in CEPH_PORTS]
+    ports.append(Port("MariaDB", f"{DATABASE_PORT}/tcp", "db", "private"))
+    ports += [Port("Galera", numbers, "db", "private", all_addresses=True) for numbers in ("4444/tcp", "4567-4568/tcp")]
+    ports += [Port("Galera's health endpoint", f"{port}/tcp", "db", "private") for port in check_ports(host, inventory)]
+    if CLOUD_BALANCERS.matches(host):
+        listeners = settings_of(host, LoadBalancer).listeners
+        ports += [
+            Port(f"listener {name}", f"{listener.port}/tcp", "loadbalancer", "private") for name, listener in listeners.items()
+        ]
+    return ports
+
+
+def service_addresses(host: Host) -> set[Address]:
+    """Return the addresses at which the roles of a host offer the services of the cloud."""
+    addresses = {settings_of(host, OpenStackSettings).address} if OPENSTACK_HOSTS.matches(host) else set()
+    if CLOUD_CEPH.matches(host):
+        addresses.add(settings_of(host, Ceph).address)
+    if CLOUD_DB.matches(host):
+        addresses.add(settings_of(host, Galera).address)
+    return {address for address in addresses if address}
+
+
+def own_addresses(host: Host) -> set[Address]:
+    """Return all addresses that the inventory gives to a host."""
+    static = {network.static.get(host.name) for network in networks_of(host.defaults).values()}
+    return addresses_of(host) | service_addresses(host) | {address for address in static if address}
+
+
+def client_networks(inventory: Inventory, clients: Clients) -> tuple[Network, ...]:
+    """Return the addresses of a kind of clients."""
+    if clients == "anyone":
+        return _EVERYWHERE
+    if clients != "private":
+        hosts = [inventory.hosts[name] for name in ROLES[clients].resolve(inventory)]
+        return tuple(map(ip_network, _in_order(address for host in hosts for address in own_addresses(host))))
+    networks = [network.cidr for network in networks_of(inventory.defaults).values() if network.kind == "private"]
+    for taken in _tenant_networks(inventory):
+        networks = [rest for network in networks for rest in _without(network, taken)]
+    hosts = [host for host in inventory.hosts.values() if not INSTANCES.matches(host) and not CLOUD.matches(host)]
+    addresses = _in_order(address for host in hosts for address in own_addresses(host))
+    return (*networks, *(ip_network(address) for address in addresses if not any(address in cidr for cidr in networks)))
+
+
+def _tenant_networks(inventory: Inventory) -> list[Network]:
+    """List the addresses of instances. A small site may take floating IPs from the network of its hosts."""
+    networks: list[Network] = []
+    instances = [settings_of(inventory.hosts[name], InstanceSettings) for name in INSTANCES.resolve(inventory)]
+    floating_ips = [instance.floating_ip for instance in instances]
+    for name in CLOUD.resolve(inventory):
+        neutron = settings_of(inventory.hosts[name], NeutronSettings)
+        for provider in neutron.provider_networks.values():
+            networks += summarize_address_range(provider.allocation_pool.start, provider.allocation_pool.end)
+        floating_ips += [
+            instance.floating_ip for instance in settings_of(inventory.hosts[name], NovaSettings).instances.values()
+        ]
+    for network in networks_of(inventory.defaults).values():
+        networks += [part for pool in network.floating for part in summarize_address_range(pool.first, pool.last)]
+    return [*networks, *(ip_network(address) for address in floating_ips if address)]
+
+
+def _without(network: Network, taken: Network) -> list[Network]:
+    if not network.overlaps(taken):
+        return [network]
+    if taken.prefixlen <= network.prefixlen:
+        return []
+    return sorted(network.address_exclude(taken))  # type: ignore[arg-type]  # networks that overlap have one version
+
+
+def _in_order(addresses: Iterable[Address]) -> tuple[Address, ...]:
+    return tuple(sorted(set(addresses), key=lambda address: (address.version, int(address))))
+
+
+def parse_address(text: str) -> Address:
+    """Parse an address that may have a zone, as in `fe80::1%eth0`."""
+    return ip_address(text.partition("%")[0])

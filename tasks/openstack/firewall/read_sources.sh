@@ -1,0 +1,7 @@
+# shellcheck shell=sh
+# Print the addresses of all devices, the address of the SSH client, and from which address this host reaches each argument.
+ip -o address show scope global | awk '{ sub("/.*", "", $4); print "device", $2, $4 }'
+[ -z "$SSH_CONNECTION" ] || echo "client - ${SSH_CONNECTION%% *}"
+for target; do
+    ip -o route get "$target" 2>/dev/null | sed -n "s/.* src \([^ ]*\).*/source $target \1/p"
+done

@@ -1,0 +1,40 @@
+"""The controller remembers its secret. A run with another one would change all passwords, and lose what depends on the old one."""
+
+from __future__ import annotations
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Secret
+from nornir_stack.tasks.openstack.topology import cloud_secret, derive_password
+
+RECORD = "/etc/nornir-stack/cloud-secret-check"
+
+
+def _fingerprint(secret: Secret) -> Secret:
+    return derive_password(secret, "fingerprint")
+
+
+def require_same_secret(node: Node, *secrets: Secret) -> None:
+    """Raise RefusedError if the cloud on this controller has none of these secrets."""
+    recorded = node.read_file(RECORD, ignore_pending=True)
+    if recorded and recorded not in {_fingerprint(secret).reveal() for secret in secrets}:
+        raise RefusedError(
+            f"{node.name}: this cloud has another secret than openstack.secret. Get the current one from your copy or from your"
+            f" colleagues. To change it, run site.change_secret. If it is lost for good, delete {RECORD} on {node.name}."
+        )
+
+
+def check_secret(task: Task) -> Result[None]:
+    """Check that the cloud on this controller has the secret of the inventory."""
+    node = Node(task)
+    require_same_secret(node, cloud_secret(task.nornir.inventory))
+    return node.result()
+
+
+def record_secret(task: Task) -> Result[None]:
+    """Note on the controller which secret the cloud has."""
+    node = Node(task)
+    node.make_directory(RECORD.rpartition("/")[0])
+    fingerprint = _fingerprint(cloud_secret(task.nornir.inventory))
+    node.write_file(RECORD, fingerprint, mode="0600", owner="root:root", ignore_pending=True)
+    return node.result()

@@ -1,0 +1,181 @@
+"""The firewall of the hosts of a cloud. tests/integration/test_openstack_deploy_firewall.py sends packets through it."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+from typing import TYPE_CHECKING
+
+import pytest
+
+import nornir_stack
+from nornir_stack import Secret, hosts
+from nornir_stack.cli.main import main
+from nornir_stack.inventory import load
+from nornir_stack.rollback import scripts
+from nornir_stack.tasks.openstack import deploy_firewall
+from nornir_stack.tasks.openstack.firewall.deploy import _UNIT_FILE, _UNIT_LINK, _UNIT_SOURCE, RULES, close_ports
+from nornir_stack.tasks.openstack.firewall.ports import host_ports
+from nornir_stack.tasks.system.nft_tables import reload_drop_in
+from tests import ROOT
+from tests.unit.openstack.cloud_hosts import ADDRESSES, cloud_fleet
+from tests.unit.scripted import _CLOCK, reasons
+from tests.unit.vm.rollbacks import accept_network_change, saved_files, sent_script, start_script
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from nornir.core import Nornir
+
+    from tests.unit.scripted import Script, ScriptedHost, Site
+
+MACHINE, CONTROL, INTERNAL, PUBLIC = "172.16.99.1", "172.16.99.11", "172.16.99.10", "203.0.113.10"
+INSTANCE, NEIGHBOUR, LATER_HOST = "203.0.113.14", "198.51.100.9", "172.16.99.2"
+CONTROL1 = hosts("control1")
+
+
+@pytest.fixture
+def nr(tmp_path: Path) -> Nornir:
+    options = ["--name", "shop", "--address", "198.51.100.7", "--public-addresses", "203.0.113.8/29"]
+    assert main(["init", str(tmp_path), "--cloud", *options]) == 0
+    return nornir_stack.open(tmp_path / "inventory")
+
+
+def answer_firewall(host: ScriptedHost) -> None:
+    """The kernel has the rules after a network change."""
+    host.answer("read addresses and routes")
+    host.answer("read the firewall")
+    host.answer("read the state of packages", "ii \tnftables\t1\n")
+    host.answer("compare the rules", lambda _: "rules\x1e" + ("rules" if start_script(host) else ""))
+    accept_network_change(host)
+
+
+@pytest.fixture
+def site(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
+    monkeypatch.setattr("nornir_stack.rollback.apply.time", _CLOCK)
+    site = scripted(nr)
+    for name in ("host1", "control1"):
+        answer_firewall(site[name])
+    return site
+
+
+def rules_of(host: ScriptedHost) -> str:
+    return str(host.commands("compare the rules")[-1].stdin)
+
+
+@pytest.mark.parametrize(
+    ("host", "address", "port", "clients"),
+    [
+        ("host1", MACHINE, 5900, {CONTROL}),
+        ("host1", MACHINE, 49152, {MACHINE}),
+        ("host1", MACHINE, 3300, {MACHINE, CONTROL, LATER_HOST}),
+        ("control1", INTERNAL, 5000, {MACHINE, CONTROL, LATER_HOST}),
+        ("control1", INTERNAL, 5671, {MACHINE, CONTROL}),
+        ("control1", INTERNAL, 11211, {CONTROL}),
+        ("control1", CONTROL, 6200, {CONTROL}),
+        ("control1", CONTROL, 6642, {MACHINE, CONTROL}),
+        ("control1", CONTROL, 16642, {CONTROL}),
+        ("control1", "192.168.10.11", 4369, {CONTROL}),
+        ("control1", PUBLIC, 22, set()),
+        ("control1", PUBLIC, 443, {MACHINE, CONTROL, LATER_HOST, INSTANCE, NEIGHBOUR}),
+        ("host1", "198.51.100.7", 5900, {MACHINE, CONTROL, LATER_HOST, INSTANCE, NEIGHBOUR}),  # a VNC server of the operator
+    ],
+)
+def test_who_may_use_a_port(nr: Nornir, host: str, address: str, port: int, clients: set[str]) -> None:
+    ports = host_ports(nr.inventory, nr.inventory.hosts[host])
+    sources = (MACHINE, CONTROL, LATER_HOST, INSTANCE, NEIGHBOUR)
+    assert {source for source in sources if ports.allows(ip_address(source), ip_address(address), port)} == clients
+
+
+def test_floating_ips_in_the_network_of_the_hosts_are_not_private() -> None:
+    """The demo has such a network."""
+    inventory = load(ROOT / "inventory/demo-cloud").inventory
+    for key in ("openstack", "ceph"):
+        inventory.defaults.data[key]["secret"] = Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9")
+    ports = host_ports(inventory, inventory.hosts["control1"])
+    allowed = [
+        number
+        for number in (1, 99, 100, 150, 201)
+        if ports.allows(ip_address(f"10.77.32.{number}"), ip_address("10.77.32.10"), 5000)
+    ]
+    assert allowed == [1, 99, 201]
+
+
+def test_without_declared_networks_the_operator_may_be_anywhere() -> None:
+    """The APIs ask for a token. A port without a login is still closed."""
+    inventory = cloud_fleet({"controller": ["c1"], "compute": ["n1"]}, https=True).inventory
+    ports, stranger = host_ports(inventory, inventory.hosts["c1"]), ip_address(NEIGHBOUR)
+    assert [ports.allows(stranger, ip_address(ADDRESSES["c1"]), port) for port in (5000, 5672, 3306)] == [True, False, False]
+
+
+def test_the_rules_are_loaded_once_and_with_a_rollback(site: Site) -> None:
+    """A flushed table, a changed file and a disabled unit are each repaired."""
+    host = site["control1"]
+    assert reasons(site.run(close_ports, on=CONTROL1)) == ""
+    assert saved_files(host) == [_UNIT_LINK, RULES, _UNIT_FILE, reload_drop_in(RULES)[0]]
+    assert "daemon-reload" in sent_script(host, "restore.sh")
+    complete = {RULES: rules_of(host), _UNIT_FILE: _UNIT_SOURCE.read_text(), _UNIT_LINK: "", **dict([reload_drop_in(RULES)])}
+    host.files |= complete
+    assert site.run(close_ports, on=CONTROL1).changed == ()
+    for path in complete:
+        del host.files[path]
+        assert site.run(close_ports, on=CONTROL1, dry_run=True).changed
+        host.files |= complete
+    host.answer("compare the rules", "rules\x1e")
+    assert site.run(close_ports, on=CONTROL1, dry_run=True).changed
+
+
+def test_rules_that_do_not_load_are_rolled_back(site: Site) -> None:
+    site["control1"].answer("compare the rules", "rules\x1e")
+    assert "The loaded rules are not those" in reasons(site.run(close_ports, on=CONTROL1))
+    assert site["control1"].commands(scripts.ROLL_BACK_NOW)
+
+
+def test_a_device_with_an_address_of_the_host_stays_open(site: Site) -> None:
+    """On a host with one NIC, the provider bridge has the management address."""
+    site.run(deploy_firewall())
+    assert 'iifname { "br-ex", "eth2", "eth3" } ip daddr' in rules_of(site["control1"])
+    assert 'iifname { "br-ex" } ip daddr' in rules_of(site["host1"])
+    site["control1"].answer("read addresses and routes", "device br-ex 192.168.10.11\n")
+    site.run(deploy_firewall())
+    assert 'iifname { "eth2", "eth3" } ip daddr' in rules_of(site["control1"])
+
+
+def test_an_undeclared_source_address_is_refused(site: Site) -> None:
+    """The consoles would stop working, without an error."""
+    site["control1"].answer("read addresses and routes", f"source {MACHINE} 172.16.99.77\n")
+    assert "control1 reaches host1 from 172.16.99.77" in site.refusal(deploy_firewall())
+    site.nr.inventory.defaults.data["networks"]["data"]["static"] = {"control1": "172.16.99.77"}
+    assert reasons(site.run(deploy_firewall())) == ""
+    assert "172.16.99.77" in rules_of(site["host1"])
+
+
+@pytest.mark.parametrize(
+    ("host", "client", "is_told"),
+    [
+        ("control1", NEIGHBOUR, True),
+        ("control1", MACHINE, False),
+        ("control1", "127.0.0.1", False),
+        ("host1", NEIGHBOUR, False),
+    ],
+)
+def test_an_operator_outside_of_the_private_networks_is_told(site: Site, host: str, client: str, is_told: bool) -> None:
+    site[host].answer("read addresses and routes", f"client - {client}\n")
+    assert ("can use only the public endpoints" in site.run(deploy_firewall()).to_json()) is is_told
+
+
+def test_a_lost_host_keeps_its_rules(site: Site) -> None:
+    site["host1"].reachable = False
+    assert not site.run(deploy_firewall()).ok
+    assert site.run(deploy_firewall(lost=["host1"])).ok
+
+
+def test_other_firewalls_get_the_ports_of_openstack(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Ceph opens its own."""
+    opened = {}
+    monkeypatch.setattr(
+        "nornir_stack.tasks.openstack.firewall.deploy.firewall",
+        lambda _, purpose, ports, sources: opened.update({purpose: (ports, sources)}),
+    )
+    site.run(close_ports, on=hosts("host1"))
+    assert opened["os-control"] == (["5900-6299/tcp"], [f"{CONTROL}/32", "192.168.10.11/32"])
+    assert sorted(opened) == ["os-compute", "os-control", "os-nodes"]
