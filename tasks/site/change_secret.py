@@ -1,0 +1,152 @@
+"""`site.change_secret`: give a cloud a new secret, and with it new passwords and certificates."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, NornirStackError, OpenStackClient, Result, Run, Secret, UsageError, chain, login_parameters
+from nornir_stack.tasks.openstack.cloud import CLOUD, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
+from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret
+from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system
+from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret, get_topology
+from nornir_stack.tasks.system.master_secret import next_secret
+
+_FOLLOWERS = frozenset({"openstack.secret", "ceph.secret"})  # they know that the secret has two parts
+
+
+@chain("site.change_secret", hosts=OPENSTACK_HOSTS | CLOUD, needs=[OpenStackClient])
+def change_secret(run: Run) -> None:
+    """Replace the secret of the cloud, and with it the passwords of all services, the CAs and the certificates.
+
+    The chain writes a new secret to the file of `openstack.secret`, and then runs `openstack.deploy`. All services restart, so the
+    APIs and the dashboard pause for some minutes. Instances keep running. Users must import the CA again. After an interruption, run
+    the chain again: it continues with the same new secret.
+
+    Values on which stored data depend stay: Swift's hash values, Keystone's keys for credentials, Octavia's passphrases, the ID and the
+    keys of Ceph, and Erlang's cookie. The password of the user admin is a separate secret.
+    """
+    topology = get_topology(run.inventory)
+    file = secret_file(topology.secret)
+    run.refuse([*skipped_cloud_blockers(run.inventory), *shared_file_blockers(run.inventory, file)])
+    systems = run.read(read_system, OPENSTACK_HOSTS, name="hosts")
+    systems.require_all()
+    controllers = run.read(check_secrets, CONTROLLER, name="secret")
+    controllers.require_all()
+
+    run.explain(
+        ["All services get new passwords and certificates, and restart. The APIs pause meanwhile. Instances keep running."]
+    )
+    run.stage("new secret", [write_new_secret], CLOUD)
+    if run.dry_run:  # all later changes follow from a secret that does not exist yet
+        return
+    run.stage("record", [record_secret], CONTROLLER)
+    run.include(deploy_openstack())
+    if topology.has_swift:
+        run.include(deploy_s3())
+    run.stage("old secret", [remove_old_secret], CLOUD)
+    users = " Users must import the new CA." if topology.https is True else ""
+    run.conclude(f"The cloud has a new secret. Replace your copies of {file}.{users}")
+
+
+def secret_file(secret: Secret) -> Path:
+    """Return the file that has a secret.
+
+    Raises:
+        UsageError: The secret is not in a file.
+    """
+    kind, _, path = (secret.reference or "").partition(":")
+    file = Path(path).expanduser().resolve()
+    if kind != "file" or not file.is_file():
+        raise UsageError(
+            "openstack.secret is not in a file, so this chain cannot store the new one. Put it into a file for this run, with"
+            " `!secret file:PATH`. Afterwards move the new content to where the old one was."
+        )
+    return file
+
+
+def shared_file_blockers(inventory: Inventory, file: Path) -> list[str]:
+    """Name the other settings that read the same file. They would change too, and old backups could not be read any more."""
+    keys = set()
+    for host in inventory.hosts.values():
+        values = {**host.extended_data(), **{name: login_parameters(host, name) for name in host.connection_options}}
+        keys |= {key for key, secret in _list_secrets(values, "") if _reads(secret, file)}
+    return [f"{key} also reads {file}. Copy the file, and let this setting read the copy." for key in sorted(keys - _FOLLOWERS)]
+
+
+def _list_secrets(value: object, key: str) -> Iterator[tuple[str, Secret]]:
+    if isinstance(value, Secret):
+        yield key, value
+    elif isinstance(value, Mapping):
+        for name, inner in value.items():
+            yield from _list_secrets(inner, f"{key}.{name}" if key else str(name))
+
+
+def _reads(secret: Secret, file: Path) -> bool:
+    kind, _, path = (secret.reference or "").partition(":")
+    return kind == "file" and Path(path).expanduser().resolve() == file
+
+
+def _old_file(file: Path) -> Path:
+    """Return the file that has the earlier secret while a change is not complete."""
+    return file.with_name(f"{file.name}.before-change")
+
+
+def check_secrets(task: Task) -> Result[None]:
+    """Check that the cloud has the secret of the inventory, or the one before an interrupted change."""
+    node, secret = Node(task), cloud_secret(task.nornir.inventory)
+    old = _old_file(secret_file(secret))
+    require_same_secret(node, secret, *([Secret(f"file:{old}")] if old.exists() else []))
+    return node.result()
+
+
+def write_new_secret(task: Task) -> Result[None]:
+    """Replace the secret on this machine, unless an interrupted run has done so."""
+    node, secret = Node(task), cloud_secret(task.nornir.inventory)
+    file = secret_file(secret)
+    old = _old_file(file)
+
+    def write() -> None:
+        _write_private(old, secret)
+        _write_private(file, next_secret(secret))
+
+    if not old.exists() or Secret(f"file:{old}").reveal() == secret.reveal():
+        node.gate.change(f"write a new secret to {file} on this machine", write)
+    return node.result()
+
+
+def _write_private(file: Path, secret: Secret) -> None:
+    """Replace a file in one step, so that a power cut leaves the old content or the new one."""
+    new = file.with_name(f".{file.name}.new")
+    try:
+        new.unlink(missing_ok=True)
+        new.touch(mode=0o600)
+        new.write_text(f"{secret.reveal()}\n", encoding="utf-8")
+        _sync(new)
+        new.replace(file)
+        _sync(file.parent)
+    except OSError as error:
+        raise NornirStackError(f"Cannot write {file} on this machine: {error.strerror}.") from None
+
+
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def remove_old_secret(task: Task) -> Result[None]:
+    """Delete the earlier secret from this machine. The new one contains all that is still needed of it."""
+    node = Node(task)
+    old = _old_file(secret_file(cloud_secret(task.nornir.inventory)))
+    if old.exists():
+        node.gate.change(f"delete {old} on this machine", old.unlink)
+    return node.result()

@@ -1,0 +1,168 @@
+"""The secret of a cloud: how strong it must be, and how it changes."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+import nornir_stack
+from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
+from nornir_stack.cli.main import main
+from nornir_stack.tasks.ceph.parts.identity import derive_key, derive_uuid
+from nornir_stack.tasks.openstack.deploy import deploy, inspect_controller
+from nornir_stack.tasks.openstack.secret_record import RECORD, check_secret, record_secret
+from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.site import change_secret
+from nornir_stack.tasks.system.master_secret import derive, derive_lasting, next_secret
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from nornir.core.task import Task
+
+    from tests.unit.scripted import Script, Site
+
+CONTROL = hosts("control1")
+
+
+class Deployment:
+    """Takes the place of `openstack.deploy`, and notes the passwords with which it ran."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.passwords: list[str] = []
+        self.fails = False
+        module = import_module("nornir_stack.tasks.site.change_secret")
+        monkeypatch.setattr(
+            module, "deploy_openstack", lambda: Chain("deploy", Stage("run", [inspect_controller, self._run], CONTROL))
+        )
+        monkeypatch.setattr(module, "deploy_s3", lambda: Chain("s3", Stage("run", [check_secret], CONTROL)))
+
+    def _run(self, task: Task) -> Any:
+        self.passwords.append(get_topology(task.nornir.inventory).password("messages").reveal())
+        assert not self.fails
+        return Node(task).result()
+
+
+@pytest.fixture
+def site(scripted: Script, tmp_path: Path) -> Site:
+    """Return the cloud of `init --cloud`, whose controller has recorded its secret."""
+    assert main(["init", str(tmp_path), "--cloud", "--name", "shop", "--address", "198.51.100.7"]) == 0
+    site = scripted(nornir_stack.open(tmp_path / "inventory"))
+    assert site.run(record_secret, on=CONTROL).ok
+    site.changes.clear()
+    return site
+
+
+@pytest.fixture
+def master(tmp_path: Path) -> Path:
+    return tmp_path / "secrets/master"
+
+
+def lasting_values(site: Site) -> list[str]:
+    inventory = site.nr.inventory
+    swift = get_topology(inventory).lasting_password("swift swift_hash_path_suffix")
+    return [swift.reveal(), derive_uuid(inventory, "fsid"), derive_key(inventory, "client.nova").reveal()]
+
+
+@pytest.mark.parametrize(
+    "text", ["openstack", "q8Zr1mVx4Tn7Lb0Wc5Hk2Jd", "abcabcabcabcabcabcabcabcabc", "weak+first=q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9"]
+)
+def test_a_weak_secret_gives_no_key(text: str) -> None:
+    for function in (derive, derive_lasting):
+        with pytest.raises(UsageError, match="easy to guess"):
+            function(Secret(literal=text), "any")
+
+
+def test_a_weak_secret_is_refused_before_the_first_change(site: Site, master: Path) -> None:
+    master.write_text("open-stack")
+    assert "easy to guess" in reasons(site.run(deploy()))
+    assert site.changes == []
+
+
+def test_successors_keep_only_the_lasting_values() -> None:
+    first = Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9")
+    secrets = [first, next_secret(first), next_secret(next_secret(first))]
+    assert len({derive(secret, "one") for secret in secrets}) == 3
+    assert len({derive_lasting(secret, "one") for secret in secrets}) == 1
+
+
+@pytest.mark.parametrize("task", [inspect_controller, check_secret])
+def test_another_secret_is_refused(site: Site, master: Path, task: Any) -> None:
+    """An old copy would set all passwords back, and a new one would give new storage nodes other hash values."""
+    assert site.run(task, on=CONTROL).ok
+    master.write_text("q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9")
+    assert "has another secret" in site.refusal(task, on=CONTROL)
+    del site["control1"].files[RECORD]
+    assert site.run(task, on=CONTROL).ok
+
+
+def test_an_interrupted_change_continues_with_the_same_secret(
+    site: Site, master: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The next change gets another one. Only the owner can read the file, and no copy of the old secret stays."""
+    deployment, before = Deployment(monkeypatch), lasting_values(site)
+    old = get_topology(site.nr.inventory).password("messages").reveal()
+    deployment.fails = True
+    assert not site.run(change_secret()).ok
+    deployment.fails = False
+    report = site.run(change_secret())
+    assert "Users must import the new CA" in report.answer
+    assert site.run(change_secret()).ok
+    first, continued, second = deployment.passwords
+    assert (first == continued, len({old, first, second})) == (True, 3)
+    assert lasting_values(site) == before
+    assert [file.name for file in master.parent.glob("*master*")] == ["master"]
+    assert master.stat().st_mode & 0o777 == 0o600
+    assert master.read_text().strip() not in report.to_json()
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_change_that_ended_before_the_controller_knew(
+    site: Site, master: Path, monkeypatch: pytest.MonkeyPatch, is_replaced: bool
+) -> None:
+    Deployment(monkeypatch)
+    old = master.read_text()
+    master.with_name("master.before-change").write_text(old)
+    if is_replaced:
+        master.write_text(next_secret(Secret(f"file:{master}")).reveal())
+    assert reasons(site.run(change_secret())) == ""
+    assert master.read_text() != old
+
+
+def test_a_dry_run_keeps_the_secret(site: Site, master: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    deployment, before = Deployment(monkeypatch), master.read_text()
+    assert site.run(change_secret(), dry_run=True).exit_code == 3
+    assert (master.read_text(), deployment.passwords) == (before, [])
+
+
+@pytest.mark.parametrize("host", ["host1", "control1"])
+def test_a_change_needs_all_hosts(site: Site, host: str) -> None:
+    site[host].reachable = False
+    assert host in site.refusal(change_secret())
+
+
+def test_a_change_needs_the_present_secret(site: Site, master: Path) -> None:
+    master.write_text("q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9")
+    assert "has another secret" in site.refusal(change_secret())
+
+
+def test_a_change_needs_the_api(site: Site) -> None:
+    site.nr.inventory.hosts["shop"].data["skip"] = "not now"
+    assert "Remove 'skip'" in site.refusal(change_secret())
+
+
+def test_other_settings_must_not_read_the_file(site: Site, master: Path) -> None:
+    """Old backups could not be decrypted any more."""
+    site.nr.inventory.defaults.data["galera"]["backup_password"] = Secret(f"file:{master}")
+    assert f"galera.backup_password also reads {master}" in site.refusal(change_secret())
+
+
+@pytest.mark.parametrize("reference", ["env:HOME", "file:/no/such/file", "cmd:/etc/hostname"])
+def test_a_secret_outside_of_a_file_cannot_change(site: Site, reference: str) -> None:
+    site.nr.inventory.defaults.data["openstack"]["secret"] = Secret(reference)
+    with pytest.raises(UsageError, match="is not in a file"):
+        site.run(change_secret())
+    assert site.changes == []
