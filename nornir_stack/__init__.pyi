@@ -26,6 +26,7 @@ from .connections.mongodb import MongoClient as MongoClient
 from .connections.mysql import MySqlClient as MySqlClient
 from .connections.netmiko import DeviceClient as DeviceClient
 from .connections.openstack import OpenStackClient as OpenStackClient
+from .connections.port_probe import find_open_ports as find_open_ports
 from .connections.tempest import TempestClient as TempestClient
 from .connections.tempest import TempestOutcome as TempestOutcome
 from .errors import ApiError as ApiError

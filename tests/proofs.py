@@ -199,6 +199,10 @@ PROOFS = (
         labs=1,
     ),
     Proof("cloud-members", (*CLOUD, "ceph"), on_hosts("site_deploy_cloud_members"), labs=1, data=TENANT_CLOUD),
+    Proof("cloud-security", (*CLOUD, "ceph", "maintenance", "system"), on_hosts("cloud_security"), labs=1, data=TENANT_CLOUD),
+    Proof(
+        "cloud-firewall", ("openstack/firewall", "openstack/services", "system"), on_hosts("openstack_deploy_firewall"), labs=1
+    ),
     Proof("cloud-tempest", (*CLOUD, "ceph"), on_hosts("openstack_verify"), labs=1, data=TENANT_CLOUD),
     Proof("cloud-services", (*CLOUD, "maintenance"), on_hosts("openstack_deploy"), labs=1),
     Proof("cloud-ovn", CLOUD, on_hosts("site_deploy_cloud_ovn"), labs=1, data=("tests/integration/small_guest.sh",)),

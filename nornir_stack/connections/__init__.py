@@ -13,7 +13,7 @@ from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.changes import SLOT
 from nornir_stack.connections.passwords import hide_passwords
-from nornir_stack.connections.routes import find_jump_host
+from nornir_stack.connections.routes import find_jump_host, learned_keys_file
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError
 from nornir_stack.selection import has_shell
 from nornir_stack.watching import WatchedConnections, watched
@@ -110,6 +110,7 @@ def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], l
     hide_passwords(login)
     if kind == "ssh":
         extras = {**extras, "open_shell": lambda: open_jump_shell(login["hostname"], host, config)}
+        extras["learned_keys"] = learned_keys_file(host.defaults)
     plugin.open(**{**login, "extras": {**(login["extras"] or {}), **extras}}, configuration=config)
     try:
         if lock[0]:

@@ -160,11 +160,23 @@ JOBS = (
     ),
     Job(
         name="certificates",
-        summary="certificates of the database cluster",
-        steps=(Step("check", "galera.check_tls", role="db", solution="galera.deploy"),),
+        summary="certificates of the cloud and of the database cluster",
+        steps=(
+            Step("run", "openstack.renew_certificates", role="controller", key="openstack.secret", unless="packstack"),
+            Step("check", "galera.check_tls", role="db", solution="galera.deploy"),
+        ),
         calendar="07:00",
         cron="0 7 * * *",
         delay=15 * _MINUTE,
+        timeout=15 * _MINUTE,
+    ),
+    Job(
+        name="audit",
+        summary="open ports and readable secrets",
+        steps=(Step("check", "maintenance.audit"),),
+        calendar="06:45",
+        cron="45 6 * * *",
+        delay=5 * _MINUTE,
         timeout=15 * _MINUTE,
     ),
     Job(

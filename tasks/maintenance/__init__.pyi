@@ -1,3 +1,4 @@
+from .audit import audit as audit
 from .backup import backup as backup
 from .check_health import HostHealth as HostHealth
 from .check_health import check_health as check_health

@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar
 from nornir.core.inventory import Inventory
 from pydantic import AfterValidator, Field
 
-from nornir_stack.settings import AbsolutePath, PathPattern, PositiveInt, SettingsProblem, Size, Text, join_path, matching
+from nornir_stack.settings import AbsolutePath, PathPattern, Port, PositiveInt, SettingsProblem, Size, Text, join_path, matching
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.text import did_you_mean
 
@@ -146,6 +146,7 @@ class Care:
     lists_days: Most = (7, 30)  # age of the package lists in days
     security_updates: Most = (1, 30)  # packages
     queue_messages: Most = (1000, 20000)  # messages in a queue of RabbitMQ
+    known_ports: tuple[Port, ...] = ()  # of your own programs on a host of the cloud. `maintenance.audit` does not report them
     backups: Mapping[Text, Backup] = field(default_factory=dict)
     archive: Archive | None = None
     logs: Logs = field(default_factory=Logs)

@@ -33,12 +33,12 @@ ODD = Site(Path("/srv/my 100% $cloud/inventory"), "ops", "/usr/bin/true")
 @pytest.mark.parametrize(
     ("roles", "data", "jobs"),
     [
-        ({"web": ["w"]}, {}, "health drift updates"),
-        ({"db": ["a"]}, {}, "status health backup restore drift certificates updates"),
-        ({"db": ["a"]}, {"a": {"galera": {"product": "percona"}}}, "status health drift certificates updates"),
-        ({"cloud": ["a"]}, {}, "health endpoints updates"),
-        ({"rack": ["a"]}, {"a": {"maintenance": {"archive": {"keep": 3}}}}, "health backup updates"),
-        ({"rack": ["a"]}, {"a": {"maintenance": {"logs": {"journal": "1G"}}}}, "health logs updates"),
+        ({"web": ["w"]}, {}, "health drift audit updates"),
+        ({"db": ["a"]}, {}, "status health backup restore drift certificates audit updates"),
+        ({"db": ["a"]}, {"a": {"galera": {"product": "percona"}}}, "status health drift certificates audit updates"),
+        ({"cloud": ["a"]}, {}, "health endpoints audit updates"),
+        ({"rack": ["a"]}, {"a": {"maintenance": {"archive": {"keep": 3}}}}, "health backup audit updates"),
+        ({"rack": ["a"]}, {"a": {"maintenance": {"logs": {"journal": "1G"}}}}, "health logs audit updates"),
     ],
 )
 def test_jobs_fit_the_roles(roles: dict[str, list[str]], data: dict[str, dict[str, object]], jobs: str) -> None:
@@ -74,6 +74,7 @@ def test_a_cloud_of_others_has_no_drift() -> None:
 
 NOT_IN_DRIFT = {
     "nova.deploy_console": "openstack.deploy sets up the same consoles. Other inventories do not declare SPICE.",
+    "openstack.deploy_firewall": "It is a part of openstack.deploy.",
     "packstack.deploy": "It compares the answers of packstack's last run, not the hosts.",
     "site.deploy_cloud": "The job has the chains that it consists of.",
     "site.deploy_database": "The job has the chains that it consists of.",

@@ -1,0 +1,182 @@
+"""The promises of SECURITY.md, on a cloud with real instances. Each test continues where the last one ended.
+
+test_site_deploy_cloud_one_machine.py scans a machine, and test_site_deploy_cloud_members.py captures the traffic of Tempest.
+"""
+
+from __future__ import annotations
+
+import time
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+import nornir_stack
+from nornir_stack import AuthenticationError, Chain, Stage, hosts
+from nornir_stack.connections.openstack import OpenStackConnection
+from nornir_stack.tasks import maintenance, nova, openstack, site
+from nornir_stack.tasks.openstack.deployment.https import https_site
+from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.system import authority
+from scripts.demo_cloud import ask_instance
+from tests.integration.cloud_lab import address, enter, well
+from tests.integration.cluster_lab import measured
+from tests.integration.tenant_cloud import Cloud, capture, create_instance, deploy_cloud, wait_for_answer
+from tests.integration.test_site_deploy_cloud_members import BOOT_ID, HELLO, node_of
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from nornir_stack.lab import Lab
+
+pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+INTERNAL_ADDRESS, PUBLIC_ADDRESS = 10, 20
+AS_CHASSIS = (
+    "ovn-sbctl --timeout=20 -p /etc/nornir-stack/ovn/host.pem -c /etc/nornir-stack/ovn/host.pem -C /etc/nornir-stack/ovn/ca.pem"
+)
+DATABASE_LOGIN = (
+    'MYSQL_PWD="$1" mariadb --no-defaults -h services.demo.internal -u nova "$2" --skip-ssl-verify-server-cert -e "DO 1"'
+)
+
+
+@pytest.fixture(scope="module")
+def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
+    return deploy_cloud(boot, tmp_path_factory.mktemp("cloud"))
+
+
+def password(cloud: Cloud, purpose: str) -> str:
+    with nornir_stack.open(cloud.folder) as nr:
+        return get_topology(nr.inventory).password(purpose).reveal()
+
+
+def can_log_in(cloud: Cloud, user: str, secret: str) -> bool:
+    file = cloud.folder / "trial.yaml"
+    auth = f"auth_url: 'https://demo.internal/identity/v3', username: {user}, user_domain_name: Default"
+    file.write_text(f"clouds: {{trial: {{cacert: {cloud.folder}/access/ca.pem, auth: {{{auth}}}}}}}")
+    connection = OpenStackConnection("trial", str(file), secret, names={"demo.internal": cloud.address(PUBLIC_ADDRESS)})
+    try:
+        return bool(connection.change(lambda c: c.session.get_token()))
+    except AuthenticationError:
+        return False
+
+
+def test_an_instance_reaches_only_https(cloud: Cloud) -> None:
+    """Its floating IP is in the network of the hosts."""
+    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    closed = {INTERNAL_ADDRESS: (3306, 5000, 5671, 8775, 11211), 12: (4369, 6200, 6642), 11: (3300,), PUBLIC_ADDRESS: (22, 443)}
+    targets = " ".join(f"{cloud.address(number)}:{port}" for number, ports in closed.items() for port in ports)
+    script = f"for t in {targets}; do nc -w 3 ${{t%:*}} ${{t#*:}} -e true 2>/dev/null && echo $t; done"
+    assert ask_instance(script, address=cloud.address(HELLO), timeout=120) == f"{cloud.address(PUBLIC_ADDRESS)}:443"
+
+
+def test_disks_and_memory_are_encrypted_between_hosts(cloud: Cloud) -> None:
+    """The instance migrates to host2 and back, and on each node it writes to its disk in Ceph, which is on host1."""
+    hello, text = cloud.address(HELLO), "in the instance 42"
+    write = 'yes "in the instance $((6 * 7))" | head -c 3000000 | tee /dev/memory >/disk; sync; echo written'
+    with capture(cloud, "host2", "host0", "data1", more=[text]) as readable:
+        for _ in range(2):
+            wait_for_answer(hello, write, "written")
+            source = node_of(cloud, "hello")
+            well(cloud.run(nova.drain_node(node=source)))
+            well(cloud.run(nova.add_node(node=source)))
+    assert readable == {}
+    wait_for_answer(hello, "head -qn 1 /dev/memory /disk", f"{text}\n{text}")
+
+
+def test_wrong_passwords_lock_out_only_people(cloud: Cloud) -> None:
+    cloud.login("admin")(lambda c: c.identity.create_user(name="bob", password="the-word-of-bob", domain_id="default"))
+    admin = (cloud.folder / "admin").read_text()
+    logins = {"bob": "the-word-of-bob", "nova": password(cloud, "keystone nova"), "admin": admin}
+    assert can_log_in(cloud, "bob", logins["bob"])
+    assert not any(can_log_in(cloud, user, "a wrong guess") for user in logins for _ in range(5))
+    assert [user for user, secret in logins.items() if can_log_in(cloud, user, secret)] == ["nova", "admin"]
+
+
+def test_defaults(cloud: Cloud) -> None:
+    """HSTS, no import from a URL, no guest in RabbitMQ, and no login to the database without TLS."""
+
+    def import_from_url(api: Any) -> int:
+        image = api.image.post("/images", json={"name": "scan", "disk_format": "raw", "container_format": "bare"}).json()["id"]
+        method = {"name": "web-download", "uri": f"http://{cloud.address(12)}/"}
+        return int(api.image.post(f"/images/{image}/import", json={"method": method}).status_code)
+
+    alice = cloud.login("alice")
+    assert "max-age=" in alice(lambda c: c.session.get("https://demo.internal/identity").headers["Strict-Transport-Security"])
+    assert alice(import_from_url) == 400
+    assert "guest" not in enter(cloud.lab, "control1", "rabbitmqctl -q list_users </dev/null")
+    secret = password(cloud, "database nova")
+    logins = [
+        cloud.lab.enter("control1", "sh", "-c", DATABASE_LOGIN, "sh", secret, option) for option in ("--ssl", "--skip-ssl")
+    ]
+    assert [login.returncode for login in logins] == [0, 1]
+
+
+def test_a_compute_node_has_only_what_it_needs(cloud: Cloud) -> None:
+    """It reads OVN's southbound database, but cannot remove another chassis. Of the services' passwords it has only Nova's."""
+    southbound = f"{AS_CHASSIS} --db ssl:{address(cloud.lab, 'control1')}:6642"
+    assert "host1" in enter(cloud.lab, "host2", f"{southbound} show")
+    assert "permission error" in cloud.lab.enter("host2", "sh", "-c", f"{southbound} chassis-del host1").stderr
+    purposes = [
+        f"{kind} {name}" for kind in ("keystone", "database") for name in ("nova", "neutron", "placement", "cinder", "glance")
+    ]
+    found = [
+        purpose for purpose in purposes if enter(cloud.lab, "host2", 'grep -rlF "$1" /etc; true', password(cloud, purpose))
+    ]
+    assert found == ["keystone nova"]
+    assert cloud.lab.enter("host2", "runuser", "-u", "nobody", "--", "ls", "/var/lib/nova/instances").returncode
+
+
+def test_the_audit_finds_what_was_opened(cloud: Cloud) -> None:
+    """It changes nothing, and the commands that it advises close all of it."""
+    assert "38 of 40 checks" in well(cloud.run(maintenance.audit())).to_json()
+    enter(cloud.lab, "control1", "nft flush ruleset; chmod 0644 /etc/swift/proxy-server.conf /etc/nova/rootwrap.conf")
+    report = cloud.run(maintenance.audit())
+    findings = ("port 11211/tcp", "answers this machine", "a secret in /etc/swift/proxy-server.conf", "Compute-02")
+    assert ([finding for finding in findings if finding not in reasons(report)], report.changed) == ([], ())
+    well(cloud.run(openstack.deploy()))
+    assert "38 of 40 checks" in well(cloud.run(maintenance.audit())).to_json()
+
+
+def test_the_schedule_renews_a_certificate(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client gets the new one."""
+    expires_soon = (
+        f"! openssl s_client -connect {cloud.address(PUBLIC_ADDRESS)}:443 </dev/null | openssl x509 -checkend 9000000"
+    )
+    enter(cloud.lab, "control1", "rm /etc/nornir-stack/https/server.pem")
+    with monkeypatch.context() as patch:
+        patch.setattr(authority, "_BROWSER_VALIDITY", timedelta(days=20))
+        well(cloud.run(Chain("old", Stage("https", [https_site], hosts("control1")))))
+    enter(cloud.lab, "host1", expires_soon)
+    assert well(cloud.run(openstack.renew_certificates())).changed
+    assert cloud.lab.enter("host1", "sh", "-c", expires_soon).returncode == 1
+    assert well(cloud.run(openstack.renew_certificates())).changed == ()
+
+
+def test_a_new_secret(cloud: Cloud) -> None:
+    """The first run fails halfway. Afterwards the old passwords and the old CA are useless, and all data can be read."""
+    alice, hello = cloud.login("alice"), cloud.address(HELLO)
+    alice(lambda c: c.object_store.put("/kept") and c.object_store.put("/kept/one", data=b"from before"))
+    user, project = alice(lambda c: (c.current_user_id, c.current_project_id))
+    credential = alice(lambda c: c.identity.post(f"/users/{user}/credentials/OS-EC2", json={"tenant_id": project}))
+    old_password, old_authority = password(cloud, "keystone nova"), (cloud.folder / "access/ca.pem").read_text()
+    boot = ask_instance(BOOT_ID, address=hello)
+
+    began = time.monotonic()
+    enter(cloud.lab, "control1", "systemctl mask --runtime nova-scheduler")
+    assert not cloud.run(site.change_secret()).ok
+    enter(cloud.lab, "control1", "systemctl unmask --runtime nova-scheduler")
+    new_password = password(cloud, "keystone nova")
+    well(cloud.run(site.change_secret()))
+    measured(f"a new secret, in two runs: {time.monotonic() - began:.0f} s")
+
+    assert [can_log_in(cloud, "nova", secret) for secret in (old_password, new_password)] == [False, True]
+    assert (cloud.folder / "access/ca.pem").read_text() != old_authority
+    alice = cloud.login("alice")
+    assert alice(lambda c: c.object_store.get("/kept/one").content) == b"from before"
+    stored = alice(lambda c: c.identity.get(f"/users/{user}/credentials/OS-EC2").json()["credentials"])
+    assert credential.json()["credential"]["secret"] in [each["secret"] for each in stored]
+    wait_for_answer(hello, f"echo later >/disk; sync; {BOOT_ID}", boot)
+    alice(lambda c: create_instance(c, "later"))
+    wait_for_answer(hello, "echo 'hostname; exit' | nc later 23", "later")  # it has its name from the metadata service
+    assert well(cloud.run(site.deploy_cloud())).changed == ()
