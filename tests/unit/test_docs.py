@@ -108,6 +108,15 @@ def test_functions_that_enforce_a_rule_exist() -> None:
     assert [(path, name) for path, name in named if f"def {name}(" not in (ROOT / path).read_text()] == []
 
 
+def test_each_promise_of_security_has_a_test() -> None:
+    rows = re.findall(r"^\|.*", sections(ROOT / "SECURITY.md")["what-the-library-promises"], re.MULTILINE)[2:]
+    named = [re.findall(r"`(test_\w+)`", row) for row in rows]
+    tests = "".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
+    assert named
+    assert all(named)
+    assert [name for names in named for name in names if f"def {name}(" not in tests] == []
+
+
 def test_paths_on_pages_exist() -> None:
     """A file or folder of the checkout that a page names exists. `DOMAIN` stands for any name."""
     for page in PAGES:
