@@ -57,6 +57,9 @@ def ovn_databases(task: Task) -> Result[None]:
     node.run_task(service, unit="ovn-central.service", state="started", enabled=True)
     node.read(sh(_WAIT, label="wait for OVN's databases"))
     _use_certificate(node, "ovn-sbctl")
+    # Without a restart, the database would go on trusting an old CA.
+    node.run_task(restart_if_stale, unit="ovn-central.service", files=[AUTHORITY])
+    node.read(sh(_WAIT, label="wait for OVN's databases"))
     address = url_host(topology.address)
     listen(node, "ovn-nbctl", "connection", f"ptcp:{NORTHBOUND_PORT}:127.0.0.1")
     listen(node, "ovn-sbctl", "connection", f"ptcp:{SOUTHBOUND_PORT}:127.0.0.1")
@@ -181,7 +184,10 @@ def _use_certificate(node: Node, program: str) -> None:
 
 def listen_for_chassis(node: Node, target: str) -> None:
     """Let the southbound database listen with the role of a chassis, which may change only its own rows (ovn-architecture(7))."""
-    listen(node, "ovn-sbctl", "connection", target, f"role={_CHASSIS_ROLE}")
+    role = f"role={_CHASSIS_ROLE}"
+    if f'read-write role="" {target}' in node.read("ovn-sbctl", _TIMEOUT, "get-connection").lines:
+        node.change("ovn-sbctl", _TIMEOUT, "set", "connection", target, role, idempotent=True, keeps_connection=True)
+    listen(node, "ovn-sbctl", "connection", target, role)
 
 
 def listen(node: Node, program: str, table: str, target: str, *columns: str) -> None:

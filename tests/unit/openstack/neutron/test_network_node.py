@@ -48,7 +48,10 @@ class Database:
             case ["get-ssl"]:
                 return f"Certificate: {self.certificate}\n" if self.certificate else ""
             case ["get-manager" | "get-connection"]:
-                return "\n".join(self.targets)
+                roles = dict.fromkeys(self.for_chassis, "ovn-controller")
+                return "\n".join(f'read-write role="{roles.get(target, "")}" {target}' for target in self.targets)
+            case ["set", "connection", target, "role=ovn-controller"]:
+                self.for_chassis.append(target)
             case [*_, "list", "Open_vSwitch"]:
                 return json.dumps({"data": [[["map", list(self.options.items())]]]})
             case ["set-ssl", _, certificate, _]:
@@ -165,14 +168,17 @@ def build_controller(scripted: Script) -> tuple[Site, Database, Database]:
     return site, Database(site["c1"], "ovn-nbctl"), Database(site["c1"], "ovn-sbctl")
 
 
-def test_the_databases_keep_their_other_listeners(scripted: Script) -> None:
-    """Only the controller itself connects without TLS."""
+@pytest.mark.parametrize("earlier", [[], ["ptcp:6642:127.0.0.1", "pssl:6642:192.0.2.10"]])
+def test_the_databases_keep_their_other_listeners(scripted: Script, earlier: list[str]) -> None:
+    """Only the controller itself connects without TLS. The port for chassis gets their role, also if it exists."""
     site, northbound, southbound = build_controller(scripted)
+    southbound.targets += earlier
     for _ in range(2):
         assert site.run(ovn_databases, on=C1).ok
         assert northbound.targets == ["ptcp:1", "ptcp:6641:127.0.0.1"]
         assert southbound.targets == ["ptcp:1", "ptcp:6642:127.0.0.1", "pssl:6642:192.0.2.10"]
         assert southbound.for_chassis == ["pssl:6642:192.0.2.10"]
+    assert unit_changes(site) == ["c1: restart ovn-central"]  # for its new CA
 
 
 def test_the_databases_keep_a_certificate_of_others(scripted: Script) -> None:
