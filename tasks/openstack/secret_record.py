@@ -17,7 +17,7 @@ def _fingerprint(secret: Secret) -> Secret:
 def require_same_secret(node: Node, *secrets: Secret) -> None:
     """Raise RefusedError if the cloud on this controller has none of these secrets."""
     recorded = node.read_file(RECORD, ignore_pending=True)
-    if recorded and recorded not in {_fingerprint(secret).reveal() for secret in secrets}:
+    if recorded and all(recorded != _fingerprint(secret).reveal() for secret in secrets):
         raise RefusedError(
             f"{node.name}: this cloud has another secret than openstack.secret. Get the current one from your copy or from your"
             f" colleagues. To change it, run site.change_secret. If it is lost for good, delete {RECORD} on {node.name}."

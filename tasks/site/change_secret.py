@@ -12,9 +12,14 @@ from nornir.core.task import Task
 from nornir_stack import Node, NornirStackError, OpenStackClient, Result, Run, Secret, UsageError, chain, login_parameters
 from nornir_stack.tasks.openstack.cloud import CLOUD, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
+from nornir_stack.tasks.openstack.deploy import inspect_controller
+from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
+from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys
 from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret
+from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
+from nornir_stack.tasks.openstack.swift.proxy_config import get_filter
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret, get_topology
 from nornir_stack.tasks.system.master_secret import next_secret
 
@@ -26,8 +31,8 @@ def change_secret(run: Run) -> None:
     """Replace the secret of the cloud, and with it the passwords of all services, the CAs and the certificates.
 
     The chain writes a new secret to the file of `openstack.secret`, and then runs `openstack.deploy`. All services restart, so the
-    APIs and the dashboard pause for some minutes. Instances keep running. Users must import the CA again. After an interruption, run
-    the chain again: it continues with the same new secret.
+    APIs and the dashboard pause for some minutes. Instances keep running. All tokens become invalid, and users must import the CA
+    again. After an interruption, run the chain again: it continues with the same new secret.
 
     Values on which stored data depend stay: Swift's hash values, Keystone's keys for credentials, Octavia's passphrases, the ID and the
     keys of Ceph, and Erlang's cookie. The password of the user admin is a separate secret.
@@ -35,10 +40,15 @@ def change_secret(run: Run) -> None:
     topology = get_topology(run.inventory)
     file = secret_file(topology.secret)
     run.refuse([*skipped_cloud_blockers(run.inventory), *shared_file_blockers(run.inventory, file)])
-    systems = run.read(read_system, OPENSTACK_HOSTS, name="hosts")
-    systems.require_all()
-    controllers = run.read(check_secrets, CONTROLLER, name="secret")
-    controllers.require_all()
+    run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems")))
+    is_continued = _is_continued(topology.secret)
+    if is_continued:
+        run.read(check_both_secrets, CONTROLLER, name="controller").require_all()
+    else:
+        run.read(inspect_controller, CONTROLLER, name="controller").require_all()
+    surveyed = run.read(optional_parts, OPENSTACK_HOSTS, name="parts")
+    surveyed.require_all()
+    parts = {part for found in surveyed.values() for part in found}
 
     run.explain(
         ["All services get new passwords and certificates, and restart. The APIs pause meanwhile. Instances keep running."]
@@ -47,10 +57,13 @@ def change_secret(run: Run) -> None:
     if run.dry_run:  # all later changes follow from a secret that does not exist yet
         return
     run.stage("record", [record_secret], CONTROLLER)
-    run.include(deploy_openstack())
-    if topology.has_swift:
+    run.include(deploy_openstack(horizon="dashboard" in parts))
+    if "S3" in parts:
         run.include(deploy_s3())
+    run.stage("tokens", [replace_keys], CONTROLLER)
     run.stage("old secret", [remove_old_secret], CLOUD)
+    if is_continued:
+        run.warn(["This run completed an earlier change. If that secret has leaked since, run site.change_secret once more."])
     users = " Users must import the new CA." if topology.https is True else ""
     run.conclude(f"The cloud has a new secret. Replace your copies of {file}.{users}")
 
@@ -98,25 +111,38 @@ def _old_file(file: Path) -> Path:
     return file.with_name(f"{file.name}.before-change")
 
 
-def check_secrets(task: Task) -> Result[None]:
+def _is_continued(secret: Secret) -> bool:
+    """Tell whether an interrupted run has already written the new secret."""
+    old = _old_file(secret_file(secret))
+    return old.exists() and Secret(f"file:{old}").reveal() != secret.reveal()
+
+
+def check_both_secrets(task: Task) -> Result[None]:
     """Check that the cloud has the secret of the inventory, or the one before an interrupted change."""
     node, secret = Node(task), cloud_secret(task.nornir.inventory)
-    old = _old_file(secret_file(secret))
-    require_same_secret(node, secret, *([Secret(f"file:{old}")] if old.exists() else []))
+    require_same_secret(node, secret, Secret(f"file:{_old_file(secret_file(secret))}"))
     return node.result()
+
+
+def optional_parts(task: Task) -> Result[tuple[str, ...]]:
+    """List which of `dashboard` and `S3` this host has. A new secret must not add them."""
+    node = Node(task)
+    parts = ["dashboard"] if node.file_state(OWN_SETTINGS) else []
+    if get_filter(node.read_file(PROXY_CONF) or "", "s3token").get("password"):
+        parts.append("S3")
+    return node.result(tuple(parts))
 
 
 def write_new_secret(task: Task) -> Result[None]:
     """Replace the secret on this machine, unless an interrupted run has done so."""
     node, secret = Node(task), cloud_secret(task.nornir.inventory)
     file = secret_file(secret)
-    old = _old_file(file)
 
     def write() -> None:
-        _write_private(old, secret)
+        _write_private(_old_file(file), secret)
         _write_private(file, next_secret(secret))
 
-    if not old.exists() or Secret(f"file:{old}").reveal() == secret.reveal():
+    if not _is_continued(secret):
         node.gate.change(f"write a new secret to {file} on this machine", write)
     return node.result()
 
@@ -147,6 +173,5 @@ def remove_old_secret(task: Task) -> Result[None]:
     """Delete the earlier secret from this machine. The new one contains all that is still needed of it."""
     node = Node(task)
     old = _old_file(secret_file(cloud_secret(task.nornir.inventory)))
-    if old.exists():
-        node.gate.change(f"delete {old} on this machine", old.unlink)
+    node.gate.change(f"delete {old} on this machine", old.unlink)
     return node.result()

@@ -24,7 +24,8 @@ def require_strong(secret: Secret) -> None:
     if len(current) < _MIN_LENGTH or len(set(current)) < _MIN_DISTINCT:
         raise UsageError(
             f"{secret.where or 'The inventory'}: the secret is easy to guess, and all keys of the cloud are derived from it. It"
-            f" needs at least {_MIN_LENGTH} random characters. Create one with: openssl rand -base64 32"
+            f" needs at least {_MIN_LENGTH} random characters. For a new cloud, create one with: openssl rand -base64 32."
+            " Keep the secret of a cloud that exists, and run site.change_secret."
         )
 
 

@@ -154,13 +154,13 @@ def test_the_schedule_renews_a_certificate(cloud: Cloud, monkeypatch: pytest.Mon
 
 
 def test_a_new_secret(cloud: Cloud) -> None:
-    """The first run fails halfway. Afterwards the old passwords and the old CA are useless, and all data can be read."""
+    """The first run fails halfway. Afterwards the old passwords, tokens and CA are useless, and all data can be read."""
     alice, hello = cloud.login("alice"), cloud.address(HELLO)
     alice(lambda c: c.object_store.put("/kept") and c.object_store.put("/kept/one", data=b"from before"))
     user, project = alice(lambda c: (c.current_user_id, c.current_project_id))
     credential = alice(lambda c: c.identity.post(f"/users/{user}/credentials/OS-EC2", json={"tenant_id": project}))
     old_password, old_authority = password(cloud, "keystone nova"), (cloud.folder / "access/ca.pem").read_text()
-    boot = ask_instance(BOOT_ID, address=hello)
+    boot, old_token = ask_instance(BOOT_ID, address=hello), alice(lambda c: c.session.get_token())
 
     began = time.monotonic()
     enter(cloud.lab, "control1", "systemctl mask --runtime nova-scheduler")
@@ -173,6 +173,10 @@ def test_a_new_secret(cloud: Cloud) -> None:
     assert [can_log_in(cloud, "nova", secret) for secret in (old_password, new_password)] == [False, True]
     assert (cloud.folder / "access/ca.pem").read_text() != old_authority
     alice = cloud.login("alice")
+    assert (
+        cloud.login("admin")(lambda c: c.identity.head("/auth/tokens", headers={"X-Subject-Token": old_token})).status_code
+        == 404
+    )
     assert alice(lambda c: c.object_store.get("/kept/one").content) == b"from before"
     stored = alice(lambda c: c.identity.get(f"/users/{user}/credentials/OS-EC2").json()["credentials"])
     assert credential.json()["credential"]["secret"] in [each["secret"] for each in stored]

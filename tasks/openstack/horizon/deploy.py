@@ -33,7 +33,7 @@ ENFORCE_PASSWORD_CHECK = True
 HORIZON_CONFIG["disable_password_reveal"] = True
 HORIZON_CONFIG.setdefault("password_validator", {"regex": ".{12,}", "help_text": "Use at least 12 characters."})
 """  # noqa: S105  settings
-_SETTINGS = "/etc/openstack-dashboard/local_settings.d/_0100_nornir_stack.py"
+OWN_SETTINGS = "/etc/openstack-dashboard/local_settings.d/_0100_nornir_stack.py"
 
 
 def dashboard_settings(topology: Topology) -> str:
@@ -65,11 +65,11 @@ def deploy_horizon(task: Task) -> Result[None]:
     require_debian_13(node)
     topology = get_topology(task.nornir.inventory)
     packages(task, present=("openstack-dashboard-apache",))
-    node.write_file(_SETTINGS, dashboard_settings(topology), ignore_pending=True)
+    node.write_file(OWN_SETTINGS, dashboard_settings(topology), ignore_pending=True)
     node.write_file(_WSGI, _WSGI_OPTION, ignore_pending=True)
     share_sessions(node, topology.memcached)
     remove_default_site(node)
-    node.run_task(restart_if_stale, unit="apache2.service", files=[_SETTINGS, SESSIONS, _WSGI])
+    node.run_task(restart_if_stale, unit="apache2.service", files=[OWN_SETTINGS, SESSIONS, _WSGI])
     return node.result()
 
 

@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from cryptography.fernet import Fernet
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, UsageError, bind, chain, hosts, read_script, sh
@@ -168,6 +169,13 @@ def add_primary_key(task: Task, *, primary: int) -> Result[None]:
     if read_fernet_keys(task).value.primary == primary:
         node.change("keystone-manage", "fernet_rotate", "--keystone-user=keystone", "--keystone-group=keystone")
     return node.result()
+
+
+def replace_keys(task: Task) -> Result[None]:
+    """Replace all keys, so that no earlier token is valid. With a copy of a key, anybody could make a token of admin."""
+    present = read_fernet_keys(task).value
+    keys = {number: Secret(literal=Fernet.generate_key().decode()) for number in (0, present.primary + 1)}
+    return install_keys(task, folder=present.folder, keys=keys)
 
 
 def install_keys(task: Task, *, folder: str, keys: Mapping[int, Secret]) -> Result[None]:

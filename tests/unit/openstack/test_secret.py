@@ -12,10 +12,15 @@ from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
 from nornir_stack.cli.main import main
 from nornir_stack.tasks.ceph.parts.identity import derive_key, derive_uuid
 from nornir_stack.tasks.openstack.deploy import deploy, inspect_controller
+from nornir_stack.tasks.openstack.deployment import api_proxy
+from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
 from nornir_stack.tasks.openstack.secret_record import RECORD, check_secret, record_secret
+from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site import change_secret
 from nornir_stack.tasks.system.master_secret import derive, derive_lasting, next_secret
+from tests.unit.maintenance.models import note_task
+from tests.unit.openstack.test_systems import DEBIAN_12
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -35,10 +40,12 @@ class Deployment:
         self.passwords: list[str] = []
         self.fails = False
         module = import_module("nornir_stack.tasks.site.change_secret")
-        monkeypatch.setattr(
-            module, "deploy_openstack", lambda: Chain("deploy", Stage("run", [inspect_controller, self._run], CONTROL))
-        )
-        monkeypatch.setattr(module, "deploy_s3", lambda: Chain("s3", Stage("run", [check_secret], CONTROL)))
+        monkeypatch.setattr(module, "deploy_openstack", self._deploy)
+        monkeypatch.setattr(module, "deploy_s3", lambda: Chain("s3", Stage("run", [note_task("S3")], CONTROL)))
+
+    def _deploy(self, *, horizon: bool) -> Chain:
+        dashboard = [note_task("dashboard")] if horizon else []
+        return Chain("deploy", Stage("run", [inspect_controller, self._run, *dashboard], CONTROL))
 
     def _run(self, task: Task) -> Any:
         self.passwords.append(get_topology(task.nornir.inventory).password("messages").reveal())
@@ -53,6 +60,7 @@ def site(scripted: Script, tmp_path: Path) -> Site:
     site = scripted(nornir_stack.open(tmp_path / "inventory"))
     assert site.run(record_secret, on=CONTROL).ok
     site.changes.clear()
+    site["control1"].answer("read Keystone's keys", "100\n0 90 staged\n1 90 primary\n")
     return site
 
 
@@ -110,7 +118,8 @@ def test_an_interrupted_change_continues_with_the_same_secret(
     deployment.fails = False
     report = site.run(change_secret())
     assert "Users must import the new CA" in report.answer
-    assert site.run(change_secret()).ok
+    assert "completed an earlier change" in report.to_json()
+    assert "completed an earlier change" not in site.run(change_secret()).to_json()
     first, continued, second = deployment.passwords
     assert (first == continued, len({old, first, second})) == (True, 3)
     assert lasting_values(site) == before
@@ -132,6 +141,25 @@ def test_a_change_that_ended_before_the_controller_knew(
     assert master.read_text() != old
 
 
+@pytest.mark.parametrize("parts", [[], ["dashboard", "S3"]])
+def test_a_change_ends_all_tokens_and_adds_no_service(site: Site, monkeypatch: pytest.MonkeyPatch, parts: list[str]) -> None:
+    Deployment(monkeypatch)
+    if parts:
+        site["control1"].files |= {OWN_SETTINGS: "", PROXY_CONF: "[filter:s3token]\npassword = old\n"}
+    assert reasons(site.run(change_secret())) == ""
+    assert [part for part in ("dashboard", "S3") if f"control1: {part}" in site.changes] == parts
+    assert site.changes[-2] == "control1: write the keys 0, 2 to /etc/keystone/fernet-keys"
+
+
+@pytest.mark.parametrize(
+    ("path", "text", "reason"),
+    [(api_proxy.CONFIG, "no certificate", "without TLS"), ("/etc/os-release", DEBIAN_12, "Debian 13")],
+)
+def test_a_cloud_that_cannot_be_deployed_keeps_its_secret(site: Site, path: str, text: str, reason: str) -> None:
+    site["control1"].files[path] = text
+    assert reason in site.refusal(change_secret())
+
+
 def test_a_dry_run_keeps_the_secret(site: Site, master: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     deployment, before = Deployment(monkeypatch), master.read_text()
     assert site.run(change_secret(), dry_run=True).exit_code == 3
@@ -144,7 +172,10 @@ def test_a_change_needs_all_hosts(site: Site, host: str) -> None:
     assert host in site.refusal(change_secret())
 
 
-def test_a_change_needs_the_present_secret(site: Site, master: Path) -> None:
+@pytest.mark.parametrize("is_continued", [False, True])
+def test_a_change_needs_the_present_secret(site: Site, master: Path, is_continued: bool) -> None:
+    if is_continued:
+        master.with_name("master.before-change").write_text("Zr1mVx4Tn7Lb0Wc5Hk2Jd9q8")
     master.write_text("q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9")
     assert "has another secret" in site.refusal(change_secret())
 
