@@ -165,12 +165,18 @@ def client_networks(inventory: Inventory, clients: Clients) -> tuple[Network, ..
     if clients != "private":
         hosts = [inventory.hosts[name] for name in ROLES[clients].resolve(inventory)]
         return tuple(map(ip_network, _in_order(address for host in hosts for address in own_addresses(host))))
-    networks = [network.cidr for network in networks_of(inventory.defaults).values() if network.kind == "private"]
-    for taken in _tenant_networks(inventory):
-        networks = [rest for network in networks for rest in _without(network, taken)]
     hosts = [host for host in inventory.hosts.values() if not INSTANCES.matches(host) and not CLOUD.matches(host)]
     addresses = _in_order(address for host in hosts for address in own_addresses(host))
+    networks = [network.cidr for network in networks_of(inventory.defaults).values() if network.kind == "private"]
+    projects = [cidr for cidr in _project_networks(inventory) if not any(address in cidr for address in addresses)]
+    for taken in (*projects, *_tenant_networks(inventory)):
+        networks = [rest for network in networks for rest in _without(network, taken)]
     return (*networks, *(ip_network(address) for address in addresses if not any(address in cidr for cidr in networks)))
+
+
+def _project_networks(inventory: Inventory) -> list[Network]:
+    clouds = [settings_of(inventory.hosts[name], NeutronSettings) for name in CLOUD.resolve(inventory)]
+    return [project.cidr for neutron in clouds for project in neutron.projects.values()]
 
 
 def _tenant_networks(inventory: Inventory) -> list[Network]:

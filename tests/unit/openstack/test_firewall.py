@@ -86,6 +86,15 @@ def test_who_may_use_a_port(nr: Nornir, host: str, address: str, port: int, clie
     assert {source for source in sources if ports.allows(ip_address(source), ip_address(address), port)} == clients
 
 
+def test_the_network_of_a_project_is_not_private(nr: Nornir) -> None:
+    """The address plan declares it like the networks of the hosts."""
+    ports = host_ports(nr.inventory, nr.inventory.hosts["host1"])
+    assert [ports.allows(ip_address(source), ip_address(MACHINE), 3300) for source in ("10.1.0.11", LATER_HOST)] == [
+        False,
+        True,
+    ]
+
+
 def test_floating_ips_in_the_network_of_the_hosts_are_not_private() -> None:
     """The demo has such a network."""
     inventory = load(ROOT / "inventory/demo-cloud").inventory
