@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.lab.host_system import wait_for
+from nornir_stack.lab.host_system import run, wait_for
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.one_host import (
@@ -71,6 +71,8 @@ def user(boot: Callable[..., Lab]) -> Iterator[User]:
             user.type(f"nornir-stack init /{FOLDER} --cloud --public-addresses {user.public(0)}/28 --memory 16 --disk 30") == 0
         )
         user.fit_to_lab()
+        # Unlike the VM, its container has a NIC in the lab's network. It would answer ARP there, and users would bypass the machine.
+        run("ip", "route", "add", user.public(VIRTUAL_IP), "via", address(lab, "host1"))
         yield user
 
 
@@ -198,7 +200,7 @@ def test_the_rules_survive_nftables(user: User) -> None:
 def test_the_audit_finds_an_open_machine(user: User) -> None:
     """Without the rules, the scan finds the console too. The advised command closes it."""
     enter(user.lab, "host1", "nft flush ruleset")
-    assert "172.16.99.1:5900" in scan(user, all_ports=False)["instance"]
+    assert "172.16.99.1:5901" in scan(user, all_ports=False)["instance"]  # the control VM has the first console
     assert "answers the network of instances at 172.16.99.1. Run site.deploy_cloud" in reasons(user.run("maintenance.audit"))
     well(user.run("site.deploy_cloud"))
     well(user.run("maintenance.audit"))
