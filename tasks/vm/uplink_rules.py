@@ -7,7 +7,7 @@ of its VMs, and instances do not reach other private networks.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from nornir_stack.tasks.networking.observe import NetworkState, RouteState
@@ -176,6 +176,19 @@ def _bridge(networks: Sequence[PublicNetwork]) -> Iterator[str]:
         lines.append(f'iifname "{interface}" arp operation request arp daddr ip != {format_set(own)} drop')
         lines.append(f'iifname "{interface}" arp saddr ip {format_set(own)} drop')
     yield from format_chain("forward", lines)
+
+
+def docker_exceptions(networks: Iterable[PublicNetwork]) -> list[str]:
+    """Return the rules of iptables that let the packets of instances pass on a host with Docker.
+
+    Docker drops all forwarded packets that no rule of the chain FORWARD accepts, also those within a bridge
+    (docs.docker.com, "Packet filtering and firewalls"). What our own tables deny stays denied.
+    """
+    paths = []
+    for network in networks:
+        outside = network.bridge if network.mode == "bridged" else network.interface
+        paths += [(outside, network.bridge), (network.bridge, outside), (network.bridge, network.bridge)]
+    return [f"FORWARD -i {start} -o {end} -m comment --comment {TABLE} -j ACCEPT" for start, end in dict.fromkeys(paths)]
 
 
 def proxied_routes(state: NetworkState, interface: str) -> list[RouteState]:

@@ -37,7 +37,15 @@ from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
 from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
 from nornir_stack.tasks.vm.settings import HypervisorSettings
-from nornir_stack.tasks.vm.uplink_rules import FAMILIES, TABLE, Isolation, PublicNetwork, proxied_routes, rules
+from nornir_stack.tasks.vm.uplink_rules import (
+    FAMILIES,
+    TABLE,
+    Isolation,
+    PublicNetwork,
+    docker_exceptions,
+    proxied_routes,
+    rules,
+)
 
 # Hosts have files of these names. New names would leave the old rules loaded.
 RULES = "/etc/nornir-stack/external.nft"
@@ -57,11 +65,12 @@ class PublicRanges:
 
 @dataclass(frozen=True)
 class ForwardingRules:
-    """The rules, the interfaces with proxy ARP, and whether the host forwards packets."""
+    """The rules, the interfaces with proxy ARP, whether the host forwards packets, and what Docker must let pass."""
 
     rules: str
     interfaces: Sequence[str]
     forward: bool
+    exceptions: Sequence[str]
 
 
 def deploy_uplinks() -> Chain:
@@ -108,10 +117,12 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
     state = read_network(node)
     networks = {name: _public_network(plan[name], settings, name, state) for name in settings.networks}
     blocked = [route for network in networks.values() for route in check_routes(network, state, node.name)]
+    has_docker = node.read(sh("command -v dockerd || true", label="look for Docker")).text
     desired = ForwardingRules(
         rules=rules(list(networks.values()), routed_vm_networks(task.host, plan), plan_isolation(task.host, plan, state)),
         interfaces=sorted({network.interface for network in networks.values() if network.mode == "proxy_arp"}),
         forward=any(network.mode != "bridged" for network in networks.values()),
+        exceptions=docker_exceptions(networks.values()) if has_docker else (),
     )
     _apply(node, desired, state, timeout)
     return node.result(PublicRanges({name: each.ranges for name, each in networks.items()}, tuple(dict.fromkeys(blocked))))
@@ -218,7 +229,7 @@ def check_routes(network: PublicNetwork, state: NetworkState, host: str) -> list
     return [f"{route.target} by {route.link}" for route in foreign]
 
 
-def unit_file(interfaces: Sequence[str], *, forward: bool = False) -> str:
+def unit_file(interfaces: Sequence[str], *, forward: bool = False, exceptions: Sequence[str] = ()) -> str:
     """Write the systemd unit that loads the rules, then enables forwarding and proxy ARP.
 
     One unit does all of it, so that proxy ARP never works without the rules. nftables.service flushes all tables when it stops,
@@ -227,7 +238,9 @@ def unit_file(interfaces: Sequence[str], *, forward: bool = False) -> str:
     """
     start = [f"nft -f {RULES}", *([f"echo 1 >{_FORWARD}"] if forward else [])]
     start += [f"echo 1 >{_proxy_arp(interface)}" for interface in interfaces]
-    stop = [f"echo 0 >{_proxy_arp(interface)}" for interface in interfaces]
+    start += [f"iptables -C {rule} 2>/dev/null || iptables -A {rule}" for rule in exceptions]
+    stop = [f"iptables -D {rule} 2>/dev/null" for rule in exceptions]
+    stop += [f"echo 0 >{_proxy_arp(interface)}" for interface in interfaces]
     stop += [f"nft delete table {family} {TABLE} 2>/dev/null" for family in FAMILIES]
     return f"""[Unit]
 Description=Rules and proxy ARP for public networks behind this host
@@ -258,7 +271,8 @@ def proxy_arp_interfaces(unit: str) -> list[str]:
 def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: float) -> None:
     is_loaded = has_tables(node, TABLE, desired.rules)
     drop_in = reload_drop_in(RULES)
-    files = ((RULES, desired.rules), (UNIT_FILE, unit_file(desired.interfaces, forward=desired.forward)), drop_in)
+    unit = unit_file(desired.interfaces, forward=desired.forward, exceptions=desired.exceptions)
+    files = ((RULES, desired.rules), (UNIT_FILE, unit), drop_in)
     steps: list[Command | WriteFile] = [WriteFile(path, text) for path, text in files if node.read_file(path) != text]
     former = proxy_arp_interfaces(node.read_file(UNIT_FILE) or "")
     disable = [each for each in former if each not in desired.interfaces and each in state.proxy_arp]

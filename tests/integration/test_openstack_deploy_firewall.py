@@ -1,4 +1,4 @@
-"""The firewall of a cloud on hosts with ufw and with firewalld. netcat listens in place of the services."""
+"""The firewall of a cloud on hosts with Docker, ufw and firewalld. netcat listens in place of the services."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from nornir_stack.tasks import openstack
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_site import SETTINGS
 from tests.integration.conftest import nornir
+from tests.integration.docker import start_docker
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -38,8 +39,9 @@ EXPECTED = {
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    """The controller has no firewall. The ufw of n1 allows all of the consoles' ports, and the firewalld of n2 denies them."""
+    """The controller has only Docker's rules. The ufw of n1 allows all of the consoles' ports, and the firewalld of n2 denies them."""
     lab = boot(*CLIENTS, offered=(*MIRRORED_PACKAGES, "ufw"))
+    start_docker(lab, "c1")
     enter(lab, "n1", f"{INSTALL} ufw && ufw allow 22,5900,{OWN_PORT}/tcp && ufw --force enable && systemctl enable ufw")
     enter(lab, "n2", f"{INSTALL} firewalld netbase && firewall-offline-cmd --add-port={OWN_PORT}/tcp")
     enter(lab, "n2", "systemctl enable -q --now firewalld; firewall-cmd --state")
@@ -69,6 +71,7 @@ def test_only_the_clients_of_a_port_connect(lab: Lab) -> None:
     assert "stranger" in find_clients(lab)["n1", 5900]
     well(openstack.deploy_firewall().run(site(lab)))
     assert find_clients(lab) == EXPECTED
+    assert enter(lab, "stranger", 'nc -w 3 "$1" 8080 </dev/null', address(lab, "c1")).strip() == "from the container"
     assert well(openstack.deploy_firewall().run(site(lab))).changed == ()
 
 

@@ -15,7 +15,9 @@ from nornir_stack.selection import role
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.vm.uplinks import PublicRanges, deploy_uplinks, uplink_rules
+from tests.integration.cloud_lab import enter
 from tests.integration.conftest import nornir
+from tests.integration.docker import start_docker
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -247,3 +249,19 @@ def test_a_dry_run_touches_nothing(lab: Lab) -> None:
     report = run(lab, "routed", dry_run=True)
     assert report.exit_code == 3
     assert state(lab) == before
+
+
+def test_next_to_docker(lab: Lab) -> None:
+    """Docker cuts the instance off until the next run. Then both the instance and the container answer, also after a boot."""
+    settled(lab, "bridged")
+    start_docker(lab, "host1")
+    enter(lab, "host1", "echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables")
+    assert "1 received" not in inside(lab, "up1", f"ping -c1 -W2 {instance('bridged')}")
+    for mode in ("bridged", "routed"):
+        bring(lab, mode)
+        reached(lab, instance(mode))
+        assert inside(lab, "up1", f"nc -w 3 {HOST} 8080 </dev/null") == "from the container"
+    lab.stop("host1")
+    lab.start("host1")
+    inside(lab, "host1", "systemctl is-system-running --wait")
+    reached(lab, instance("routed"))

@@ -37,3 +37,11 @@ def sent_script(host: ScriptedHost, name: str) -> str:
     """Return the commands of `steps.sh` or `restore.sh`."""
     text = start_script(host).partition(f"put_script {name} <<'END'\n")[2]
     return base64.b64decode(text.partition("\nEND\n")[0]).decode()
+
+
+def written_text(host: ScriptedHost) -> str:
+    """Return the contents of all files that the steps write."""
+    blocks = re.findall(
+        r"^base64 -d <<'END'.*?\n([\w+/=\n]+)\nEND$", sent_script(host, "steps.sh"), flags=re.MULTILINE | re.DOTALL
+    )
+    return "".join(base64.b64decode(block).decode() for block in blocks)

@@ -17,7 +17,7 @@ from nornir_stack.tasks.vm.uplinks import RULES, UNIT, UNIT_FILE, deploy_uplinks
 from tests.unit.fleets import fleet
 from tests.unit.scripted import _CLOCK, Reply, reasons
 from tests.unit.vm.hypervisors import HV1
-from tests.unit.vm.rollbacks import accept_network_change, saved_files, sent_script, start_script
+from tests.unit.vm.rollbacks import accept_network_change, saved_files, sent_script, start_script, written_text
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -39,10 +39,12 @@ class Kernel:
     dynamic: bool = False
     proxy_arp: tuple[str, ...] = ()
     missing: str = ""
+    docker: str = ""
 
     def __post_init__(self) -> None:
         self.host.answer("read the network", self._describe)
         self.host.answer("compare the rules", lambda _: "rules\x1e" + ("rules" if self._has("rules") else ""))
+        self.host.answer("look for Docker", self.docker)
         accept_network_change(self.host)
 
     def _has(self, part: str) -> bool:
@@ -103,6 +105,15 @@ def test_host_as_declared_stays(site: Site) -> None:
     site.changes.clear()
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
     assert site.changes == []
+
+
+@pytest.mark.parametrize("docker", ["", "/usr/bin/dockerd"])
+def test_only_a_host_with_docker_gets_exceptions(site: Site, docker: str) -> None:
+    """Elsewhere they would pass the operator's own policy for forwarded packets."""
+    host = site["hv1"]
+    Kernel(host, docker=docker)
+    assert reasons(site.run(uplink_rules, on=HV1)) == ""
+    assert ("iptables -A FORWARD -i eth0 -o virbr2" in written_text(host)) == bool(docker)
 
 
 def test_proxy_arp_that_is_still_declared_is_not_disabled(site: Site) -> None:
