@@ -33,6 +33,12 @@ if TYPE_CHECKING:
 CONTROL = hosts("control1")
 
 
+def _restart(task: Task, *, unit: str) -> Any:
+    node = Node(task)
+    node.change("true", description=f"restart {unit}")
+    return node.result()
+
+
 class Deployment:
     """Takes the place of `openstack.deploy`, and notes the passwords with which it ran."""
 
@@ -42,6 +48,8 @@ class Deployment:
         module = import_module("nornir_stack.tasks.site.change_secret")
         monkeypatch.setattr(module, "deploy_openstack", self._deploy)
         monkeypatch.setattr(module, "deploy_s3", lambda: Chain("s3", Stage("run", [note_task("S3")], CONTROL)))
+        monkeypatch.setattr(module, "configure_proxies", lambda run, task: run.stage("proxy", [task], CONTROL))
+        monkeypatch.setattr(module, "restart_unit", _restart)
 
     def _deploy(self, *, horizon: bool) -> Chain:
         dashboard = [note_task("dashboard")] if horizon else []
@@ -148,7 +156,9 @@ def test_a_change_ends_all_tokens_and_adds_no_service(site: Site, monkeypatch: p
         site["control1"].files |= {OWN_SETTINGS: "", PROXY_CONF: "[filter:s3token]\npassword = old\n"}
     assert reasons(site.run(change_secret())) == ""
     assert [part for part in ("dashboard", "S3") if f"control1: {part}" in site.changes] == parts
-    assert site.changes[-2] == "control1: write the keys 0, 2 to /etc/keystone/fernet-keys"
+    tokens = ["write the keys 0, 2 to /etc/keystone/fernet-keys", "restart memcached"]
+    tokens += ["restart swift-proxy.service"] if parts else []
+    assert site.changes[-len(tokens) - 1 : -1] == [f"control1: {change}" for change in tokens]
 
 
 @pytest.mark.parametrize(
