@@ -50,7 +50,7 @@ UNIT = "nornir-stack-ports.service"
 _UNIT_FILE, _UNIT_LINK = f"/etc/systemd/system/{UNIT}", f"/etc/systemd/system/sysinit.target.wants/{UNIT}"
 _UNIT_SOURCE = Path(__file__).with_name("templates") / "ports.service"
 _READ = read_script("read_sources.sh")
-_OWN_OPENINGS = frozenset({"ceph", "db", "loadbalancer"})  # their domains open the ports in other firewalls
+_OWN_OPENINGS = frozenset({"any", "ceph", "db", "loadbalancer"})  # their domains open the ports in other firewalls
 _ROLLBACK_SECONDS = 120.0
 
 
@@ -180,7 +180,8 @@ def _load(node: Node, rules: str) -> None:
     files = {RULES: rules, _UNIT_FILE: _UNIT_SOURCE.read_text(), drop_in: drop_in_text}
     changed = [WriteFile(path, text) for path, text in files.items() if node.read_file(path, ignore_pending=True) != text]
     is_enabled = node.file_state(_UNIT_LINK, ignore_pending=True) is not None
-    if has_tables(node, TABLE, rules) and is_enabled and not changed:
+    is_loaded = has_tables(node, TABLE, rules)
+    if is_loaded and is_enabled and not changed:
         return
     reload = command("systemctl", "daemon-reload")
     steps: list[Command | WriteFile] = [command("mkdir", "-p", RULES.rpartition("/")[0], drop_in.rpartition("/")[0]), *changed]
@@ -191,4 +192,5 @@ def _load(node: Node, rules: str) -> None:
         rollback=Rollback([_UNIT_LINK], [reload]),
         check=lambda node: [] if has_tables(node, TABLE, rules) else [f"The loaded rules are not those of {RULES}."],
         timeout=_ROLLBACK_SECONDS,
+        why=[] if is_loaded or changed else [f"the table {TABLE} was removed or changed"],
     )

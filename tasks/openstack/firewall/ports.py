@@ -13,6 +13,7 @@ from nornir_stack import Selector, settings_of
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.ceph.settings import PORTS as CEPH_PORTS
 from nornir_stack.tasks.ceph.settings import Ceph
+from nornir_stack.tasks.galera.backups.binlog_stream import PORT as BINLOG_PORT
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, check_ports
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
@@ -36,12 +37,14 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
 )
 from nornir_stack.tasks.system.firewall_backends.rules import Network
+from nornir_stack.tasks.system.transfer import PORT as TRANSFER_PORT
 
 Address = IPv4Address | IPv6Address
 CLOUD_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH
 CLIENTS: tuple[Clients, ...] = get_args(Clients)
 PUBLIC_PORTS = (80, 443, OBJECT_STORE.https_port)
 ROLES: Mapping[str, Selector] = {
+    "any": CLOUD_HOSTS,
     "controller": CONTROLLER,
     "compute": COMPUTE,
     "nodes": NETWORK | COMPUTE,
@@ -90,7 +93,7 @@ def host_ports(inventory: Inventory, host: Host) -> HostPorts:
     if balancer:
         addresses.add(balancer.virtual_address)
     sources = {clients: client_networks(inventory, clients) for clients in CLIENTS}
-    declared = [network.cidr for network in networks_of(inventory.defaults).values() if network.kind == "private"]
+    declared = [network.cidr for network in networks_of(inventory.defaults).values()]
     if not any(address in cidr for address in addresses for cidr in declared):
         sources["private"] = _EVERYWHERE  # the inventory does not say where the operator is
     return HostPorts(
@@ -134,6 +137,8 @@ def _foundation_ports(inventory: Inventory, host: Host) -> list[Port]:
     ports.append(Port("MariaDB", f"{DATABASE_PORT}/tcp", "db", "private"))
     ports += [Port("Galera", numbers, "db", "private", all_addresses=True) for numbers in ("4444/tcp", "4567-4568/tcp")]
     ports += [Port("Galera's health endpoint", f"{port}/tcp", "db", "private") for port in check_ports(host, inventory)]
+    if CLOUD_DB.resolve(inventory):  # any host can store the backups
+        ports += [Port("backups", f"{port}/tcp", "any", "private", all_addresses=True) for port in (TRANSFER_PORT, BINLOG_PORT)]
     if CLOUD_BALANCERS.matches(host):
         listeners = settings_of(host, LoadBalancer).listeners
         ports += [

@@ -27,7 +27,7 @@ class Port:
     Attributes:
         name: What listens there, for people.
         numbers: Such as `5000/tcp` or `5900-6299/tcp`.
-        on: The role of the hosts that have the ports, or `nodes`.
+        on: The role of the hosts that have the ports, or `nodes`, or `any`.
         clients: Who may connect from another host.
         all_addresses: The program listens at all addresses. Otherwise only the addresses of the cloud are closed.
     """

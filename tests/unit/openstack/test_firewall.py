@@ -75,6 +75,7 @@ def rules_of(host: ScriptedHost) -> str:
         ("control1", CONTROL, 6642, {MACHINE, CONTROL}),
         ("control1", CONTROL, 16642, {CONTROL}),
         ("control1", "192.168.10.11", 4369, {CONTROL}),
+        ("host1", "198.51.100.7", 4570, {MACHINE, CONTROL, LATER_HOST}),
         ("control1", PUBLIC, 22, set()),
         ("control1", PUBLIC, 443, {MACHINE, CONTROL, LATER_HOST, INSTANCE, NEIGHBOUR}),
         ("host1", "198.51.100.7", 5900, {MACHINE, CONTROL, LATER_HOST, INSTANCE, NEIGHBOUR}),  # a VNC server of the operator
@@ -93,6 +94,13 @@ def test_the_network_of_a_project_is_not_private(nr: Nornir) -> None:
         False,
         True,
     ]
+
+
+def test_hosts_in_a_public_network_admit_only_each_other(nr: Nornir) -> None:
+    nr.inventory.defaults.data["networks"]["data"]["kind"] = "public"
+    ports = host_ports(nr.inventory, nr.inventory.hosts["control1"])
+    sources = (MACHINE, LATER_HOST, NEIGHBOUR)
+    assert [source for source in sources if ports.allows(ip_address(source), ip_address(CONTROL), 3306)] == [MACHINE]
 
 
 def test_floating_ips_in_the_network_of_the_hosts_are_not_private() -> None:
