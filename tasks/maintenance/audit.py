@@ -40,10 +40,11 @@ def audit(run: Run) -> None:
         summary.append(_audit_settings(run, findings))
 
     rows = [(problem.severity, host, problem.subject, problem.text) for host, problem in dict.fromkeys(findings)]
-    lines = format_table(sorted(rows, key=lambda row: row[0] != "severe"))
     if severe := [text for severity, _, _, text in rows if severity == "severe"]:
+        lines = format_table(sorted(rows, key=lambda row: row[0] != "severe"))
         remedy = next(filter(None, map(advised_chain, severe)), "")
         raise RefusedError("\n".join([f"The audit has {len(severe)} severe findings.", *lines, *summary]), run=remedy)
+    lines = [f"{host}, {subject}: {text}" for _, host, subject, text in rows]
     run.warn(lines)
     run.explain(summary)
     run.conclude("The audit has only warnings." if lines else "The audit found nothing.")

@@ -82,6 +82,8 @@ def find_undeclared(inventory: Inventory, name: str, found: HostListeners, known
                 f"{listener.program} listens at {listener.address or 'all addresses'}, but no role declares this port there."
             )
             remedy = "Stop the program, limit it to 127.0.0.1, or add the port to maintenance.known_ports."
+            if listener.program == "systemd":
+                remedy = "`systemctl list-sockets` names its unit. Disable that, or add the port to maintenance.known_ports."
             problems.append(HealthProblem("warning", f"port {listener.port}/{listener.protocol}", f"{where} {remedy}"))
     return problems
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_network
@@ -124,17 +125,24 @@ def connect(task: Task, *, position: Position) -> Result[tuple[tuple[Target, Add
 def judge(
     inventory: Inventory, position: Position, connections: Sequence[tuple[Target, Address]]
 ) -> list[tuple[str, HealthProblem]]:
-    """Return a finding for each connection that should have failed, with the host of the port."""
-    findings = []
+    """Return a finding for each address at which a connection should have failed, with its host."""
+    reached = defaultdict(list)
     for target, source in connections:
         ports = host_ports(inventory, inventory.hosts[target.host])
         is_denied = not ports.allows(source, target.address, target.port)
         is_hidden = position.title == _INSTANCES and target.address != ports.public_address and _is_hidden(inventory, target)
         if is_denied or is_hidden:
-            client = position.host if position.title == "other hosts" else position.title
-            remedy = "site.deploy_cloud" if is_hidden else "openstack.deploy_firewall"
-            text = f"{target.program} answers {client} at {target.address}. Run {remedy}."
-            findings.append((target.host, HealthProblem("severe", f"port {target.port}/tcp", text)))
+            reached[target.host, target.address, "site.deploy_cloud" if is_hidden else "openstack.deploy_firewall"].append(
+                target
+            )
+
+    client = position.host if position.title == "other hosts" else position.title
+    findings = []
+    for (host, address, remedy), (first, *others) in reached.items():
+        text = f"{first.program} answers {client} at {address}. Run {remedy}."
+        if others:
+            text += f" The rules seem to be missing, because these ports answer too: {', '.join(str(other.port) for other in others)}."
+        findings.append((host, HealthProblem("severe", f"port {first.port}/tcp", text)))
     return findings
 
 

@@ -21,5 +21,6 @@ def readable_secrets(task: Task) -> Result[tuple[HealthProblem, ...]]:
 
 
 def _problem(path: str) -> HealthProblem:
-    remedy = f"Give it to the group of its program, run `chmod o= {shlex.quote(path)}`, and change the secret."
+    remedy = f"Give it to the group of its program, run `chmod o= {shlex.quote(path)}`, and change that password."
+    remedy += " For those of a cloud, that is site.change_secret."
     return HealthProblem("severe", "secret", f"All users can read a secret in {path}. {remedy}")

@@ -104,6 +104,12 @@ def test_a_wrong_client_is_severe(network: Network, connection: tuple[str, str, 
     assert finding in network.site.refusal(audit())
 
 
+def test_many_open_ports_of_one_address_are_one_finding(network: Network) -> None:
+    network.open |= {("203.0.113.10", "172.16.99.1", port) for port in (22, 5900)}
+    refusal = network.site.refusal(audit())
+    assert ("has 1 severe" in refusal, "The rules seem to be missing" in refusal) == (True, True)
+
+
 def test_an_undeclared_port_is_a_warning_until_it_is_known(network: Network) -> None:
     network.listen("host1", "*:9000", "[::1]:9001")
     report = network.site.run(audit())
