@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts
+from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts, role
 from nornir_stack.tasks.galera.backup import backup as take_backup
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
@@ -52,6 +52,8 @@ from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, st
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.transfer import new_tls_identity
+
+_CLOUD_ADVICE = "The backup has the passwords of its time. Run site.deploy_cloud if the secret of the cloud has changed since."
 
 
 def restore(
@@ -120,6 +122,8 @@ def restore(
         _start_cluster(run, plan, members, request.lost)
         _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
         run.stage("mark as complete", [mark_complete], hosts(plan.member))
+        if role("controller").resolve(run.inventory):
+            run.warn([_CLOUD_ADVICE])
         conclude_with_members(run, request.lost)
 
     return steps()

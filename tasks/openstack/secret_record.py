@@ -19,8 +19,8 @@ def require_same_secret(node: Node, *secrets: Secret) -> None:
     recorded = node.read_file(RECORD, ignore_pending=True)
     if recorded and all(recorded != _fingerprint(secret).reveal() for secret in secrets):
         raise RefusedError(
-            f"{node.name}: this cloud has another secret than openstack.secret. Get the current one from your copy or from your"
-            f" colleagues. To change it, run site.change_secret. If it is lost for good, delete {RECORD} on {node.name}."
+            f"{node.name}: this cloud has another secret than openstack.secret. Put the current one back, from your copy or from"
+            " your colleagues. Its data depend on it, and even a change of the secret needs it."
         )
 
 

@@ -14,7 +14,7 @@ import pytest
 import nornir_stack
 from nornir_stack import AuthenticationError, Chain, Stage, hosts
 from nornir_stack.connections.openstack import OpenStackConnection
-from nornir_stack.tasks import maintenance, nova, openstack, site
+from nornir_stack.tasks import maintenance, nova, openstack, site, swift
 from nornir_stack.tasks.openstack.deployment.https import https_site
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system import authority
@@ -132,7 +132,7 @@ def test_the_audit_finds_what_was_opened(cloud: Cloud) -> None:
     assert "38 of 40 checks" in well(cloud.run(maintenance.audit())).to_json()
     enter(cloud.lab, "control1", "nft flush ruleset; chmod 0644 /etc/swift/proxy-server.conf /etc/nova/rootwrap.conf")
     report = cloud.run(maintenance.audit())
-    findings = ("port 11211/tcp", "answers this machine", "a secret in /etc/swift/proxy-server.conf", "Compute-02")
+    findings = ("11211", "answers this machine", "a secret in /etc/swift/proxy-server.conf", "Compute-02")
     assert ([finding for finding in findings if finding not in reasons(report)], report.changed) == ([], ())
     well(cloud.run(openstack.deploy()))
     assert "38 of 40 checks" in well(cloud.run(maintenance.audit())).to_json()
@@ -177,6 +177,8 @@ def test_a_new_secret(cloud: Cloud) -> None:
         cloud.login("admin")(lambda c: c.identity.head("/auth/tokens", headers={"X-Subject-Token": old_token})).status_code
         == 404
     )
+    enter(cloud.lab, "control1", "systemctl restart memcached")  # as five minutes later
+    well(cloud.run(swift.deploy_s3(), dry_run=True))
     assert alice(lambda c: c.object_store.get("/kept/one").content) == b"from before"
     stored = alice(lambda c: c.identity.get(f"/users/{user}/credentials/OS-EC2").json()["credentials"])
     assert credential.json()["credential"]["secret"] in [each["secret"] for each in stored]

@@ -23,6 +23,10 @@ DEFAULT_REGION = "us-east-1"  # s3api's default location
 _REGION = re.compile(r"<Region>([\w-]+)</Region>")
 _CODE = re.compile(r"<Code>(\w+)</Code>")
 _OK, _FORBIDDEN = 200, 403
+_RESTART_ADVICE = (
+    "If Keystone's database was restored, or its keys were replaced, Swift's proxy still uses a revoked token."
+    " Then restart it on each storage node: system.restart_service unit=swift-proxy --limit HOST"
+)
 
 
 @dataclass(frozen=True)
@@ -118,6 +122,8 @@ def signature_problems(checks: Survey[S3Check]) -> list[str]:
     for host, found in checks.items():
         if found.status != _OK:
             problems.append(f"{host}: {found.url} answers a signed request with HTTP {found.status} {found.code}")
+        if (found.status, found.code) == (_FORBIDDEN, "SignatureDoesNotMatch"):
+            problems.append(_RESTART_ADVICE)
         if (found.false_status, found.false_code) != (_FORBIDDEN, "SignatureDoesNotMatch"):
             problems.append(f"{host}: {found.url} answers a false secret key with HTTP {found.false_status} {found.false_code}")
     return problems

@@ -6,8 +6,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from nornir.core.inventory import Group
 
-from nornir_stack import Secret, bind, hosts
+from nornir_stack import Secret, bind, hosts, print_report
 from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.encryption import password_id
 from nornir_stack.tasks.galera.backups.restore_run import swap_datadir
@@ -57,6 +58,14 @@ def confirmed(**arguments: Any) -> Chain:
 def assert_untouched(cluster: Cluster) -> None:
     assert len(cluster.list_running()) == 3
     assert cluster.data == PRESENT
+
+
+@pytest.mark.parametrize("role", ["web", "controller"])
+def test_a_cloud_is_told_that_its_passwords_are_old(cluster: Cluster, role: str, capsys: pytest.CaptureFixture[str]) -> None:
+    inventory = cluster.site.nr.inventory
+    inventory.hosts["db1"].groups.append(inventory.groups.setdefault(role, Group(role)))
+    print_report(cluster.site.run(confirmed()))
+    assert ("site.deploy_cloud" in capsys.readouterr().out) == (role == "controller")
 
 
 def test_a_restore_of_a_running_cluster(cluster: Cluster) -> None:

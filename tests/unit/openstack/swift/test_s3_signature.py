@@ -40,7 +40,7 @@ def test_amazons_library_signs_the_same(secret: str, path: list[str], method: st
         (S3Check("http://x", 200, "", 403, "SignatureDoesNotMatch"), []),
         (
             S3Check("http://x", 403, "SignatureDoesNotMatch", 403, "SignatureDoesNotMatch"),
-            ["a signed request with HTTP 403"],
+            ["a signed request with HTTP 403", "unit=swift-proxy"],
         ),
         (S3Check("http://x", 200, "", 200, ""), ["a false secret key with HTTP 200"]),
     ],
