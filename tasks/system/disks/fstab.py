@@ -6,6 +6,8 @@ from dataclasses import dataclass, replace
 
 PATH = "/etc/fstab"
 NETWORK_OPTION = "_netdev"  # mount(8): the device is on the network
+# mount(8), "Filesystem-independent mount options": those that restrict a mount or make it faster.
+MOUNT_FLAGS = ("nosuid", "nodev", "noexec", "nosymfollow", "noatime", "nodiratime")
 
 
 @dataclass(frozen=True)
@@ -44,7 +46,7 @@ def parse_fstab(lines: list[str]) -> list[Entry]:
 def with_mount(lines: list[str], wanted: Entry) -> list[str]:
     """Return the lines with one entry for the mount point of `wanted`.
 
-    If an entry has the same source, its options stay. `_netdev` is added to them if necessary.
+    The options of an entry stay, also with another source. With another file system, only those stay that all of them know.
     """
     at = [i for i, line in enumerate(lines) if (entry := parse_line(line)) and entry.mount == wanted.mount]
     return _replace_entries(lines, at, wanted)
@@ -66,14 +68,19 @@ def _replace_entries(lines: list[str], at: list[int], wanted: Entry) -> list[str
 
 
 def _keep_options(line: str, wanted: Entry) -> str:
-    """Return the line itself, if it has the source and the type of `wanted` and is mounted at boot."""
+    """Return the line itself, if it has the source and the type of `wanted` and is mounted at boot. Otherwise join the options."""
     now = parse_line(line)
-    if now is None or (now.source, now.filesystem, now.at_boot) != (wanted.source, wanted.filesystem, True):
+    if now is None:
         return wanted.line
-    options = now.options.split(",")
-    if NETWORK_OPTION in wanted.options.split(",") and NETWORK_OPTION not in options:
-        return replace(now, options=",".join([*options, NETWORK_OPTION])).line
-    return line
+    options, wanted_options = now.options.split(","), wanted.options.split(",")
+    if (now.source, now.filesystem, now.at_boot) == (wanted.source, wanted.filesystem, True):
+        lacks_network = NETWORK_OPTION in wanted_options and NETWORK_OPTION not in options
+        return replace(now, options=",".join([*options, NETWORK_OPTION])).line if lacks_network else line
+    if now.filesystem not in {wanted.filesystem, "auto"}:
+        options = [option for option in options if option in MOUNT_FLAGS]
+    # The last of two opposite options counts, and `defaults` is the opposite of many.
+    joined = [*wanted_options, *(option for option in options if option != "noauto")]
+    return replace(wanted, options=",".join(dict.fromkeys(joined))).line
 
 
 def _escape(word: str) -> str:

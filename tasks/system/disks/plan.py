@@ -58,7 +58,7 @@ def plan_disk(disk: Disk, state: MountState, desired: DesiredDisk, *, uuid: str,
     target = _find_target(disk, desired)
     if target and _is_desired(target, disk, state, desired):
         _check_mount_point(disk, state, desired, target.path)
-        return _adoption_steps(target, state, desired, _network_mount_options(disk))
+        return _adoption_steps(target, state, desired, (*_network_mount_options(disk), *state.flags))
     check_unused(disk)
     _check_mount_point(disk, state, desired, "")
     # The fstab line is written after mkfs. So with this line, an empty partition of ours is not from an interrupted run.

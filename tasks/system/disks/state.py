@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from nornir_stack import Node, read_script, sh
+from nornir_stack.tasks.system.disks.fstab import MOUNT_FLAGS
 from nornir_stack.text import parse_pairs
 
 _PROBE = read_script("probe.sh")
@@ -75,6 +76,7 @@ class MountState:
     """The mount point and other facts of the host."""
 
     source: str = ""  # the mounted device
+    flags: tuple[str, ...] = ()  # of its mount, such as `noexec`
     has_files: bool = False
     owner: str = ""
     fstab: tuple[str, ...] = ()
@@ -114,9 +116,11 @@ def parse_disk(text: str, mount: str, host: str = "") -> tuple[Disk, MountState]
         users=(*("swap" for number in swaps if number in numbers), *facts.get("holders", "").split()),
     )
     sources = [m[m.index("-") + 2] for m in mounts if _unescape(m[4]) == mount]
+    options = [m[5].split(",") for m in mounts if _unescape(m[4]) == mount] or [[]]
     words = parts["mountpoint"].split()
     return disk, MountState(
         source=sources[-1] if sources else "",
+        flags=tuple(option for option in options[-1] if option in MOUNT_FLAGS),
         has_files="filled" in words,
         owner=next((word for word in words if ":" in word), ""),
         fstab=tuple(parts["fstab"].rstrip("\n").splitlines()),

@@ -21,6 +21,8 @@ LINE = "UUID=F /srv/db ext4 defaults,nofail 0 2"
         (["/dev/vdb5 /srv/db ext4 defaults 0 2", "proc /proc proc"], [LINE, "proc /proc proc"]),
         (["UUID=F  /srv/db  ext4  noatime 0 2"], ["UUID=F  /srv/db  ext4  noatime 0 2"]),
         (["UUID=F /srv/db ext4 noauto 0 2"], [LINE]),
+        (["/dev/vdb5 /srv/db ext4 nosuid,commit=9,defaults 0 2"], [LINE.replace("nofail", "nofail,nosuid,commit=9")]),
+        (["/dev/vdb5 /srv/db xfs noexec,inode64 0 0"], [LINE.replace("nofail", "nofail,noexec")]),
         (["UUID=F /srv/db/ ext4 noatime 0 2"], ["UUID=F /srv/db/ ext4 noatime 0 2"]),
         (["/dev/vdb5 /srv/db/ ext4 defaults 0 2", "UUID=R / ext4"], [LINE, "UUID=R / ext4"]),
         (["UUID=F /srv/db ext4", LINE], ["UUID=F /srv/db ext4"]),
