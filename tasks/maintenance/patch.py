@@ -37,6 +37,7 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
     virtual_ip_status,
 )
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.maintenance.leftovers import describe_leftovers, read_leftovers
 from nornir_stack.tasks.maintenance.pending_updates import ROLE_ORDER, PendingUpdates, pending_updates
 from nornir_stack.tasks.maintenance.power import stop_member
 from nornir_stack.tasks.maintenance.upgrade_host import (
@@ -64,10 +65,10 @@ def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True, clusters:
       apply. The only member of a cluster has no other to wait for, so it is patched like any host.
     - A load balancer first gives its virtual IP to another one. The load balancer that has the virtual IP is the last.
     - Compute nodes stay in service for the upgrade. At the end those without instances reboot (nova.drain_node).
-    - Hypervisors are only listed, because their VMs must move first.
+    - Hypervisors come last, and their VMs keep running. A required reboot is only reported, with the commands for it.
 
     The chain stops at the first problem: a failed unit, a member that is not Synced, or a host that does not come back. Run it
-    again to continue.
+    again to continue. At the end it names the services that still run old code, and new configuration files that were not installed.
 
     Args:
         nodes: Patch only these hosts.
@@ -90,7 +91,7 @@ def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True, clusters:
     compute_nodes = []
     for host in order:
         updates = pending[host]
-        if reboot and updates.is_compute and not updates.is_this_machine:
+        if reboot and updates.is_compute and updates.may_reboot:
             compute_nodes.append(host)
             if _has_work(updates, reboot=False):
                 _patch_member(run, host, patch_host(host, updates, reboot=False), clusters)
@@ -98,6 +99,8 @@ def patch(run: Run, *, nodes: Sequence[str] = (), reboot: bool = True, clusters:
             _patch_member(run, host, patch_host(host, updates, reboot=reboot), clusters)
     if compute_nodes:
         _reboot_compute_nodes(run, compute_nodes, clusters)
+    if order and not run.dry_run:
+        _report_leftovers(run, {host: pending[host] for host in order}, reboot=reboot)
     if order:
         run.conclude(f"Patched {shorten_list(order)}.")
 
@@ -123,6 +126,14 @@ def _patch_member(run: Run, host: str, steps: Chain, clusters: Sequence[Cluster]
     run.include(steps)
     for cluster in own:
         run.stage(f"{cluster.name} after {host}", [], hosts(host), after=cluster.guard())
+
+
+def _report_leftovers(run: Run, patched: Mapping[str, PendingUpdates], *, reboot: bool) -> None:
+    """Name what the updates have left to the operator. `patched` has the state of each host before them."""
+    if manual := [host for host, before in patched.items() if not before.may_reboot and not before.reboot_reason]:
+        run.warn(manual_work_warnings(run.read(pending_updates, hosts(*manual), name="new reboots"), reboot=reboot))
+    for host, leftovers in run.read(read_leftovers, hosts(*patched), name="what is left").items():
+        run.warn(describe_leftovers(host, leftovers))
 
 
 def _reboot_compute_nodes(run: Run, names: Sequence[str], clusters: Sequence[Cluster]) -> None:
@@ -162,26 +173,27 @@ def patch_order(pending: Mapping[str, PendingUpdates], *, reboot: bool) -> list[
     """List the hosts that the chain patches, in order."""
     order = []
     for host, updates in pending.items():
-        if updates.role == "hypervisor":
-            continue
         if updates.packages or not _needs_manual_reboot(updates, reboot=reboot):
             order.append(host)
     return sorted(order, key=lambda host: _rank(pending[host]))
 
 
 def manual_work_warnings(pending: Mapping[str, PendingUpdates], *, reboot: bool) -> list[str]:
-    """List what the operator must patch or reboot by hand."""
-    warnings = []
-    for host, updates in pending.items():
-        if updates.role == "hypervisor":
-            warnings.append(f"{host} is a hypervisor ({updates}). Move its VMs, then patch it by hand.")
-        if _needs_manual_reboot(updates, reboot=reboot):
-            warnings.append(f"{host}: reboot by hand, because this command runs there ({updates.reboot_reason}).")
-    return warnings
+    """List what the operator must reboot by hand."""
+    waiting = {host: updates for host, updates in pending.items() if _needs_manual_reboot(updates, reboot=reboot)}
+    return [describe_manual_reboot(host, updates) for host, updates in waiting.items()]
+
+
+def describe_manual_reboot(host: str, updates: PendingUpdates) -> str:
+    """Say why the chain does not reboot a host, and how to do it."""
+    if not updates.is_hypervisor:
+        return f"{host}: reboot by hand, because this command runs there ({updates.reboot_reason})."
+    remedy = f"Run maintenance.shutdown, reboot {host}, and run maintenance.startup."
+    return f"{host}: reboot required ({updates.reboot_reason}). That interrupts its VMs and instances. {remedy}"
 
 
 def _needs_manual_reboot(pending: PendingUpdates, *, reboot: bool) -> bool:
-    return reboot and pending.is_this_machine and bool(pending.reboot_reason)
+    return reboot and not pending.may_reboot and bool(pending.reboot_reason)
 
 
 def _has_work(pending: PendingUpdates, *, reboot: bool) -> bool:
@@ -212,10 +224,10 @@ def virtual_ip_blockers(survey: Survey[PendingUpdates], order: Sequence[str]) ->
     return [why for host in owners for why in failover_blockers(balancers, host)]
 
 
-def _rank(pending: PendingUpdates) -> tuple[int, bool]:
-    """Sort by role. The load balancer that has the shared virtual IP is the last one."""
+def _rank(pending: PendingUpdates) -> tuple[bool, int, bool]:
+    """Sort by role, with hypervisors at the end. Of the load balancers, that with the shared virtual IP is the last one."""
     has_address = bool(pending.virtual_ip and pending.virtual_ip.has_address)
-    return ROLE_ORDER.index(pending.role) if pending.role in ROLE_ORDER else 0, pending.shares_virtual_ip and has_address
+    return pending.is_hypervisor, ROLE_ORDER.index(pending.role), pending.shares_virtual_ip and has_address
 
 
 def reboot_blocker(compute_nodes: ComputeNodes | None, node: str) -> str:
@@ -234,7 +246,7 @@ def patch_host(name: str, pending: PendingUpdates, *, reboot: bool) -> Chain:
     """Build the stages for one host: leave service, upgrade, reboot, return to service."""
     decide = partial(service_problems, name=name, active_before=pending.active_services)
     healthy = Check(pending_updates, decide, hosts(name), timeout=_SETTLE_SECONDS)
-    upgrading = [upgrade_packages, *([reboot_host] if reboot and not pending.is_this_machine else [])]
+    upgrading = [upgrade_packages, *([reboot_host] if reboot and pending.may_reboot else [])]
     # All services run only after the database and keepalived were started, so their check comes last.
     check_services = Stage("check services", [], hosts(name), after=healthy)
     if pending.role == "db" and not pending.is_only_member:

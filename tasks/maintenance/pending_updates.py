@@ -35,6 +35,7 @@ class PendingUpdates:
         drained: An earlier run was interrupted, and left the member drained.
         booting: The boot has not ended yet.
         is_compute: Nova runs instances on the host.
+        is_hypervisor: The host runs VMs.
         virtual_ip: The virtual IP of a load balancer.
         is_only_member: The host is the whole database cluster, so its clients wait while it restarts.
         is_this_machine: The command runs on this host, so its reboot would end the run.
@@ -50,9 +51,15 @@ class PendingUpdates:
     drained: bool = False
     booting: bool = False
     is_compute: bool = False
+    is_hypervisor: bool = False
     virtual_ip: VirtualIpStatus | None = None
     is_only_member: bool = False
     is_this_machine: bool = False
+
+    @property
+    def may_reboot(self) -> bool:
+        """False if a reboot would end the run, or interrupt VMs."""
+        return not (self.is_this_machine or self.is_hypervisor)
 
     @property
     def shares_virtual_ip(self) -> bool:
@@ -80,7 +87,7 @@ def pending_updates(task: Task) -> Result[PendingUpdates]:
     """Read the pending updates of a host, and whether it needs a reboot."""
     node = Node(task)
     found = parse_pending_updates(node.read(sh(_PROBE, DRAIN_FLAG, label="list updates"), timeout=_PROBE_SECONDS).stdout)
-    roles = [role for role in ("hypervisor", *ROLE_ORDER) if role and task.host.has_parent_group(role)]
+    roles = [role for role in ROLE_ORDER if role and task.host.has_parent_group(role)]
     return node.result(
         replace(
             found,
@@ -88,6 +95,7 @@ def pending_updates(task: Task) -> Result[PendingUpdates]:
             database_version=(member_status(task).value.version or "") if "db" in roles else "",
             virtual_ip=virtual_ip_status(task).value if "loadbalancer" in roles else None,
             is_compute=task.host.has_parent_group("compute"),
+            is_hypervisor=task.host.has_parent_group("hypervisor"),
             is_only_member="db" in roles and has_one_vote(task.nornir.inventory),
             is_this_machine=task.host.get("connection") == "local",
         )

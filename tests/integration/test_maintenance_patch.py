@@ -80,3 +80,24 @@ def test_failed_service_stops_the_chain(lab: Lab) -> None:
     assert versions(lab) == [f"{before[0]}.1", before[1]]
     refused = run(lab)
     assert "Nothing is patched: look1: dies.service failed" in refused.stage("updates").problems[0]
+
+
+# A service has loaded a library, and the update replaces it. It also leaves its version of a changed file aside.
+USES_LIBRARY = """cp -L /lib/*/libz.so.1 /usr/lib/libsample.so
+systemd-run --quiet --unit sample --setenv LD_PRELOAD=/usr/lib/libsample.so sleep 600
+"""
+REPLACES_LIBRARY = "cp --remove-destination -L /lib/*/libz.so.1 /usr/lib/libsample.so; touch /etc/sample.conf.dpkg-dist"
+
+
+def test_a_hypervisor_is_patched_and_says_what_is_left(lab: Lab) -> None:
+    """It stays up, although its update asks for a reboot."""
+    inside(lab, "look1", USES_LIBRARY)
+    security_updates.make(lab, "look1", f"{REPLACES_LIBRARY}; {security_updates.ASKS_FOR_A_BOOT}")
+    before = versions(lab)
+    with nornir(lab, {"hypervisor": ["look1"]}) as nr:
+        report = patch().run(nr)
+    assert versions(lab)[0] == f"{before[0]}.1"
+    assert inside(lab, "look1", "systemctl is-active sample") == "active"
+    assert report.exit_code == 3
+    for text in ("until they restart: sample.service.", "/etc/sample.conf.dpkg-dist", "reboot look1"):
+        assert text in " ".join(warning for stage in report.stages for warning in stage.warnings)

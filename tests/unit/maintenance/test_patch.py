@@ -124,7 +124,7 @@ def test_a_broken_apt_is_an_error() -> None:
 
 
 def test_order_of_hosts() -> None:
-    """Hosts without a role come first, and controllers last. A hypervisor gives only a warning."""
+    """Hosts without a role come first, and controllers last. Only a hypervisor follows them, whatever its role."""
     seen = Survey(
         {
             "ctl1": PendingUpdates(NEWER, role="controller"),
@@ -132,13 +132,14 @@ def test_order_of_hosts() -> None:
             "db1": PendingUpdates(reboot_reason="libc6", role="db"),
             "db2": PendingUpdates(role="db"),
             "any": PendingUpdates(NEWER),
-            "hv1": PendingUpdates(NEWER, role="hypervisor"),
+            "hv1": PendingUpdates(NEWER, reboot_reason="libc6", is_hypervisor=True),
         }
     )
-    assert order(seen) == ["any", "db1", "lb1", "ctl1"]
+    assert order(seen) == ["any", "db1", "lb1", "ctl1", "hv1"]
     assert all(patch_host(host, seen[host], reboot=True).uninterruptible for host in order(seen))
-    assert manual_work_warnings(seen, reboot=True) == ["hv1 is a hypervisor (1 update). Move its VMs, then patch it by hand."]
-    assert order(seen, reboot=False) == ["any", "lb1", "ctl1"]
+    (warning,) = manual_work_warnings(seen, reboot=True)
+    assert warning.startswith("hv1: reboot required (libc6). That interrupts its VMs")
+    assert order(seen, reboot=False) == ["any", "lb1", "ctl1", "hv1"]
     assert order(seen, "ctl1") == ["ctl1"]
 
 

@@ -39,6 +39,8 @@ class Updates:
         self.sections |= dict.fromkeys(("kernel", "reboot-packages", "drained", "failed"), "") | sections
         self.after_upgrade = {"updates": "", "reboot-packages": "openssl"}
         host.answer("age of the package lists", "fresh")
+        host.answer("look for old libraries", "")
+        host.answer("look for new configuration files", "")
         host.answer("list updates", self._probe)
         host.answer("apt-get upgrade", lambda _: self.sections.update(self.after_upgrade))
         host.answer("systemctl reboot", lambda _: self.sections.update({"boot-id": "2", "reboot-packages": ""}))
@@ -98,12 +100,16 @@ def test_old_package_lists_are_refreshed_and_a_pending_reboot_needs_no_upgrade(s
     assert site.changes == on("web1", "refresh the package lists", REBOOT)
 
 
-def test_a_hypervisor_is_not_patched(scripted: Script) -> None:
-    """Its VMs must move first, even if it has another role too."""
-    site = scripted(fleet({"web": ["hv1"], "hypervisor": ["hv1"]}))
+@pytest.mark.parametrize("role", ["web", "compute"])
+def test_a_hypervisor_is_patched_but_not_rebooted(scripted: Script, role: str) -> None:
+    """Each run reports the pending reboot once, also the run whose update has caused it."""
+    site = scripted(fleet({role: ["hv1"], "hypervisor": ["hv1"]}))
     Updates(site["hv1"])
-    assert site.run(patch()).exit_code == 3
-    assert site.changes == []
+    for _ in range(2):
+        report = site.run(patch())
+        (warning,) = [warning for stage in report.stages for warning in stage.warnings]
+        assert (report.exit_code, "reboot hv1" in warning) == (3, True)
+        assert site.changes == on("hv1", UPGRADE)
 
 
 @pytest.mark.parametrize(
