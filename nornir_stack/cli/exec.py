@@ -115,7 +115,7 @@ def restart(task: Task, *, script: str, timeout: float) -> Result[Answer]:
 def change_network(task: Task, *, script: str) -> Result[Answer]:
     """Run a shell command that can cut the connection. If the host does not answer afterwards, it restores its network."""
     node = Node(task)
-    apply_with_rollback(node, [sh(script)])
+    apply_with_rollback(node, [sh(script)], allow_losses=True)
     return node.result(Answer(0, "The command ended well, and the host still answers."))
 
 

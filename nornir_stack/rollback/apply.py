@@ -24,6 +24,8 @@ from nornir_stack.paths import ROLLBACK_FOLDER
 from nornir_stack.redaction import redacted_end
 from nornir_stack.remote_files import files
 from nornir_stack.rollback import scripts
+from nornir_stack.rollback.losses import find_losses
+from nornir_stack.rollback.snapshot import Snapshot, parse_snapshot
 from nornir_stack.secret import Secret, reveal
 
 if TYPE_CHECKING:
@@ -31,7 +33,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.commands import Output
     from nornir_stack.connections.shell.connection import ShellConnection
-    from nornir_stack.node import Node
+    from nornir_stack.node import Node, WatchedShell
 
     NetworkCheck = Callable[[Node], Sequence[str]]
 
@@ -78,6 +80,7 @@ def apply_with_rollback(
     check: NetworkCheck | None = None,
     timeout: float = 60,
     why: Sequence[str] = (),
+    allow_losses: bool = False,
 ) -> None:
     """Change the network of a host, and roll back if the host cannot be reached afterwards.
 
@@ -87,6 +90,9 @@ def apply_with_rollback(
     step a new connection is opened, and `check` runs until it finds no problem. Then the timer is stopped. If a step fails,
     the rollback starts immediately. If the host reboots before the confirmation, it rolls back while it boots.
 
+    The change is also rolled back if the host loses something that neither the steps nor `why` name: an address, a route or its
+    place before another one, a policy rule, a port of a bridge, its MTU, or forwarding.
+
     A dry run sends nothing. It reports the steps and the diffs of the files.
 
     Args:
@@ -95,7 +101,8 @@ def apply_with_rollback(
         rollback: Files to restore, and commands to run after that.
         check: Returns the problems of the new network, as sentences.
         timeout: Seconds until the rollback, unless the change is confirmed before.
-        why: Sentences for the diff: what differs from the declared state.
+        why: Sentences for the diff: what differs from the declared state, and what goes away.
+        allow_losses: Keep the change whatever it removes. This is for steps whose effect is unknown, such as a user's script.
 
     Raises:
         RolledBackError: The host has its former network again.
@@ -116,9 +123,10 @@ def apply_with_rollback(
         timeout=timeout,
         owner=f"a network change on {node.name}, which is rolled back after {timeout:g} s unless it is confirmed",
     )
+    announcement = None if allow_losses else [*why, *(step.line for step in steps if isinstance(step, Command))]
     node.gate.change(
         f"with a rollback after {timeout:g} s: " + "; ".join(step.line for step in change.steps),
-        lambda: _Confirmation(node, change, check).run(),
+        lambda: _Confirmation(node, change, check, announcement).run(),
         connect=lambda: node.connection,
         diff=_diff(steps, now, why),
     )
@@ -166,8 +174,12 @@ class _Confirmation:
     Times are those of this machine's monotonic clock. The timer of the host starts after ours.
     """
 
-    def __init__(self, node: Node, change: scripts.NetworkChange, check: NetworkCheck | None) -> None:
+    def __init__(
+        self, node: Node, change: scripts.NetworkChange, check: NetworkCheck | None, announcement: Sequence[str] | None
+    ) -> None:
         self._node, self._change, self._check = node, change, check
+        self._announcement = announcement  # None: any loss is allowed
+        self._before = Snapshot()
         self._what = f"confirm the network change on {node.name}, which is rolled back after {change.timeout:g} s"
         self._end = 0.0
         self._saving = 0.0  # how long the host took to save its state
@@ -181,7 +193,7 @@ class _Confirmation:
             self._wait_for_steps(locks)
             shell = self._reconnect(locks)  # only a login after the last step proves that the host can be reached
             self._problem = ""
-            if not self._wait_for_check():
+            if not self._wait_for_check(shell):
                 self._run_script(shell, scripts.ROLL_BACK_NOW)
             else:
                 self._sent = True
@@ -197,6 +209,8 @@ class _Confirmation:
         """Start the change. Return the locks that the old connection has."""
         shell = self._node.gate.checked(self._node.connection, self._what)
         locks = shell.locks
+        if self._announcement is not None:
+            self._before = self._read_snapshot(shell)
         start = command("sh", stdin=scripts.start_script(self._change))
         began = time.monotonic()
         self._end = began + self._change.timeout
@@ -259,14 +273,15 @@ class _Confirmation:
             else:
                 return shell
 
-    def _wait_for_check(self) -> bool:
-        """Return whether the check finds no problem before the timeout."""
+    def _wait_for_check(self, shell: ShellConnection) -> bool:
+        """Return whether the check finds no problem, and nothing is lost, before the timeout."""
         while True:
             began = time.monotonic()
             try:
                 problems = list(self._check(self._node)) if self._check else []
             except NornirStackError as error:
                 problems = [str(error)]
+            problems = problems or self._loss_problems(shell)
             if not problems:
                 return True
             self._problem = "; ".join(problems)
@@ -274,11 +289,23 @@ class _Confirmation:
                 return False
             self._pause(began)
 
+    def _loss_problems(self, shell: ShellConnection) -> list[str]:
+        if self._announcement is None:
+            return []
+        losses = find_losses(self._before, self._read_snapshot(shell), self._announcement)
+        if not losses:
+            return []
+        remedy = "Declare what must stay, or remove it by hand first."
+        return [f"It removed what its dry run did not announce: {'; '.join(losses)}. {remedy}"]
+
+    def _read_snapshot(self, shell: ShellConnection | WatchedShell) -> Snapshot:
+        return parse_snapshot(self._run_script(shell, scripts.SNAPSHOT).stdout)
+
     def _pause(self, began: float) -> None:
         """Wait as long as the last read took: a slow host needs its time for the change, too."""
         self._node.gate.wait(min(max(_MIN_PAUSE, time.monotonic() - began), _MAX_PAUSE), self._what)
 
-    def _run_script(self, shell: ShellConnection, script: str) -> Output:
+    def _run_script(self, shell: ShellConnection | WatchedShell, script: str) -> Output:
         try:
             return shell.run(sh(script, label="check the network change"), timeout=_SEND_TIMEOUT)
         except TimedOutError as error:  # _pause enforces the deadline of the task

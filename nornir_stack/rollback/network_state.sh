@@ -95,6 +95,7 @@ dump_tables() {
 save_network() {
     mkdir -p "$1"
     list_links >"$1/links"
+    grep -lsx 1 /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding >"$1/forwarding" || :
     if command -v ip >/dev/null; then
         list_devices >"$1/devices" 2>/dev/null
         list_addresses >"$1/addresses"
@@ -181,6 +182,17 @@ restore_addresses() {
     done
 }
 
+# routes_to NETWORK FILE: its routes in the main table. The order of the tables means nothing.
+routes_to() { grep -v ' table ' "$2" | while read -r first rest; do [ "$first" != "$1" ] || echo "$first $rest"; done; }
+
+# list_reordered A B: the networks that have the same routes in another order. The kernel uses the first.
+list_reordered() {
+    cut -d ' ' -f 1 "$1" | sort | uniq -d | while read -r target; do
+        old=$(routes_to "$target" "$1") new=$(routes_to "$target" "$2")
+        if [ "$old" != "$new" ] && [ "$(echo "$old" | sort)" = "$(echo "$new" | sort)" ]; then echo "$target"; fi
+    done
+}
+
 restore_routes() {
     list_routes "$3" >"$2/routes$3"
     lines_without "$2/routes$3" "$1/routes$3" | while read -r line; do ip "$3" route delete $line; done
@@ -195,6 +207,14 @@ restore_routes() {
     lines_without "$1/rules$3" "$2/rules$3" | while read -r line; do ip "$3" rule add pref $line; done
 }
 
+# IPv6 has no such order: it shares the packets among equal routes.
+restore_route_order() {
+    list_routes -4 >"$2/routes-4"
+    list_reordered "$1/routes-4" "$2/routes-4" | while read -r target; do
+        routes_to "$target" "$1/routes-4" | while read -r line; do ip -4 route delete $line && ip -4 route append $line; done
+    done
+}
+
 is_restored() {
     for file in links addresses routes-4 routes-6 rules-4 rules-6 ruleset iptables ip6tables; do
         ! [ -e "$1/$file" ] || cmp -s "$1/$file" "$1.now/$file" || return
@@ -206,6 +226,9 @@ list_differences() {
     for file in links addresses routes-4 routes-6 rules-4 rules-6 filter; do
         if ! [ -e "$1/$file" ] || ! [ -e "$1.now/$file" ] || cmp -s "$1/$file" "$1.now/$file"; then continue; fi
         lines_without "$1/$file" "$1.now/$file" | while read -r line; do echo "not restored, $file: $line"; done
+        if [ $file = routes-4 ]; then
+            list_reordered "$1/$file" "$1.now/$file" | sed 's/^/not restored, the order of the routes to /'
+        fi
         now=$file
         case $file in links) continue ;; addresses) now=permanent ;; esac
         lines_without "$1.now/$now" "$1/$file" | while read -r line; do
@@ -225,6 +248,7 @@ restore_network() {
     for round in $(seq "$2"); do
         save_network "$1.now"
         : >"$1.failed"
+        lines_without "$1/forwarding" "$1.now/forwarding" | while read -r sysctl; do echo 1 >"$sysctl"; done
         if is_restored "$1"; then
             sleep 0.5 # services may be about to start
         else
@@ -234,6 +258,7 @@ restore_network() {
                 list_addresses >"$1.now/addresses"
                 restore_addresses "$1" "$1.now"
                 for version in -4 -6; do restore_routes "$1" "$1.now" $version; done
+                restore_route_order "$1" "$1.now"
             fi
         fi
         save_network "$1.now"

@@ -40,6 +40,7 @@ def _read(*names: str) -> str:
 
 CONFIRM = _read("confirm.sh")
 READ_STATE = _read("read_state.sh")
+SNAPSHOT = read_script("snapshot.sh")
 ROLL_BACK_NOW = f"systemctl start --no-block {UNIT}.service"
 DELETE_RECORD = f"rm -rf -- {RECORD}; rmdir {HOST_FOLDER} 2>/dev/null; :"
 

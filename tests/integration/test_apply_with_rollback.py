@@ -170,6 +170,15 @@ def test_a_check_that_finds_problems(lab: Lab, nr: Nornir) -> None:
     is_undone(lab, nr, ip("route", "add", "10.98.0.0/16", "via", gateway), check=lambda _: ["no way out"], match="no way out")
 
 
+def test_a_loss_that_was_not_announced(lab: Lab, nr: Nornir) -> None:
+    """A step removes a route of the operator by the way. With its name in the dry run, the change stays."""
+    inside(lab, f"ip route add 10.94.0.0/16 via {lab.spec.gateway}")
+    careless = sh("ip route delete 10.94.0.0/16", label="restart the network")
+    is_undone(lab, nr, careless, match="did not announce: the route to 10.94.0.0/16 via")
+    do(nr, careless, why=["10.94.0.0/16 is no longer needed"])
+    assert inside(lab, "ip route show 10.94.0.0/16") == ""
+
+
 def test_a_firewall_that_drops_ssh(lab: Lab, nr: Nornir) -> None:
     """Rules that drop new connections prevent the confirmation, even if the old connection works. The old rules return."""
     inside(lab, "nft add table inet mine; nft 'add chain inet mine input { type filter hook input priority 0; }'")

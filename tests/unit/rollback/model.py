@@ -37,6 +37,7 @@ class NetworkChanges:
 
         patch.setattr(scripts, "start_script", start_script)  # the script has the steps only in base64
         patch.setattr(apply, "time", _CLOCK)
+        host.answer(scripts.SNAPSHOT, "")
         host.answer(scripts.READ_STATE, self._read_state)
         host.answer(scripts.CONFIRM, lambda _: setattr(self, "verdict", "confirmed"))
         host.answer(scripts.ROLL_BACK_NOW, lambda _: setattr(self, "verdict", "rolled-back"))

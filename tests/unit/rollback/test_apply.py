@@ -73,7 +73,7 @@ def confirm(monkeypatch: pytest.MonkeyPatch) -> Callable[..., FakeShell]:
         task = SimpleNamespace(nornir=SimpleNamespace(config=None))
         node = cast("Node", SimpleNamespace(name="n1", connection=shell, gate=gate, host=host, task=task))
         change = scripts.NetworkChange([command("true")], [], [], 0.1, "a test")
-        _Confirmation(node, change, check).run()
+        _Confirmation(node, change, check, None).run()
         return shell
 
     return run
@@ -93,7 +93,7 @@ def timed(
     host = SimpleNamespace(get=lambda _: None, connections={})
     task = SimpleNamespace(nornir=SimpleNamespace(config=None))
     node = cast("Node", SimpleNamespace(name="n1", connection=shell, gate=gate, host=host, task=task))
-    return _Confirmation(node, scripts.NetworkChange([command("true")], [], [], within, "a test"), None)
+    return _Confirmation(node, scripts.NetworkChange([command("true")], [], [], within, "a test"), None, None)
 
 
 def test_a_login_over_a_slow_line_is_given_its_time(monkeypatch: pytest.MonkeyPatch) -> None:

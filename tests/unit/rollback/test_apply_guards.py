@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from tests.unit.scripted import Script, Site
 
 LINK_DOWN = command("ip", "link", "set", "eth0", "down")
+FORWARDS = "\n" * 5 + "/proc/sys/net/ipv4/ip_forward"
 
 
 @pytest.fixture
@@ -93,7 +94,20 @@ def test_a_change_that_did_not_start_is_not_confirmed(site: Site, changes: Netwo
     site["n1"].answer("sh", Reply(exit_code=exit_code))
     assert reason in reasons(site.run(applying()))
     assert changes.verdict == ""
-    assert len(site["n1"].sent) == 1
+    assert site["n1"].sent[-1].argv == ("sh",)
+
+
+@pytest.mark.parametrize(
+    ("options", "verdict"),
+    [({}, "rolled-back"), ({"why": ["net.ipv4.ip_forward is on"]}, "confirmed"), ({"allow_losses": True}, "confirmed")],
+)
+def test_a_loss_is_rolled_back_unless_it_was_announced(
+    site: Site, changes: NetworkChanges, options: dict[str, Any], verdict: str
+) -> None:
+    site["n1"].answer(scripts.SNAPSHOT, lambda _: "" if site["n1"].commands(LINK_DOWN.line) else FORWARDS)
+    report = site.run(applying(**options))
+    assert changes.verdict == verdict
+    assert ("did not announce: forwarding" in reasons(report)) == (verdict == "rolled-back")
 
 
 def test_the_confirmation_waits_for_the_last_step(site: Site, changes: NetworkChanges) -> None:

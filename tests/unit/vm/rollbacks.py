@@ -19,6 +19,7 @@ def accept_network_change(host: ScriptedHost) -> None:
     def state(_: object) -> str:
         return "rolled-back 0 timer" if host.commands(scripts.ROLL_BACK_NOW) else "pending 0"
 
+    host.answer(scripts.SNAPSHOT, "")
     host.answer(scripts.READ_STATE, state)
 
 
