@@ -41,8 +41,14 @@ from nornir_stack.tasks.networking.inherited import (
     with_kept_options,
 )
 from nornir_stack.tasks.networking.link_order import is_ovs_port, kernel_devices, with_bridge_macs, with_implicit_links
-from nornir_stack.tasks.networking.management_path import management_blockers, port_blockers, vlan_parent_blockers
+from nornir_stack.tasks.networking.management_path import (
+    ipv6_blockers,
+    management_blockers,
+    port_blockers,
+    vlan_parent_blockers,
+)
 from nornir_stack.tasks.networking.observe import NetworkState, dns_of_links, read_network
+from nornir_stack.tasks.networking.removals import planned_removals
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.uplink_routes import with_upstream_routes
 from nornir_stack.tasks.networking.uplink_settings import dhcp_addresses, with_uplink_bridges
@@ -68,7 +74,8 @@ def links(task: Task, *, timeout: float = TIMEOUT) -> Result[NetworkState]:
         timeout: Seconds in which the host must accept a new login and have the declared state.
 
     Raises:
-        RolledBackError: The host was unreachable or had another state, so it restored its former network.
+        RolledBackError: The host was unreachable, had another state, or lost something that the dry run did not announce.
+            So it restored its former network.
         RefusedError: The settings have errors, a device does not exist, several network managers are running, or the host
             would lose a virtual IP, or its management address in a way that neither a rollback nor a reboot repairs.
     """
@@ -80,7 +87,7 @@ def links(task: Task, *, timeout: float = TIMEOUT) -> Result[NetworkState]:
         settings = with_upstream_routes(settings, task.nornir.inventory)
     found = networking_problems(node.name, settings, networks_of(task.host.defaults))
     _refuse([f"{NetworkSettings.key}.{problem.field}: {problem.text}" for problem in found], node)
-    _refuse(list(vlan_parent_blockers(settings, now)), node)
+    _refuse([*vlan_parent_blockers(settings, now), *ipv6_blockers(settings, now)], node)
     _apply(node, with_bridge_macs(with_implicit_links(settings), now), now, applied, timeout)
     return node.result(lambda: read_network(node)) if node.gate.changes else node.result(now)
 
@@ -133,7 +140,7 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
             ),
             check=lambda node: remaining_problems(read_network(node)),
             timeout=timeout,
-            why=reasons,
+            why=[*reasons, *planned_removals(settings, now, applied)],
         )
 
 

@@ -10,9 +10,10 @@ from collections.abc import Collection, Iterator
 
 from nornir_stack.tasks.networking.applied_state import AppliedState
 from nornir_stack.tasks.networking.backends.registry import active_backends, running_backends
-from nornir_stack.tasks.networking.link_order import master_of
+from nornir_stack.tasks.networking.link_order import heir, master_of, with_implicit_links
 from nornir_stack.tasks.networking.observe import NetworkState
 from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.system.firewall_backends.rules import IPV6
 
 
 def management_link(now: NetworkState) -> str:
@@ -94,6 +95,21 @@ def vlan_parent_blockers(settings: NetworkSettings, now: NetworkState) -> Iterat
                 f"{parent.name} is the parent of VLAN {name}, but is not declared. This run would remove its addresses"
                 f" ({', '.join(map(str, addresses))}). Declare {parent.name} under 'networking: links' with its addresses and"
                 " routes."
+            )
+
+
+def ipv6_blockers(settings: NetworkSettings, now: NetworkState) -> Iterator[str]:
+    """Yield undeclared ports whose IPv6 addresses their bridge or bond would not get. Without implicit links."""
+    complete = with_implicit_links(settings)
+    for name, port in now.links.items():
+        if name in settings.links or master_of(name, settings) is None:
+            continue
+        owner = heir(name, complete, now)
+        addresses = [str(address) for address in port.addresses if address.version == IPV6]
+        if addresses and not any(address.version == IPV6 for address in settings.links[owner].addresses):
+            yield (
+                f"{name} would lose {', '.join(addresses)}, because it becomes a port. Add this to the addresses of {owner}."
+                f" To give it up, declare {name} without addresses."
             )
 
 

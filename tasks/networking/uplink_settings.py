@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from ipaddress import IPv4Address, IPv4Network, ip_address, ip_interface
+from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_address, ip_interface
 from typing import ClassVar, Literal, TypeAlias
 
 from nornir.core.inventory import Host, Inventory
@@ -12,8 +12,10 @@ from nornir_stack.inventory import Network, networks_of, read_networks
 from nornir_stack.settings import Address, Device, SettingsProblem, Text, join_path
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, is_virtual_ip
 from nornir_stack.tasks.networking.settings import AnyInterface, Link, NetworkSettings, Route
+from nornir_stack.tasks.system.firewall_backends.rules import IPV4, IPV6
 from nornir_stack.text import did_you_mean
 
+_LINK_LOCAL = IPv6Network("fe80::/64")  # the kernel gives each link this route
 UplinkMode: TypeAlias = Literal["bridged", "routed", "proxy_arp"]
 
 
@@ -117,25 +119,26 @@ def _with_gateway(settings: NetworkSettings, uplink: Uplink, network: Network) -
 def _with_bridged_uplink(host: str, settings: NetworkSettings, uplink: Uplink, now: "NetworkState") -> NetworkSettings:
     """Make the interface a port of the bridge, and move its addresses and routes to the bridge.
 
-    Declared addresses come first. Without them, the bridge gets the addresses that the interface has now.
+    Declared addresses come first. For an IP version without them, the bridge gets the addresses that the interface has now.
     """
     bridge = settings.links.get(uplink.bridge, Link(kind="bridge"))
     interface = settings.links.get(uplink.interface, Link())
-    is_declared = bool(bridge.addresses or interface.addresses or bridge.dhcp or interface.dhcp)
-    states = [now.links[name] for name in (uplink.bridge, uplink.interface) if name in now.links]
-    holder = None if is_declared else next((one for one in states if one.addresses or dhcp_addresses(one)), None)
     addresses, routes = bridge.addresses or interface.addresses, []
-    if holder is not None:
-        if leased := dhcp_addresses(holder):  # written to a file, the address would outlive its lease
-            raise RefusedError(
-                f"{host}: {holder.name} has {', '.join(map(str, leased))} by DHCP. {uplink.bridge} would take it over. Declare"
-                f" 'networking: {{links: {{{uplink.bridge}: {{kind: bridge, dhcp: true}}}}}}', or a static address there."
-            )
-        current = tuple(one for one in holder.addresses if one.version == 4)  # noqa: PLR2004
-        addresses = tuple(one for one in current if not is_virtual_ip(one)) or current
-        routes = _current_routes(now, holder, uplink.bridge)
+    dhcp = bridge.dhcp or interface.dhcp
+    states = [now.links[name] for name in (uplink.bridge, uplink.interface) if name in now.links]
+    leaseholder = next(filter(dhcp_addresses, states), None)
+    if leaseholder and not (addresses or dhcp):  # written to a file, the address would outlive its lease
+        raise RefusedError(
+            f"{host}: {leaseholder.name} has {', '.join(map(str, dhcp_addresses(leaseholder)))} by DHCP. {uplink.bridge} would"
+            f" take it over. Declare 'networking: {{links: {{{uplink.bridge}: {{kind: bridge, dhcp: true}}}}}}', or a static address there."
+        )
+    declared_versions = {address.version for address in addresses} | ({IPV4} if dhcp else set())
+    for version in sorted({IPV4, IPV6} - declared_versions):
+        if holder := next((state for state in states if _own_addresses(state, version)), None):
+            addresses += _own_addresses(holder, version)
+            routes += _current_routes(now, holder, uplink.bridge, version)
     ports = bridge.ports if uplink.interface in bridge.ports else (uplink.interface, *bridge.ports)
-    bridge = replace(bridge, ports=ports, addresses=addresses, dhcp=bridge.dhcp or interface.dhcp)
+    bridge = replace(bridge, ports=ports, addresses=addresses, dhcp=dhcp)
     moved = [replace(route, link=uplink.bridge) if route.link == uplink.interface else route for route in settings.routes]
     for route in routes:
         if route.target not in [one.target for one in moved]:
@@ -149,17 +152,24 @@ def dhcp_addresses(link: "LinkState") -> list["AnyInterface"]:
     return [one for one in link.dynamic if one.version == 4]  # noqa: PLR2004
 
 
-def _current_routes(now: "NetworkState", link: "LinkState", bridge: str) -> list[Route]:
-    """Return the IPv4 routes of a link in the main table, for the bridge. The kernel adds those of the addresses itself."""
+def _own_addresses(link: "LinkState", version: int) -> tuple["AnyInterface", ...]:
+    """Return the static addresses of a link without its virtual IPs. Single addresses count if it has no others."""
+    addresses = tuple(address for address in link.addresses if address.version == version)
+    return tuple(address for address in addresses if not is_virtual_ip(address)) or addresses
+
+
+def _current_routes(now: "NetworkState", link: "LinkState", bridge: str, version: int) -> list[Route]:
+    """Return the routes of a link in the main table, for the bridge. A declared route to its own network would replace the kernel's."""
     connected = [address.network for address in link.addresses]
     return [
-        Route(to=one.target, via=ip_address(one.via) if one.via else None, link=bridge, metric=one.metric or None)
-        for one in now.routes
-        if one.link == link.name
-        and one.table == "main"
-        and one.target.version == 4  # noqa: PLR2004
-        and one.protocol not in {"dhcp", "ra"}
-        and (one.via or one.target not in connected)
+        Route(to=route.target, via=ip_address(route.via) if route.via else None, link=bridge, metric=route.metric or None)
+        for route in now.routes
+        if route.link == link.name
+        and route.table == "main"
+        and route.target.version == version
+        and route.protocol not in {"dhcp", "ra"}
+        and route.target not in connected
+        and route.target != _LINK_LOCAL
     ]
 
 

@@ -12,6 +12,7 @@ import pytest
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.selection import role
 from nornir_stack.tasks.networking.deploy import deploy
+from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.observe import status
 from nornir_stack.tasks.networking.services import services
 from tests.integration.conftest import nornir
@@ -278,3 +279,40 @@ def test_the_networking_service_of_a_physical_host(lab: Lab) -> None:
         assert "n2: the network change was rolled back" in off.run(nr).stage("services").host("n2").error
     assert inside(lab, "n2", "systemctl is-active networking; systemctl is-enabled networking").split() == ["active", "enabled"]
     assert sorted(inside(lab, "n2", kernel).splitlines()) == before
+
+
+# As Hetzner's installer writes it. Neighbours are reached through the gateway.
+RENTED = """
+ip link add wan0 type veth peer name cable; ip link set cable up
+cat >>/etc/network/interfaces <<'END'
+
+auto wan0
+iface wan0 inet static
+  address 198.51.100.10/26
+  up ip route prepend 198.51.100.0/26 via 198.51.100.1 dev wan0
+iface wan0 inet6 static
+  address 2001:db8:1::2/64
+  gateway fe80::1
+END
+ifup wan0
+"""
+
+
+def test_a_rented_server_gets_a_bridged_uplink(lab: Lab) -> None:
+    """The bridge gets both addresses and all routes, in their order. A route that no file has is not lost silently."""
+    inside(lab, "n2", f"{RENTED}ip route add 10.93.0.0/16 via 198.51.100.1 table 93")
+    data: dict[str, Any] = {
+        "defaults": {"networks": {"public": {"cidr": "203.0.113.8/29", "kind": "public"}}},
+        "n2": {"uplinks": {"networks": {"public": {"mode": "bridged", "interface": "wan0", "bridge": "br-wan"}}}},
+    }
+    chain = Chain("uplink", Stage("links", [bind(links, timeout=20)], role("hypervisor")))
+    neighbour = "ip route get 198.51.100.30"
+    with nornir(lab, {"hypervisor": ["n2"]}, data) as nr:
+        assert "did not announce: the route to 10.93.0.0/16 in table 93" in chain.run(nr).stage("links").host("n2").error
+        assert "via 198.51.100.1 dev wan0" in inside(lab, "n2", neighbour)
+        inside(lab, "n2", "ip route delete 10.93.0.0/16 table 93")
+        report = chain.run(nr)
+        assert report.ok, report.stage("links").problems
+        assert chain.run(nr).changed == ()
+    assert "via 198.51.100.1 dev br-wan" in inside(lab, "n2", neighbour)
+    assert "via fe80::1 dev br-wan src 2001:db8:1::2" in inside(lab, "n2", "ip route get 2001:db8:9::1")

@@ -32,6 +32,10 @@ _REPLACED = re.compile(
 )
 # These stay when their link loses its addresses. So `add` fails in the next `ifup`, which then skips the later hooks.
 _ADDS_AGAIN = re.compile(rf"\b(rule add|route add {REJECTING})")
+_HOOK = re.compile(r"(pre-|post-)?(up|down)")
+_FOR_HARDWARE = re.compile(r"\b(ethtool|mii-tool|tc|ip link)\b|/sys/class/net/")
+_BEFORE_DEVICE = r"(\s|/conf/|\.conf\.)"  # an argument or a sysctl, but not the name of a file
+_ADDS_ROUTE = re.compile(r"\broute (add|append|prepend)\b")
 _LIST_SOURCES = read_script("list_sources.sh")
 _SOURCES = {"source", "source-directory", "source-dir"}
 _LINK_LISTS = {"auto", "no-auto-down", "no-scripts"}
@@ -130,9 +134,26 @@ def hooks_of_links(lines: Sequence[str], settings: NetworkSettings, now: Network
         elif link and keyword == "gateway":
             kept += _gateway_hook(ip_address(words[1]), link, now.links.get(device), settings)
         elif link and keyword and not _REPLACED.fullmatch(keyword):
-            kept += [*physical[:-1], f"{physical[-1]} || true"] if _ADDS_AGAIN.search(" ".join(words)) else physical
+            kept += _keep_option(physical, words, device=device, link=link)
     stanzas = "\n".join(kept).split("\n\n") if kept else []
     return [line for stanza in stanzas if "\n" in stanza.strip() for line in ("", *stanza.strip("\n").splitlines())]
+
+
+def _keep_option(physical: Sequence[str], words: Sequence[str], *, device: str, link: str) -> list[str]:
+    """Return the lines of an option of `device` for the stanza of `link`, which has its addresses from now on.
+
+    A hook for the hardware goes on naming the NIC. Other hooks, such as routes, follow the addresses.
+    """
+    lines, text = list(physical), " ".join(words)
+    moves = link != device and _HOOK.fullmatch(words[0])
+    if moves and _FOR_HARDWARE.search(text):
+        lines = [re.sub(r"\$IFACE\b|\$\{IFACE\}", device, line) for line in lines]
+    elif moves:
+        lines = [re.sub(rf"{_BEFORE_DEVICE}{re.escape(device)}(?![\w:-]|\.\d)", r"\1${IFACE}", line) for line in lines]
+    # Our own file may have added the route of a moved hook before.
+    if _ADDS_AGAIN.search(text) or (moves and _ADDS_ROUTE.search(text)):
+        lines[-1] += " || true"
+    return lines
 
 
 def _gateway_hook(gateway: AnyAddress, link: str, former: LinkState | None, settings: NetworkSettings) -> list[str]:

@@ -198,9 +198,27 @@ def test_hooks_of_declared_links_stay() -> None:
     assert found == ["", "iface eth2 inet manual", gateway.format("eth2"), *hooks]
     over = with_implicit_links(links(links={"br0": {"kind": "bridge", "ports": ["eth2"], "addresses": ["10.8.0.2/24"]}}))
     found = interfaces_file.hooks_of_links(HOOKS.splitlines(), over, NetworkState())
-    assert found == ["", "iface br0 inet manual", gateway.format("br0"), *hooks]
+    assert found == ["", "iface br0 inet manual", gateway.format("br0"), hooks[0], f"{hooks[1]} || true"]
     routed = replace(card, routes=(Route(to="default", via=ip_address("10.8.0.7")),))
     assert interfaces_file.hooks_of_links(HOOKS.splitlines(), routed, NetworkState()) == ["", "iface eth2 inet manual", *hooks]
+
+
+@pytest.mark.parametrize(
+    ("hook", "moved"),
+    [
+        (
+            "up route add -net 10.8.0.0/24 gw 10.8.0.1 dev eth2",
+            "up route add -net 10.8.0.0/24 gw 10.8.0.1 dev ${IFACE} || true",
+        ),
+        ("up sysctl net.ipv4.conf.eth2.rp_filter=2", "up sysctl net.ipv4.conf.${IFACE}.rp_filter=2"),
+        ("up ethtool -K $IFACE tso off", "up ethtool -K eth2 tso off"),
+        ("up ethtool -K eth2 tso off", "up ethtool -K eth2 tso off"),
+        ("up /etc/eth2.sh eth2.30 eth20", "up /etc/eth2.sh eth2.30 eth20"),
+    ],
+)
+def test_a_hook_follows_the_address_unless_it_is_for_the_hardware(hook: str, moved: str) -> None:
+    over = with_implicit_links(links(links={"br0": {"kind": "bridge", "ports": ["eth2"], "addresses": ["10.8.0.2/24"]}}))
+    assert interfaces_file.hooks_of_links(["iface eth2 inet static", hook], over, NetworkState())[-1] == moved
 
 
 def test_ifupdown_keeps_a_gateway_outside_the_network() -> None:

@@ -80,6 +80,18 @@ def test_a_bridge_takes_over_addresses_and_routes() -> None:
     assert with_uplink_bridges(host(uplink), then, {"br0": "bridge"}) == links
 
 
+@pytest.mark.parametrize("declared", [{}, {"br0": {"kind": "bridge", "dhcp": True}}])
+def test_a_bridge_takes_over_ipv6(declared: dict[str, Any]) -> None:
+    """Also if the inventory declares its IPv4."""
+    uplink = {"networks": {"external": {"mode": "bridged", "interface": "eth0", "bridge": "br0"}}}
+    address = ip_interface("2001:db8::2/64")
+    ways = (route("2001:db8::/64", "eth0"), route("fe80::/64", "eth0"), route("::/0", "eth0", "fe80::1"))
+    now = NetworkState(links={"eth0": LinkState("eth0", addresses=(ip_interface("203.0.113.10/24"), address))}, routes=ways)
+    links = with_uplink_bridges(host(uplink, networking={"links": declared}), now, {})
+    assert address in links.links["br0"].addresses
+    assert [(str(one.target), str(one.via), one.link) for one in links.routes] == [("::/0", "fe80::1", "br0")]
+
+
 def test_an_address_from_dhcp_must_be_declared() -> None:
     """A file would keep the address after its lease. Routes from DHCP are not copied either."""
     uplink = {"networks": {"external": {"mode": "bridged", "interface": "eth0", "bridge": "br0"}}}
