@@ -1,7 +1,7 @@
 """The nftables rules that protect the provider's network from a hypervisor with public networks.
 
-The host answers ARP only for its own ranges, and drops foreign ARP in both directions. It drops packets to other addresses, and
-packets from instances with a foreign source address. Neither instances nor the uplink reach the private addresses of the host and
+The host answers ARP only for its own ranges, and drops foreign ARP in both directions. It drops packets from instances with a
+foreign source address. Guests of others stay reachable. Neither instances nor the uplink reach the private addresses of the host and
 of its VMs, and instances do not reach other private networks.
 """
 
@@ -18,6 +18,9 @@ from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, format_chain, f
 TABLE = "nornir_stack_external"
 FAMILIES = ("ip", "ip6", "arp", "bridge")
 _REJECT = "reject with icmp admin-prohibited"
+# The comment of a rule. By it, later runs know that the host did not forward before.
+NO_ROUTER = "this host was no router"
+_GUEST_KINDS = ("bridge", "tun", "veth")  # of the devices behind which guests are
 _NEW = "ct state new ct status & dnat == 0"  # a forwarded port is meant to be open
 # The source of an ARP probe, before a host uses an address (RFC 5227).
 _ARP_PROBE = "0.0.0.0"  # noqa: S104  an address in a rule
@@ -50,6 +53,8 @@ class Isolation:
         private_networks: The networks of its VMs that are isolated or behind NAT.
         masqueraded: The networks behind NAT, each with its only way out or ''.
         open_networks: Private networks that instances may reach.
+        declared_networks: The other private networks of the inventory. The uplink does not reach them through the host.
+        was_router: The host forwarded packets before it got an uplink. Otherwise it forwards only to guests.
     """
 
     instance_bridges: Mapping[str, str] = field(default_factory=dict)
@@ -58,6 +63,8 @@ class Isolation:
     private_networks: tuple[str, ...] = ()
     masqueraded: Mapping[str, str] = field(default_factory=dict)
     open_networks: tuple[str, ...] = ()
+    declared_networks: tuple[str, ...] = ()
+    was_router: bool = False
 
 
 def rules(networks: Sequence[PublicNetwork], routed_networks: Sequence[str] = (), isolation: Isolation | None = None) -> str:
@@ -88,10 +95,6 @@ def _by_interface(networks: Sequence[PublicNetwork]) -> dict[str, list[PublicNet
 def _ip(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isolation: Isolation) -> Iterator[str]:
     routed = [network for network in networks if network.mode != "bridged"]
     forward, gateway = [], []
-    for interface, mine in _by_interface(routed).items():
-        reachable = format_set([*(address for each in mine for address in each.ranges), *routed_networks])
-        # A packet for a forwarded port has the address of a VM or container behind NAT at this point.
-        forward.append(f'iifname "{interface}" {_NEW} ip daddr != {reachable} drop')
     for network in routed:
         own = format_set(network.ranges)
         forward.append(f'iifname "{network.bridge}" ip saddr != {own} drop')
@@ -99,9 +102,24 @@ def _ip(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isola
         if network.gateway:
             match = f'iifname "{network.bridge}" ip daddr {network.gateway} ct state new'
             gateway.append(f"{match} {_REJECT}")
-    yield from format_chain("forward", [*forward, *_isolate_forwarded(isolation)])
+    yield from format_chain(
+        "forward", [*forward, *_isolate_forwarded(isolation), *_limit_uplinks(routed, routed_networks, isolation)]
+    )
     yield from format_chain("input", [*gateway, *_isolate_host(isolation)])
     yield from format_chain("postrouting", _masquerade(isolation), kind="nat", priority=110)  # after libvirt's
+
+
+def _limit_uplinks(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isolation: Isolation) -> Iterator[str]:
+    """Keep the uplink from using the host as a router. No rule lists the guests, because others come later."""
+    for interface, mine in _by_interface(networks).items():
+        own = [address for network in mine for address in network.ranges]
+        # A packet for a forwarded port has the address of a VM or container behind NAT at this point.
+        match = f'iifname "{interface}" {_NEW}'
+        yield f"{match} ip daddr {format_set([*own, *routed_networks])} accept"
+        yield from (f"{match} ip daddr {network} drop" for network in isolation.declared_networks)
+        if not isolation.was_router:
+            yield f"{match} meta oifkind {format_names(_GUEST_KINDS)} accept"
+            yield f'{match} drop comment "{NO_ROUTER}"'
 
 
 def _isolate_host(isolation: Isolation) -> list[str]:

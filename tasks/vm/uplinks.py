@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from ipaddress import ip_network
 
 from nornir.core.inventory import Host
@@ -35,10 +35,12 @@ from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.observe import NetworkState, read_network
 from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
-from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
+from nornir_stack.tasks.system.firewall_backends.rules import IPV4
+from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, has_tables, reload_drop_in
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.uplink_rules import (
     FAMILIES,
+    NO_ROUTER,
     TABLE,
     Isolation,
     PublicNetwork,
@@ -117,9 +119,12 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
     state = read_network(node)
     networks = {name: _public_network(plan[name], settings, name, state) for name in settings.networks}
     blocked = [route for network in networks.values() for route in check_routes(network, state, node.name)]
+    refuse(_foreign_proxy_blockers(node, networks.values(), state))
+    was_router = state.forwarding and NO_ROUTER not in (node.read_file(RULES) or "")
+    isolation = replace(plan_isolation(task.host, plan, state), was_router=was_router)
     has_docker = node.read(sh("command -v dockerd || true", label="look for Docker")).text
     desired = ForwardingRules(
-        rules=rules(list(networks.values()), routed_vm_networks(task.host, plan), plan_isolation(task.host, plan, state)),
+        rules=rules(list(networks.values()), routed_vm_networks(task.host, plan), isolation),
         interfaces=sorted({network.interface for network in networks.values() if network.mode == "proxy_arp"}),
         forward=any(network.mode != "bridged" for network in networks.values()),
         exceptions=docker_exceptions(networks.values()) if has_docker else (),
@@ -149,7 +154,7 @@ def plan_isolation(host: Host, plan: Mapping[str, PlannedNetwork], state: Networ
     private, masqueraded = [], {}
     for name, virtual in hypervisor.networks.items():
         network = plan.get(virtual.network or name)
-        if network is None or network.cidr.version != 4 or virtual.mode == "bridge":  # noqa: PLR2004  IPv4
+        if network is None or network.cidr.version != IPV4 or virtual.mode == "bridge":
             continue
         bridge = virtual.bridge or owners.get(str(virtual.address))
         if network.kind == "public" and bridge and virtual.address:
@@ -171,6 +176,9 @@ def plan_isolation(host: Host, plan: Mapping[str, PlannedNetwork], state: Networ
         private_networks=tuple(private),
         masqueraded=masqueraded,
         open_networks=tuple(map(str, hypervisor.open_to_instances)),
+        declared_networks=tuple(
+            str(each.cidr) for each in plan.values() if each.kind == "private" and each.cidr.version == IPV4
+        ),
     )
 
 
@@ -179,7 +187,7 @@ def routed_vm_networks(host: Host, plan: Mapping[str, PlannedNetwork]) -> list[s
     networks = settings_of(host, HypervisorSettings).networks
     routed = {each.network or name for name, each in networks.items() if each.mode == "route"}
     routed -= set(settings_of(host, UplinkSettings).networks)
-    return [str(plan[name].cidr) for name in sorted(routed & set(plan)) if plan[name].cidr.version == 4]  # noqa: PLR2004  IPv4
+    return [str(plan[name].cidr) for name in sorted(routed & set(plan)) if plan[name].cidr.version == IPV4]
 
 
 def _public_network(network: PlannedNetwork, settings: UplinkSettings, name: str, state: NetworkState) -> PublicNetwork:
@@ -191,7 +199,7 @@ def _public_network(network: PlannedNetwork, settings: UplinkSettings, name: str
         bridge=uplink.bridge,
         ranges=public_ranges(network, uplink),
         gateway="" if uplink.mode == "bridged" else str(network.gateway),
-        host_networks=tuple(str(address.network) for address in addresses if address.version == 4),  # noqa: PLR2004  IPv4
+        host_networks=tuple(str(address.network) for address in addresses if address.version == IPV4),
     )
 
 
@@ -207,7 +215,7 @@ def check_routes(network: PublicNetwork, state: NetworkState, host: str) -> list
     if network.mode == "bridged":
         return []
     own = [ip_network(each) for each in network.ranges]
-    routes = [route for route in state.routes if route.table == "main" and route.target.version == 4]  # noqa: PLR2004  IPv4
+    routes = [route for route in state.routes if route.table == "main" and route.target.version == IPV4]
     for target in own:
         matching = (route for route in routes if target.subnet_of(route.target))  # type: ignore[arg-type]
         best = max(matching, key=lambda route: route.target.prefixlen, default=None)
@@ -227,6 +235,25 @@ def check_routes(network: PublicNetwork, state: NetworkState, host: str) -> list
         if not any(route.target.subnet_of(target) for target in own)  # type: ignore[arg-type]
     ]
     return [f"{route.target} by {route.link}" for route in foreign]
+
+
+def _foreign_proxy_blockers(node: Node, networks: Iterable[PublicNetwork], state: NetworkState) -> list[str]:
+    """Name the public addresses of other guests for which the host already answers ARP requests. The rules would end that."""
+    proxied = [network for network in networks if network.mode == "proxy_arp"]
+    ours = proxy_arp_interfaces(node.read_file(UNIT_FILE) or "")
+    unaffected = [*PRIVATE_RANGES, *(cidr for network in proxied for cidr in (*network.ranges, *network.host_networks))]
+    blockers = []
+    for interface in sorted({network.interface for network in proxied}.difference(ours)):
+        if {interface, "all"}.isdisjoint(state.proxy_arp):
+            continue
+        targets = [route.target for route in proxied_routes(state, interface) if route.target.prefixlen]
+        guests = [str(target) for target in targets if not any(target.overlaps(ip_network(cidr)) for cidr in unaffected)]
+        if guests:
+            blockers.append(
+                f"{node.name}: {interface} already answers ARP requests for {', '.join(guests)}, and the rules would end that."
+                " Set 'mode: routed'. It leaves your proxy ARP as it is, which then also serves the instances."
+            )
+    return blockers
 
 
 def unit_file(interfaces: Sequence[str], *, forward: bool = False, exceptions: Sequence[str] = ()) -> str:

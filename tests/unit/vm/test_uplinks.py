@@ -17,7 +17,7 @@ from nornir_stack.errors import RefusedError
 from nornir_stack.inventory.networks import Network
 from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.vm.uplink_rules import PublicNetwork, proxied_routes, rules
+from nornir_stack.tasks.vm.uplink_rules import Isolation, PublicNetwork, proxied_routes, rules
 from nornir_stack.tasks.vm.uplinks import check_routes, proxy_arp_interfaces, routed_vm_networks, unit_file, uplink_rules
 from tests.unit.fleets import fleet
 
@@ -57,7 +57,6 @@ def test_rules_allow_only_own_addresses() -> None:
         f'iifname "peth0" arp operation request arp daddr ip != {{ {OWN} }} arp daddr ip != 203.0.113.0/24 drop',
         f'iifname "peth0" arp saddr ip {{ {OWN} }} drop',
         f'oifname "peth0" arp saddr ip != {{ {OWN}, 0.0.0.0 }} arp saddr ip != 203.0.113.0/24 drop',
-        f'iifname "peth0" ct state new ct status & dnat == 0 ip daddr != {{ {OWN} }} drop',
         f'iifname "virbr2" ip saddr != {{ {OWN} }} drop',
         'iifname "virbr2" ip daddr 111.0.0.1 ct state new reject with icmp admin-prohibited',
     ):
@@ -72,9 +71,7 @@ def test_routed_vm_networks_are_reachable() -> None:
     settings = {"networks": {"data": routed, "inner": {**routed, "network": "six"}, "control": {"mode": "isolated"}}}
     routed_networks = routed_vm_networks(Host("h", data={"hypervisor": settings}, defaults=Defaults()), plan)
     assert routed_networks == ["10.0.32.0/24"]
-    assert f'iifname "peth0" ct state new ct status & dnat == 0 ip daddr != {{ {OWN}, 10.0.32.0/24 }} drop' in rules(
-        [PROXY], routed_networks
-    )
+    assert f"ip daddr {{ {OWN}, 10.0.32.0/24 }} accept" in rules([PROXY], routed_networks)
 
 
 # An outside host, a hypervisor with a forwarded port, and its VM behind NAT. A refused connection means that packets arrive.
@@ -114,6 +111,43 @@ def test_forwarded_ports_and_later_addresses_work() -> None:
     done = subprocess.run(command, input=rules([PROXY]), capture_output=True, text=True, check=False)
     assert done.stderr == ""
     assert done.stdout.split("\n")[:2] == ["reached", "reached"]
+
+
+# After the rules, the host gets a guest behind a bridge and a second network. Print whom an outside host reaches.
+LATER_GUEST = """
+set -e
+mkdir -p /run/netns; mount -t tmpfs none /run/netns
+for n in out guest lan; do ip netns add $n; done
+nft -f -
+echo 1 >/proc/sys/net/ipv4/ip_forward
+ip link add peth0 type veth peer name eth0 netns out; ip link add tap0 type veth peer name eth0 netns guest
+ip link add vmbr0 type bridge; ip link set tap0 master vmbr0
+ip link add cable type veth peer name eth0 netns lan; ip link add eth1 link cable type macvlan
+for link in peth0 tap0 vmbr0 cable eth1; do ip link set $link up; done
+join() {
+    ip address add $3.1/24 dev $2; ip -n $1 address add $3.2/24 dev eth0
+    ip -n $1 link set eth0 up; ip -n $1 route add default via $3.1
+}
+join out peth0 203.0.113; join guest vmbr0 192.0.2; join lan eth1 10.5.0
+if ip netns exec out ping -c 1 -W 1 192.0.2.2 >/dev/null; then echo guest; fi
+if ip netns exec out ping -c 1 -W 1 10.5.0.2 >/dev/null; then echo lan; fi
+"""
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize(
+    ("isolation", "reached"),
+    [
+        (Isolation(), ["guest"]),
+        (Isolation(was_router=True), ["guest", "lan"]),
+        (Isolation(was_router=True, declared_networks=("10.5.0.0/24",)), ["guest"]),
+    ],
+)
+def test_guests_of_others_stay_reachable(isolation: Isolation, reached: list[str]) -> None:
+    """Other networks are reached only if the host was a router before, and the inventory does not call them private."""
+    command = ["unshare", "--net", "--mount", "sh", "-c", LATER_GUEST]
+    done = subprocess.run(command, input=rules([ROUTED], (), isolation), capture_output=True, text=True, check=False)
+    assert (done.stderr, done.stdout.split()) == ("", reached)
 
 
 def test_proxy_arp_never_works_without_rules() -> None:

@@ -13,6 +13,7 @@ import pytest
 
 from nornir_stack import RefusedError, hosts
 from nornir_stack.tasks.system.nft_tables import _COMPARE, reload_drop_in
+from nornir_stack.tasks.vm.uplink_rules import NO_ROUTER
 from nornir_stack.tasks.vm.uplinks import RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
 from tests.unit.fleets import fleet
 from tests.unit.scripted import _CLOCK, Reply, reasons
@@ -40,6 +41,7 @@ class Kernel:
     proxy_arp: tuple[str, ...] = ()
     missing: str = ""
     docker: str = ""
+    guests: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         self.host.answer("read the network", self._describe)
@@ -58,7 +60,9 @@ class Kernel:
         sections = dict.fromkeys(empty.split(), "") | {
             "links": json.dumps([{"ifname": name} for name in self.links]),
             "addresses": json.dumps([{"ifname": "eth0", "addr_info": [address]}]),
-            "routes": json.dumps([{"dst": _RANGE, "dev": self.route_device}]),
+            "routes": json.dumps(
+                [{"dst": _RANGE, "dev": self.route_device}, *({"dst": guest, "dev": "eth1"} for guest in self.guests)]
+            ),
             "sysctl": "\n".join([f"{_FORWARD} {int(self._has('forwarding'))}", *settings]),
         }
         return "".join(f"\x1e{name}\n{text}" for name, text in sections.items())
@@ -114,6 +118,37 @@ def test_only_a_host_with_docker_gets_exceptions(site: Site, docker: str) -> Non
     Kernel(host, docker=docker)
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
     assert ("iptables -A FORWARD -i eth0 -o virbr2" in written_text(host)) == bool(docker)
+
+
+def test_a_host_that_was_no_router_does_not_become_one(site: Site) -> None:
+    """The second run finds forwarding enabled, but by the first."""
+    host = site["hv1"]
+    Kernel(host)
+    for _ in range(2):
+        site.run(uplink_rules, on=HV1)
+        host.files[RULES] = str(host.commands("compare the rules")[-1].stdin)
+        assert NO_ROUTER in host.files[RULES]
+    del host.files[RULES]
+    site.run(uplink_rules, on=HV1)
+    assert NO_ROUTER not in str(host.commands("compare the rules")[-1].stdin)
+
+
+@pytest.mark.parametrize(
+    ("guest", "proxy_arp", "is_refused"),
+    [
+        ("192.0.2.77", ("eth0",), True),
+        ("192.0.2.77", (), False),
+        ("172.17.0.0/16", ("eth0",), False),
+        ("203.0.113.77", ("eth0",), False),
+    ],
+)
+def test_proxy_arp_for_guests_of_others_is_not_ended(
+    site: Site, guest: str, proxy_arp: tuple[str, ...], *, is_refused: bool
+) -> None:
+    """Answers for a private network are a mistake that the rules end. Those for the network of the interface stay."""
+    Kernel(site["hv1"], guests=(guest,), proxy_arp=proxy_arp)
+    assert ("already answers ARP requests" in reasons(site.run(uplink_rules, on=HV1))) == is_refused
+    assert bool(site.changes) != is_refused
 
 
 def test_proxy_arp_that_is_still_declared_is_not_disabled(site: Site) -> None:
