@@ -292,7 +292,8 @@ def test_a_new_public_name(demo: Demo) -> None:
 def test_maintenance(demo: Demo) -> None:
     """The controller is patched although its Galera member is alone. After a shutdown, all services start again."""
     security_updates.make(demo.lab, "control1")
-    assert "Patched control1." in demo.type("run maintenance.patch nodes=control1")
+    with nornir_stack.open(demo.home / INVENTORY) as nr:
+        assert well(maintenance.patch(nodes=["control1"]).run(nr)).answer == "Patched control1."
     demo.type("run maintenance.shutdown")
     demo.type("run maintenance.startup")
     wait_for(lambda: apis_answer(demo), 600, "the APIs")
