@@ -7,7 +7,8 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack.cli.cloud_inventory import IMAGE_URL, QUESTIONS, ask, create_secrets, print_next_steps, render
+from nornir_stack.cli.cloud_answers import QUESTIONS, ask
+from nornir_stack.cli.cloud_inventory import IMAGE_URL, create_secrets, print_next_steps, render
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.schedule import site_of
 from nornir_stack.errors import UsageError

@@ -178,7 +178,9 @@ examples:
         "--from-openstack", metavar="CLOUD", help="list the hosts of a running cloud, by its name in clouds.yaml"
     )
     source.add_argument("--cloud", action="store_true", help="describe a new cloud on one machine, for site.deploy_cloud")
-    answers = init.add_argument_group("answers for --cloud", "In a terminal, the command asks for the others.")
+    answers = init.add_argument_group(
+        "answers for --cloud", "The command reads the machine. In a terminal, it asks for the rest."
+    )
     answers.add_argument("--name", help="the cloud's name (default: that of the folder)")
     answers.add_argument("--address", help="the machine's address for SSH (default: this machine)")
     answers.add_argument(
@@ -186,8 +188,14 @@ examples:
         metavar="CIDR",
         help="for the dashboard and for instances, such as 203.0.113.8/29 (default: private ones)",
     )
-    answers.add_argument("--memory", metavar="GIB", help="memory of the machine (default: 64)")
-    answers.add_argument("--disk", metavar="GIB", help="space for Ceph, which has images, volumes and instances (default: 100)")
+    answers.add_argument(
+        "--interface", help="the NIC at which the public addresses arrive (default: that of the default route)"
+    )
+    answers.add_argument("--host-name", help="the machine's host name (default: its own)")
+    answers.add_argument("--memory", metavar="GIB", help="memory of the machine (default: what it has)")
+    answers.add_argument(
+        "--disk", metavar="GIB", help="space for Ceph, which has images, volumes and instances (default: up to 100)"
+    )
 
 
 def _run(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
 from dataclasses import replace
-from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.threads import survey
-from nornir_stack.inventory import load
+from nornir_stack.importers.temporary import open_temporary
 from nornir_stack.inventory.writer import InventoryData, to_host_names
 from nornir_stack.selection import all_hosts, role
 from nornir_stack.settings import merge_data
@@ -18,9 +15,8 @@ from nornir_stack.tasks.galera.adopt import missing_settings, read_running_confi
 from nornir_stack.tasks.galera.setup.discover import ClusterServer, cluster_server
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Mapping
 
-    from nornir.core import Nornir
     from nornir.core.task import Task
 
     from nornir_stack.results import Result
@@ -72,21 +68,9 @@ def with_names(data: InventoryData, servers: Mapping[str, ClusterServer]) -> Inv
 
 def _read(data: InventoryData, task: Callable[[Task], Result[Any]], hosts: Any = all_hosts) -> dict[str, Any]:
     """Return the answer of each host. Raise UsageError if one does not answer: its settings would be unknown."""
-    with _open(data) as nr:
+    with open_temporary(data) as nr:
         found = survey(nr, task, hosts)
         if found.missing:
             reasons = [f"{nr.inventory.hosts[host].hostname}: {why}" for host, why in found.missing.items()]
             raise UsageError("Cannot read all servers of the cluster:\n" + "\n".join(reasons))
         return dict(found.items())
-
-
-@contextmanager
-def _open(data: InventoryData) -> Iterator[Nornir]:
-    with TemporaryDirectory() as folder:
-        for name, text in data.files().items():
-            (Path(folder) / name).write_text(text, encoding="utf-8")
-        nr = load(folder).nornir()
-        try:
-            yield nr
-        finally:
-            nr.close_connections()

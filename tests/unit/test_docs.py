@@ -23,6 +23,7 @@ from nornir_stack.inventory.yaml_source import read_source
 from nornir_stack.tasks.galera.backups.windows import describe_windows
 from tests import CASES_DIR, ROOT
 from tests.integration.shown_output import shown_blocks, unprinted_lines
+from tests.unit.cli.clouds import init_cloud
 from tests.unit.fleets import fleet
 from tests.unit.inventory.test_json_schema import plain
 from tests.unit.shown_commands import command_lines, typed_commands, uses_of, uses_on_hosts
@@ -302,7 +303,7 @@ def test_output_of_a_misspelled_key(
 
 def test_output_of_a_jump_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """docs/how-to/vms.md shows how the hosts of a cloud on one machine are reached."""
-    assert main(["init", str(tmp_path), "--cloud", "--name", "shop", "--memory", "64", "--address", "198.51.100.7"]) == 0
+    init_cloud(tmp_path, "--memory", "64")
     assert main(["inventory", "show", "-i", str(tmp_path / "inventory")]) == 0
     assert unprinted_here("test_output_of_a_jump_host", capsys.readouterr().out) == []
 

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import nornir_stack
-from nornir_stack.cli.main import main
 from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.cloud_lab import address, asked, cloud, endpoints, last_writer_wins, well
 from tests.integration.cloud_site import CINDER, PROJECTS, PUBLIC, SETTINGS
 from tests.integration.test_site_deploy_cloud_empty_host import ROLES
+from tests.unit.cli.clouds import init_cloud
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDepr
 
 def settings_of_init(folder: Path) -> dict[str, Any]:
     """Return what `init --cloud` writes under `openstack`, with the passwords of the tests and without real instances."""
-    assert main(["init", str(folder), "--cloud", "--name", "shop", "--memory", "16", "--address", "198.51.100.7"]) == 0
+    init_cloud(folder, "--memory", "16")
     written = nornir_stack.open(folder / "inventory").inventory.defaults.data["openstack"]
     return {**written, **{key: SETTINGS[key] for key in ("secret", "admin_password", "compute_driver")}}
 

@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import io
+import re
 import subprocess
 import sys
-from ipaddress import IPv4Network
-from typing import TYPE_CHECKING
+from dataclasses import replace
+from ipaddress import IPv4Address, IPv4Network
+from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack.cli.cloud_inventory import TAKEN_NAMES, CloudMachine, render
+from nornir_stack import ConnectError
+from nornir_stack.cli.cloud_answers import TAKEN_NAMES, USUAL_NETWORKS, CloudMachine
+from nornir_stack.cli.cloud_inventory import render
 from nornir_stack.cli.main import main
+from nornir_stack.importers.machine import Machine
 from nornir_stack.inventory import host_rows, load
 from nornir_stack.tasks.vm.specs import reserved_memory
 from tests import ROOT
@@ -21,14 +27,25 @@ if TYPE_CHECKING:
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFxCyS7oTl9v6Yc6iZ7i9p0V0k1N6k0uDq7oU9m2bJ5s ops@example.net"
 EXAMPLE = CloudMachine(
-    name="cloud1", host="host1", address="", interface="eno1", public=IPv4Network("203.0.113.8/29"), memory=64, disk=200
+    name="cloud1",
+    host="host1",
+    address="",
+    interface="eno1",
+    networks=USUAL_NETWORKS | {"public": IPv4Network("203.0.113.8/29")},
+    memory=64,
+    disk=200,
 )
+SERVER = Machine(name="host1", cpus=8, memory=64, free_space=900, has_kvm=True, links=("eno1", "eno2"), interface="eno1")
+PUBLIC = ("--public-addresses", "203.0.113.8/29")
 
 
 @pytest.fixture(autouse=True)
-def machine(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("socket.gethostname", lambda: "host1")
+def machine(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    """Return the function that reads the machine."""
+    read = Mock(return_value=SERVER)
+    monkeypatch.setattr("nornir_stack.cli.cloud_answers.read_machine", read)
     monkeypatch.setattr("sys.stdin", io.StringIO())
+    return read
 
 
 def test_the_example_is_what_the_command_writes() -> None:
@@ -100,16 +117,14 @@ def test_a_cloud_on_another_machine(
     assert {name for name, how in rows.items() if how.startswith("ssh") and "through host1" not in how} == direct
 
 
-def test_names_that_the_cloud_needs(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    """Neither the cloud nor the machine can have the name of a group or of a VM."""
+def test_names_that_the_cloud_needs(tmp_path: Path, machine: Mock, capsys: pytest.CaptureFixture[str]) -> None:
+    """The cloud and the machine get another name if theirs is that of a group or of a VM."""
     assert main(["init", str(tmp_path / "cloud"), "--cloud"]) == 0
     inventory = load(tmp_path / "cloud/inventory").inventory
     assert {*inventory.groups, *inventory.hosts} == TAKEN_NAMES | {"my-cloud", "host1"}
-    monkeypatch.setattr("socket.gethostname", lambda: "vm")
-    assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 2
-    assert "hostnamectl set-hostname host1" in capsys.readouterr().err
+    machine.return_value = replace(SERVER, name="vm")
+    assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
+    assert "hostnamectl set-hostname host1" in capsys.readouterr().out
 
 
 def test_a_name_with_dots_is_the_dns_name(tmp_path: Path) -> None:
@@ -117,8 +132,14 @@ def test_a_name_with_dots_is_the_dns_name(tmp_path: Path) -> None:
     assert "public: {name: cloud.example.net," in (tmp_path / "shop/inventory/hosts.yaml").read_text()
 
 
-def test_questions_in_a_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An option answers its question. An empty answer is the default."""
+@pytest.mark.parametrize(
+    ("error", "questions"), [(None, ["Name", "GiB"]), (ConnectError("No route"), ["Name", "NIC", "Host", "Memory", "GiB"])]
+)
+def test_questions_in_a_terminal(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, machine: Mock, error: Exception | None, questions: list[str]
+) -> None:
+    """An option answers its question, and so does the machine. An empty answer is the default."""
+    machine.side_effect = error
     asked: list[str] = []
 
     def answer(question: str) -> str:
@@ -127,8 +148,75 @@ def test_questions_in_a_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 
     monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
     monkeypatch.setattr("builtins.input", answer)
-    assert main(["init", str(tmp_path / "shop"), "--cloud", "--memory", "128", "--address", "192.0.2.10"]) == 0
-    assert [question.partition(" ")[0] for question in asked] == ["Name", "Public", "GiB"]
+    assert main(["init", str(tmp_path / "shop"), "--cloud", *PUBLIC, "--address", "192.0.2.10"]) == 0
+    assert [question.partition(" ")[0] for question in asked] == questions
+
+
+@pytest.mark.parametrize(("options", "marks"), [([], 4), (["--interface", "eno1", "--host-name", "a1", "--memory", "16"], 1)])
+def test_guesses_are_marked(tmp_path: Path, machine: Mock, options: list[str], marks: int) -> None:
+    """The machine does not answer. Its networks cannot be given as an option."""
+    machine.side_effect = ConnectError("No route to host")
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--address", "192.168.10.5", *PUBLIC, *options]) == 0
+    text = "".join(file.read_text() for file in (tmp_path / "shop/inventory").glob("*.yaml"))
+    assert (text.lower().count("guessed"), "192.168.10.0/24" in text) == (marks, False)
+
+
+@pytest.mark.parametrize("used", [["192.168.10.0/24"], ["192.168.0.0/16", "10.0.0.0/8"], ["172.16.0.0/12", "10.1.0.7/32"]])
+def test_the_networks_do_not_collide(tmp_path: Path, machine: Mock, used: list[str]) -> None:
+    machine.return_value = replace(SERVER, networks=tuple(map(IPv4Network, used)))
+    assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
+    loaded = load(tmp_path / "shop/inventory")
+    assert (loaded.problems, loaded.warnings) == ((), ())
+    addresses = re.findall(
+        r"\b(?:10|172|192)(?:\.\d+){3}", "".join(file.read_text() for file in tmp_path.glob("shop/inventory/*.yaml"))
+    )
+    assert [address for address in addresses for network in used if IPv4Address(address) in IPv4Network(network)] == []
+
+
+@pytest.mark.parametrize(
+    ("facts", "options", "warning"),
+    [
+        ({}, [], ""),
+        ({"free_space": 80}, [], ""),
+        ({"free_space": 80}, ["--disk", "70"], "need 100 GiB, but 80 GiB are free"),
+        ({"free_space": 3}, [], "need 60 GiB, but 3 GiB are free"),
+        ({"has_kvm": False}, [], "/dev/kvm is missing"),
+        ({"dhcp_links": ("eno1",)}, [], ""),
+        ({"dhcp_links": ("eno1",)}, PUBLIC, "eno1 has its address by DHCP"),
+        ({}, ["--host-name", "a1"], "set-hostname a1"),
+    ],
+)
+def test_what_would_stop_the_deployment_is_said_first(
+    tmp_path: Path,
+    machine: Mock,
+    capsys: pytest.CaptureFixture[str],
+    *,
+    facts: dict[str, Any],
+    options: list[str],
+    warning: str,
+) -> None:
+    machine.return_value = replace(SERVER, **facts)
+    assert main(["init", str(tmp_path / "shop"), "--cloud", *options]) == 0
+    output = capsys.readouterr().out
+    assert (output.count("Warning"), warning in output) == (1 if warning else 0, True)
+
+
+HOME_MACHINE = """hostname attic; ip link add lan0 type veth peer name lan1; ip link set lan0 up; ip link set lan1 up
+ip address add 192.168.10.50/24 dev lan0 valid_lft 600 preferred_lft 600; ip route add default via 192.168.10.1
+ip route add 10.0.0.0/8 via 192.168.10.2
+"$0" init "$1" --cloud --memory 16 --public-addresses 192.168.10.64/28 </dev/null
+"""
+
+
+@pytest.mark.heavy
+def test_a_real_machine_is_read(tmp_path: Path) -> None:
+    """A namespace is the machine. Its LAN and its VPN have the usual networks of the cloud."""
+    command = ["unshare", "--net", "--uts", "sh", "-ec", HOME_MACHINE, f"{sys.prefix}/bin/nornir-stack", str(tmp_path / "shop")]
+    assert "uplink:   lan0 by DHCP" in subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+    inventory = load(tmp_path / "shop/inventory").inventory
+    assert inventory.hosts["attic"].data["uplinks"]["networks"]["public"]["interface"] == "lan0"
+    cidrs = [inventory.defaults.data["networks"][name]["cidr"] for name in ("control", "data", "main")]
+    assert cidrs == ["172.16.128.0/24", "172.16.99.0/24", "172.16.129.0/24"]
 
 
 @pytest.mark.parametrize(
@@ -140,10 +228,12 @@ def test_questions_in_a_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         (["--cloud", "--public-addresses", "203.0.113.9/29"], "has host bits set"),
         (["--cloud", "--name", "compute"], "--name: 'compute' is a number, or the name of a part"),
         (["--cloud", "--name", "2024"], "--name: '2024' is a number"),
-        (["--cloud", "--address", "192.168.10.5"], "which the cloud uses"),
+        (["--cloud", "--name", "host1"], "the machine is called host1 too"),
+        (["--cloud", "--host-name", "a: b"], "is not a host name"),
         (["--cloud", "--address", "2001:db8::1"], "expected the IPv4 address of the machine"),
         (["--cloud", "--address", "203.0.113.10", "--public-addresses", "203.0.113.8/29"], "is in 203.0.113.8/29"),
-        (["--cloud", "--public-addresses", "192.168.10.0/28"], "overlaps 192.168.10.0/24"),
+        (["--cloud", *PUBLIC, "--interface", "eth0"], "host1 has no eth0, only eno1, eno2"),
+        (["--cloud", *PUBLIC, "--interface", "a b"], "is not the name of a NIC"),
         (["--cloud", "--memory", "16384"], "looks like MiB"),
         (["--memory", "64"], "--memory is only valid with --cloud"),
     ],

@@ -11,10 +11,10 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Node
-from nornir_stack.cli.main import main
 from nornir_stack.connections.port_probe_worker import try_all
 from nornir_stack.tasks.maintenance import audit
 from nornir_stack.tasks.maintenance.security import guide, readable_secrets
+from tests.unit.cli.clouds import init_cloud
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 
@@ -70,8 +70,7 @@ class Network:
 
 @pytest.fixture
 def network(scripted: Script, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Network:
-    options = ["--name", "shop", "--address", "198.51.100.7", "--public-addresses", "203.0.113.8/29"]
-    assert main(["init", str(tmp_path), "--cloud", *options]) == 0
+    init_cloud(tmp_path, "--public-addresses", "203.0.113.8/29")
     return Network(scripted(nornir_stack.open(tmp_path / "inventory")), monkeypatch)
 
 

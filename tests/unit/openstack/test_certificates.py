@@ -11,13 +11,13 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, hosts
-from nornir_stack.cli.main import main
 from nornir_stack.execution import chain_run
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.openstack import certificates, renew_certificates
 from nornir_stack.tasks.openstack.deployment import https
 from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.system import authority
+from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.cloud_hosts import Units, unit_changes
 from tests.unit.scripted import Reply, reasons
@@ -42,7 +42,7 @@ RUNNING = {
 
 @pytest.fixture
 def nr(tmp_path: Path) -> Nornir:
-    assert main(["init", str(tmp_path), "--cloud", "--name", "shop", "--address", "198.51.100.7"]) == 0
+    init_cloud(tmp_path)
     return nornir_stack.open(tmp_path / "inventory")
 
 

@@ -11,7 +11,6 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, MemberState, Run, Stage, UsageError, chain, hosts
-from nornir_stack.cli.main import main
 from nornir_stack.tasks.openstack.deploy import inspect_controller
 from nornir_stack.tasks.openstack.deployment import api_proxy, https
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import prepare_rabbitmq
@@ -20,6 +19,7 @@ from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, form
 from nornir_stack.tasks.openstack.services import glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
+from tests.unit.cli.clouds import init_cloud
 from tests.unit.installed_host import InstalledHost
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
 from tests.unit.scripted import Reply, reasons
@@ -38,7 +38,7 @@ OWN_ADDRESS = {"my_ip", "bind_host", "html5proxy_host", "server_listen", "server
 
 @pytest.fixture
 def nr(tmp_path: Path) -> Nornir:
-    assert main(["init", str(tmp_path), "--cloud", "--name", "shop", "--address", "198.51.100.7"]) == 0
+    init_cloud(tmp_path)
     nr = nornir_stack.open(tmp_path / "inventory")
     nr.inventory.defaults.data["openstack"] |= {"telemetry": True, "balancer_driver": "ovn"}
     return nr

@@ -9,7 +9,6 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Secret, hosts
-from nornir_stack.cli.main import main
 from nornir_stack.inventory import load
 from nornir_stack.rollback import scripts
 from nornir_stack.tasks.openstack import deploy_firewall
@@ -17,6 +16,7 @@ from nornir_stack.tasks.openstack.firewall.deploy import _UNIT_FILE, _UNIT_LINK,
 from nornir_stack.tasks.openstack.firewall.ports import host_ports
 from nornir_stack.tasks.system.nft_tables import reload_drop_in
 from tests import ROOT
+from tests.unit.cli.clouds import init_cloud
 from tests.unit.openstack.cloud_hosts import ADDRESSES, cloud_fleet
 from tests.unit.scripted import _CLOCK, reasons
 from tests.unit.vm.rollbacks import accept_network_change, saved_files, sent_script, start_script
@@ -35,8 +35,7 @@ CONTROL1 = hosts("control1")
 
 @pytest.fixture
 def nr(tmp_path: Path) -> Nornir:
-    options = ["--name", "shop", "--address", "198.51.100.7", "--public-addresses", "203.0.113.8/29"]
-    assert main(["init", str(tmp_path), "--cloud", *options]) == 0
+    init_cloud(tmp_path, "--public-addresses", "203.0.113.8/29")
     return nornir_stack.open(tmp_path / "inventory")
 
 

@@ -9,7 +9,6 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
-from nornir_stack.cli.main import main
 from nornir_stack.tasks.ceph.parts.identity import derive_key, derive_uuid
 from nornir_stack.tasks.openstack.deploy import deploy, inspect_controller
 from nornir_stack.tasks.openstack.deployment import api_proxy
@@ -19,6 +18,7 @@ from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site import change_secret
 from nornir_stack.tasks.system.master_secret import derive, derive_lasting, next_secret
+from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.test_systems import DEBIAN_12
 from tests.unit.scripted import reasons
@@ -64,7 +64,7 @@ class Deployment:
 @pytest.fixture
 def site(scripted: Script, tmp_path: Path) -> Site:
     """Return the cloud of `init --cloud`, whose controller has recorded its secret."""
-    assert main(["init", str(tmp_path), "--cloud", "--name", "shop", "--address", "198.51.100.7"]) == 0
+    init_cloud(tmp_path)
     site = scripted(nornir_stack.open(tmp_path / "inventory"))
     assert site.run(record_secret, on=CONTROL).ok
     site.changes.clear()

@@ -1,0 +1,238 @@
+"""The questions of `init --cloud`. It asks only what the machine cannot tell."""
+
+from __future__ import annotations
+
+import re
+import sys
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Network
+from itertools import chain, islice
+from typing import TYPE_CHECKING
+
+from nornir_stack.cli.output import print_line
+from nornir_stack.errors import ConnectError, UsageError
+from nornir_stack.importers.machine import read_machine
+from nornir_stack.inventory.writer import to_host_names
+from nornir_stack.text import shorten_list
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    from nornir_stack.importers.machine import Machine
+
+# Groups and hosts of the templates
+TAKEN_NAMES = frozenset(
+    "hypervisor compute controller network storage ceph db loadbalancer cloud vm instance control1 instance1".split()  # noqa: SIM905
+)
+QUESTIONS = {
+    "name": "Name of the cloud",
+    "address": "Address of the machine, or nothing for this machine",
+    "public_addresses": "Public addresses for the dashboard and for instances, such as 203.0.113.8/29, or nothing",
+    "interface": "NIC of the machine at which the public addresses arrive",
+    "host_name": "Host name of the machine",
+    "memory": "Memory of the machine in GiB",
+    "disk": "GiB for Ceph, which has images, volumes and instances",
+}
+USUAL_NETWORKS = {
+    "control": IPv4Network("192.168.10.0/24"),
+    "data": IPv4Network("172.16.99.0/24"),
+    "main": IPv4Network("10.1.0.0/24"),
+    "public": IPv4Network("172.24.4.0/24"),  # floating IPs that only the machine itself reaches
+}
+# The upper halves of these are rare in LANs, and neither Docker nor libvirt takes them first.
+_SPARE_RANGES = tuple(map(IPv4Network, ("172.16.0.0/16", "10.200.0.0/16", "192.168.0.0/16")))
+_GUESSES = {"interface": "eth0", "host_name": "host1", "memory": "64"}
+_MIN_ADDRESSES = 8  # network, gateway, virtual IP, router, broadcast, and some for instances
+_MIN_MEMORY = 12  # GiB: the control VM needs 6, and the machine itself with Ceph 3
+_MAX_MEMORY = 8191  # GiB. A larger number was meant as MiB
+_MIN_DISK, _USUAL_DISK = 30, 100  # GiB: instances may use 38 % of it, and the first one needs 10
+_OTHER_SPACE = 30  # GiB for the images, and for the disk of the control VM in its first months
+
+
+@dataclass(frozen=True, kw_only=True)
+class CloudMachine:
+    """A machine that becomes a cloud.
+
+    Attributes:
+        name: The cloud's name.
+        host: The machine's host name.
+        address: Its address for SSH. Empty: the commands run on this machine.
+        interface: The NIC with its public addresses. Empty: it has none for instances.
+        networks: Those of USUAL_NETWORKS, or others where these collide.
+        memory: GiB.
+        disk: GiB for Ceph.
+        guessed: The options without an answer, and `networks`, if the machine could not be read.
+    """
+
+    name: str
+    host: str
+    address: str
+    interface: str
+    networks: Mapping[str, IPv4Network]
+    memory: int
+    disk: int
+    guessed: tuple[str, ...] = ()
+
+
+def ask(args: Namespace, folder: Path) -> CloudMachine:
+    """Take the answers from the options and from the machine. Ask for the others in a terminal, and otherwise use defaults.
+
+    Raises:
+        UsageError: An answer is not valid.
+    """
+    name = _parse_name(_ask(args, "name", "my-cloud" if folder.name in TAKEN_NAMES else folder.name))
+    address = _parse_address(_ask(args, "address"))
+    machine = _look_at(address)
+    public = _parse_public_addresses(_ask(args, "public_addresses"), address)
+
+    known = {"interface": machine.interface, "host_name": machine.name, "memory": str(machine.memory)} if machine else {}
+    if known.get("host_name") in TAKEN_NAMES:  # a warning says how to rename it
+        known["host_name"] = _GUESSES["host_name"]
+    answers, guessed = {"interface": ""}, [] if machine else ["networks"]
+    for option in _GUESSES if public else ("host_name", "memory"):
+        answers[option] = getattr(args, option) or known.get(option) or _ask(args, option)
+        if not answers[option]:
+            answers[option] = _GUESSES[option]
+            guessed.append(option)
+    disk = min(max(machine.free_space - _OTHER_SPACE, _MIN_DISK), _USUAL_DISK) if machine else _USUAL_DISK
+
+    used = [*(machine.networks if machine else ()), *([IPv4Network(address)] if address else ())]
+    cloud = CloudMachine(
+        name=name,
+        host=answers["host_name"],
+        address=address,
+        interface=answers["interface"],
+        networks=choose_networks(used, public),
+        memory=_parse_gib("memory", answers["memory"]),
+        disk=_parse_gib("disk", _ask(args, "disk", str(disk))),
+        guessed=tuple(guessed),
+    )
+    _check(cloud, machine)
+    for warning in list_warnings(cloud, machine) if machine else ():
+        print_line(f"Warning: {warning}")
+    return cloud
+
+
+def _ask(args: Namespace, option: str, default: str = "") -> str:
+    answer = getattr(args, option)
+    if answer is None and sys.stdin.isatty():
+        answer = input(f"{QUESTIONS[option]}{f' [{default}]' if default else ''}: ").strip()
+    return answer or default
+
+
+def _look_at(address: str) -> Machine | None:
+    """Read the machine, and say what it has. None: it does not answer."""
+    try:
+        machine = read_machine(address)
+    except ConnectError as error:
+        print_line(f"Cannot read {address or 'this machine'}: {error}\nThe inventory marks what is only guessed.\n")
+        return None
+    lease = " by DHCP" if machine.interface in machine.dhcp_links else ""
+    print_line(
+        f"{machine.name} has {machine.cpus} processors, {machine.memory} GiB of memory, and {machine.free_space} GiB of free space.\n"
+        f"  uplink:   {f'{machine.interface}{lease}' if machine.interface else 'no default route'}\n"
+        f"  networks: {shorten_list(list(map(str, machine.networks))) or 'none'}\n"
+        f"  firewall: {machine.firewall or 'none'}\n"
+    )
+    return machine
+
+
+def choose_networks(used: Sequence[IPv4Network], public: IPv4Network | None) -> dict[str, IPv4Network]:
+    """Return the networks of the cloud. None overlaps one that is `used`, except the operator's own `public` addresses.
+
+    Raises:
+        UsageError: No private network is free.
+    """
+    chosen = {"public": public} if public else {}
+    for name, usual in USUAL_NETWORKS.items():
+        spare = (network for cidr in _SPARE_RANGES for network in islice(cidr.subnets(new_prefix=24), 128, None))
+        taken = [*used, *chosen.values()]
+        free = next((network for network in chain([usual], spare) if not any(map(network.overlaps, taken))), None)
+        if free is None:
+            raise UsageError("The machine has routes to all private networks, so none is free for the cloud. See `ip route`.")
+        chosen.setdefault(name, free)
+    return chosen
+
+
+def list_warnings(cloud: CloudMachine, machine: Machine) -> list[str]:
+    """List what would stop the deployment, unless the operator changes the machine or the inventory before."""
+    warnings = []
+    if not machine.has_kvm:
+        warnings.append(
+            "/dev/kvm is missing. Enable virtualization in the firmware, or set 'openstack: compute_driver: qemu' for a trial."
+        )
+    if machine.free_space < cloud.disk + _OTHER_SPACE:
+        warnings.append(
+            f"Ceph's file and the control VM need {cloud.disk + _OTHER_SPACE} GiB, but {machine.free_space} GiB are free."
+            " Name a spare disk under 'ceph: disks', or make room in /var/lib."
+        )
+    if cloud.interface in machine.dhcp_links:
+        warnings.append(
+            f"{cloud.interface} has its address by DHCP, and proxy ARP needs a static one. Give it one, or set 'mode: routed'"
+            " under 'uplinks' if your router sends the public addresses to this machine."
+        )
+    if cloud.host != machine.name:
+        warnings.append(
+            f"Nova needs the same host name as in the inventory. Rename {machine.name}: hostnamectl set-hostname {cloud.host}"
+        )
+    return warnings
+
+
+def _check(cloud: CloudMachine, machine: Machine | None) -> None:
+    if cloud.memory < _MIN_MEMORY:
+        raise UsageError(f"--memory: a cloud on one machine needs {_MIN_MEMORY} GiB, found {cloud.memory}")
+    if cloud.memory > _MAX_MEMORY:
+        raise UsageError(f"--memory: expected GiB, but {cloud.memory} looks like MiB")
+    if cloud.disk < _MIN_DISK:
+        raise UsageError(f"--disk: a cloud with one instance needs {_MIN_DISK} GiB for Ceph, found {cloud.disk}")
+    if not re.fullmatch(r"(?=.*[A-Za-z])[A-Za-z0-9][A-Za-z0-9.-]*", cloud.host):
+        raise UsageError(f"--host-name: '{cloud.host}' is not a host name, such as host1")
+    if cloud.host in TAKEN_NAMES:
+        raise UsageError(f"--host-name: '{cloud.host}' is the name of a part of the cloud. Choose another one, such as host1.")
+    if cloud.name == cloud.host:
+        raise UsageError(f"--name: the machine is called {cloud.host} too. Choose another name, such as my-cloud.")
+    if cloud.interface and not re.fullmatch(r"[\w.-]{1,15}", cloud.interface):
+        raise UsageError(f"--interface: '{cloud.interface}' is not the name of a NIC, such as eno1")
+    if machine and cloud.interface and cloud.interface not in machine.links:
+        raise UsageError(f"--interface: {machine.name} has no {cloud.interface}, only {shorten_list(machine.links) or 'lo'}")
+
+
+def _parse_name(text: str) -> str:
+    name = next(iter(to_host_names([text]).values()))
+    if name in TAKEN_NAMES or not re.search("[A-Za-z]", name):
+        raise UsageError(
+            f"--name: '{name}' is a number, or the name of a part of the cloud. Choose another one, such as my-cloud."
+        )
+    return name
+
+
+def _parse_gib(option: str, text: str) -> int:
+    number = text.upper().removesuffix("G")
+    if not number.isascii() or not number.isdigit() or not int(number):
+        raise UsageError(f"--{option}: expected a number of GiB, found '{text}'")
+    return int(number)
+
+
+def _parse_address(text: str) -> str:
+    try:
+        return text and str(IPv4Address(text))
+    except ValueError:
+        raise UsageError(f"--address: expected the IPv4 address of the machine, found '{text}'") from None
+
+
+def _parse_public_addresses(text: str, address: str) -> IPv4Network | None:
+    if not text:
+        return None
+    try:
+        network = IPv4Network(text)
+    except ValueError as error:
+        raise UsageError(f"--public-addresses: {error}. Write a network as 203.0.113.8/29.") from None
+    if network.num_addresses < _MIN_ADDRESSES:
+        raise UsageError(
+            f"--public-addresses: {network} has {network.num_addresses} addresses. A cloud needs {_MIN_ADDRESSES}."
+        )
+    if address and IPv4Address(address) in network:
+        raise UsageError(f"--address: {address} is in {network}, which the cloud uses.")
+    return network

@@ -1,0 +1,103 @@
+"""Read a machine that is to become a cloud."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from ipaddress import IPv4Network
+from typing import TYPE_CHECKING, Any
+
+from nornir_stack.commands import read_script, sh
+from nornir_stack.errors import ConnectError
+from nornir_stack.execution.threads import survey
+from nornir_stack.importers.temporary import open_temporary
+from nornir_stack.inventory.writer import InventoryData
+from nornir_stack.node import Node
+from nornir_stack.selection import all_hosts
+from nornir_stack.tasks.networking.observe import read_network
+from nornir_stack.tasks.networking.uplink_settings import dhcp_addresses
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from nornir.core.task import Task
+
+    from nornir_stack.results import Result
+    from nornir_stack.tasks.networking.observe import NetworkState
+
+_READ = read_script("machine.sh")
+_KIB_PER_GIB = 1 << 20
+_LOGIN_SECONDS = 10
+_MIN_PREFIX = 8  # a larger network is a default route, which a VPN splits in two
+
+
+@dataclass(frozen=True, kw_only=True)
+class Machine:
+    """What a machine has.
+
+    Attributes:
+        name: Its host name.
+        cpus: Its processors.
+        memory: GiB, rounded up, because the kernel keeps a part.
+        free_space: GiB for the file of Ceph or for the disks of VMs, whichever has less.
+        has_kvm: It has /dev/kvm.
+        firewall: The program that manages its firewall, or ''.
+        links: The names of its network devices.
+        interface: The device of its default route, or ''.
+        dhcp_links: The devices that have an address by DHCP.
+        networks: The IPv4 networks that it has, or has a route to.
+    """
+
+    name: str
+    cpus: int
+    memory: int
+    free_space: int
+    has_kvm: bool
+    firewall: str = ""
+    links: tuple[str, ...] = ()
+    interface: str = ""
+    dhcp_links: tuple[str, ...] = ()
+    networks: tuple[IPv4Network, ...] = ()
+
+
+def read_machine(address: str) -> Machine:
+    """Read a machine as root by SSH, or this one if `address` is empty. Nothing is changed.
+
+    Raises:
+        ConnectError: The machine does not answer.
+    """
+    login: dict[str, Any] = {"data": {"connection": "local"}}
+    if address:
+        login = {"hostname": address, "connection_options": {"ssh": {"extras": {"connect_timeout": _LOGIN_SECONDS}}}}
+    data = InventoryData(origin="a machine", hosts={"machine": login}, groups={}, defaults={"username": "root"})
+    with open_temporary(data) as nr:
+        machines = survey(nr, _read, all_hosts)
+    if machines.missing:
+        raise ConnectError(machines.missing["machine"])
+    return machines["machine"]
+
+
+def _read(task: Task) -> Result[Machine]:
+    node = Node(task)
+    lines = node.read(sh(_READ, label="read the machine")).lines
+    return node.result(_describe(dict(line.split("=", 1) for line in lines), read_network(node)))
+
+
+def _describe(facts: Mapping[str, str], network: NetworkState) -> Machine:
+    routes = [route for route in network.routes if isinstance(route.target, IPv4Network)]
+    default_routes = [route for route in routes if route.table == "main" and not route.target.prefixlen]
+    default_routes.sort(key=lambda route: route.metric)
+    used = [route.target for route in routes if route.target.prefixlen >= _MIN_PREFIX]
+    used += [address.network for link in network.links.values() for address in (*link.addresses, *link.dynamic)]
+    return Machine(
+        name=facts["name"],
+        cpus=int(facts["cpus"]),
+        memory=math.ceil(int(facts["memory"]) / _KIB_PER_GIB),
+        free_space=int(facts["free"]) // _KIB_PER_GIB,
+        has_kvm="kvm" in facts,
+        firewall=facts.get("firewall", ""),
+        links=tuple(name for name in network.links if name != "lo"),
+        interface=default_routes[0].link if default_routes else "",
+        dhcp_links=tuple(name for name, link in network.links.items() if dhcp_addresses(link)),
+        networks=tuple(dict.fromkeys(cidr for cidr in used if isinstance(cidr, IPv4Network) and not cidr.is_loopback)),
+    )

@@ -1,0 +1,14 @@
+# shellcheck shell=sh
+# Print KEY=VALUE for the facts of a machine that becomes a cloud. Sizes are in KiB.
+echo "name=$(uname -n)"
+echo "cpus=$(getconf _NPROCESSORS_ONLN)"
+echo "memory=$(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo)"
+echo "free=$(for folder in /var/lib/ceph /var/lib/libvirt/images; do
+    while ! [ -d "$folder" ]; do folder=${folder%/*}; done
+    df -k --output=avail "$folder" | tail -n 1 | tr -d ' '
+done | sort -n | head -n 1)"
+if [ -c /dev/kvm ]; then echo kvm=yes; fi
+if grep -qsx ENABLED=yes /etc/ufw/ufw.conf; then echo firewall=ufw; fi
+for unit in firewalld nftables; do
+    if systemctl -q is-active $unit 2>/dev/null; then echo "firewall=$unit"; fi
+done
