@@ -82,7 +82,9 @@ def test_a_command_that_can_cut_the_connection_runs_with_a_rollback(
 ) -> None:
     """It runs apart from the connection. A command that only reads the network runs as usual."""
     steps: list[str] = []
-    monkeypatch.setattr(exec_command, "apply_with_rollback", lambda node, commands: steps.append(f"{node.name} {commands[0]}"))
+    monkeypatch.setattr(
+        exec_command, "apply_with_rollback", lambda node, commands, **_: steps.append(f"{node.name} {commands[0]}")
+    )
     code, out = printed(capsys, "ip link set eth9 mtu 9000", "--limit", "db1")
     assert (code, steps) == (0, ["db1 ip link set eth9 mtu 9000"])
     assert "the host still answers" in out
