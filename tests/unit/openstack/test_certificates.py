@@ -172,5 +172,6 @@ def test_renewal_includes_galera_and_reports_a_silent_host(site: Site, monkeypat
     )
     site["control1"].files[LIBRARY_TLS.cert] = "damaged"
     site["host1"].reachable = False
-    assert "host1" in reasons(site.run(renew_certificates()))
+    report = site.run(renew_certificates())
+    assert (report.ok, "host1" in reasons(report)) == (False, True)
     assert site.changes == ["control1: galera"]

@@ -160,6 +160,14 @@ def test_proxy_arp_that_is_still_declared_is_not_disabled(site: Site) -> None:
     assert "proxy_arp" not in sent_script(host, "steps.sh")
 
 
+def test_only_missing_folders_are_created(site: Site) -> None:
+    host = site["hv1"]
+    host.folders.add("/etc/nornir-stack")
+    Kernel(host)
+    site.run(uplink_rules, on=HV1)
+    assert "mkdir -p /etc/systemd/system/nftables.service.d\n" in sent_script(host, "steps.sh")
+
+
 @pytest.mark.parametrize(
     ("missing", "reason"),
     [
