@@ -83,12 +83,12 @@ def _lost_routes(before: Snapshot, after: Snapshot, named: AbstractSet[str], giv
         if not hops or _names_target(named, target):
             continue
         where = target if table == MAIN_TABLE else f"{target} in table {table}"
-        ways = [hop.way for hop in after.routes.get((table, target), ())]
+        gateways = [hop.gateway for hop in after.routes.get((table, target), ())]
         for hop in hops:
-            if hop.way not in ways and not hop.is_of_address:
-                yield f"the route to {where} {hop.way}"
-        if hops[0].way in ways[1:] and ways[0] != hops[0].way:
-            yield f"the route to {where} {hops[0].way}, because the one {ways[0]} now comes first"
+            if hop.gateway not in gateways and not hop.is_of_address:
+                yield f"the route to {where} {hop.gateway}"
+        if hops[0].gateway in gateways[1:] and gateways[0] != hops[0].gateway:
+            yield f"the route to {where} {hops[0].gateway}, because the one {gateways[0]} now comes first"
 
 
 def _names_target(named: AbstractSet[str], target: str) -> bool:

@@ -38,9 +38,9 @@ class Address:
 
 @dataclass(frozen=True)
 class NextHop:
-    """Where a route leads. `way` is `via GATEWAY`, `on its link` or `that rejects`. The kernel adds a route for each address."""
+    """Where a route leads. `gateway` is `via GATEWAY`, `on its link` or `that rejects`. The kernel adds a route for each address."""
 
-    way: str
+    gateway: str
     link: str
     is_of_address: bool = False
 
@@ -93,11 +93,11 @@ def _parse_routes(items: Sequence[Mapping[str, Any]], default: str) -> dict[tupl
             continue
         target = str(ip_network(default if item["dst"] == "default" else item["dst"]))
         for hop in item.get("nexthops", [item]):
-            way = "that rejects" if kind in _REJECTING else _describe_way(hop)
-            routes[item.get("table", MAIN_TABLE), target].append(NextHop(way, hop.get("dev", ""), protocol == _KERNEL))
+            gateway = "that rejects" if kind in _REJECTING else _describe_gateway(hop)
+            routes[item.get("table", MAIN_TABLE), target].append(NextHop(gateway, hop.get("dev", ""), protocol == _KERNEL))
     return dict(routes)
 
 
-def _describe_way(hop: Mapping[str, Any]) -> str:
+def _describe_gateway(hop: Mapping[str, Any]) -> str:
     gateway = hop.get("gateway") or hop.get("via", {}).get("host")
     return f"via {gateway}" if gateway else "on its link"
