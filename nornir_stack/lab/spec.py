@@ -70,6 +70,7 @@ CLOUD_PACKAGES = (
     "python3-ovn-octavia-provider",
     "qemu-block-extra",
     "qemu-system-modules-spice",
+    "restic",
     "swift-object-expirer",
 )
 # Hosts with these roles have the image `cloud` by default. OpenStack's services take minutes to install.

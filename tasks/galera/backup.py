@@ -82,7 +82,7 @@ def backup(
     @chain("galera.backup", hosts=backup_hosts(storage_host))
     def steps(run: Run, *, incremental: bool) -> None:  # as a parameter, the flag cannot be a text such as "no"
         run.refuse(product_blockers(run.inventory))
-        survey = _read_hosts(run, "preflight", folder=folder, storage_host=storage_host)
+        survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
         plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
         after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
         run.explain([*plan.reasons, *describe_aftercare(plan, after)])
@@ -105,7 +105,8 @@ def backup(
     return steps(incremental=incremental)
 
 
-def _read_hosts(run: Run, name: str, *, folder: str, storage_host: str) -> Survey[BackupInputs]:
+def read_backup_hosts(run: Run, name: str, *, folder: str, storage_host: str) -> Survey[BackupInputs]:
+    """Read what a backup needs to know from members, load balancers and the storage host."""
     observe = bind(observe_host, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
     return run.read(observe, backup_hosts(storage_host), name=name)
 
@@ -231,7 +232,7 @@ def backup_before_change(
     @chain("backup first", hosts=backup_hosts(storage_host))
     def steps(run: Run) -> None:
         run.refuse(product_blockers(run.inventory, _WITHOUT_BACKUP))
-        survey = _read_hosts(run, "backup", folder=folder, storage_host=storage_host)
+        survey = read_backup_hosts(run, "backup", folder=folder, storage_host=storage_host)
         full_backup = plan_backup_before_change(
             survey, folder=folder, storage_host=storage_host, avoid=tuple(avoid), precedes_restore=precedes_restore
         )

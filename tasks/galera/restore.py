@@ -98,35 +98,41 @@ def restore(
 
     @chain("galera.restore", hosts=backup_hosts(storage_host))
     def steps(run: Run) -> None:
-        tls_preflight(run, request.lost)
-        survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
-        plan = decide_restore(survey, request)
-        if plan.phase == "done":
-            run.explain(plan.reasons)
-            run.include(check_replication(request.lost))
-            return
-        run.explain(plan.reasons)
-
-        members = member_survey(survey)
-        for stage in lost_member_stages(request.lost):
-            run.include(stage)
-        if plan.backup_first:
-            place = "" if plan.is_foreign else storage_host  # a test system keeps out of the store of its source
-            run.include(backup_before_change(folder=folder, storage_host=place, precedes_restore=True))
-        # An interrupted run continues after the phase that it reached.
-        if not plan.phase:
-            _prepare_stopped_members(run, members, request.lost)
-            _prepare_data(run, plan, folder=folder)
-        if plan.phase != "placed":
-            run.include(replace_chain(plan, members, request.lost))
-        _start_cluster(run, plan, members, request.lost)
-        _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
-        run.stage("mark as complete", [mark_complete], hosts(plan.member))
-        if role("controller").resolve(run.inventory):
-            run.warn([_CLOUD_ADVICE])
-        conclude_with_members(run, request.lost)
+        if restore_cluster(run, request, folder=folder):
+            if role("controller").resolve(run.inventory):
+                run.warn([_CLOUD_ADVICE])
+            conclude_with_members(run, request.lost)
 
     return steps()
+
+
+def restore_cluster(run: Run, request: RestoreRequest, *, folder: str = FOLDER) -> bool:
+    """Run the steps of a restore. Return False if an earlier run has completed it."""
+    storage_host = request.storage_host
+    tls_preflight(run, request.lost)
+    survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
+    plan = decide_restore(survey, request)
+    run.explain(plan.reasons)
+    if plan.phase == "done":
+        run.include(check_replication(request.lost))
+        return False
+
+    members = member_survey(survey)
+    for stage in lost_member_stages(request.lost):
+        run.include(stage)
+    if plan.backup_first:
+        place = "" if plan.is_foreign else storage_host  # a test system keeps out of the store of its source
+        run.include(backup_before_change(folder=folder, storage_host=place, precedes_restore=True))
+    # An interrupted run continues after the phase that it reached.
+    if not plan.phase:
+        _prepare_stopped_members(run, members, request.lost)
+        _prepare_data(run, plan, folder=folder)
+    if plan.phase != "placed":
+        run.include(replace_chain(plan, members, request.lost))
+    _start_cluster(run, plan, members, request.lost)
+    _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
+    run.stage("mark as complete", [mark_complete], hosts(plan.member))
+    return True
 
 
 def _prepare_stopped_members(run: Run, members: Survey[Member], lost: Sequence[str]) -> None:

@@ -45,6 +45,7 @@ from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_st
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
+from nornir_stack.tasks.openstack.neutron.ovn_sync import rebuild_ovn
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.permissions import protect_files
@@ -122,6 +123,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
         run.stage("ovn", [ovn_databases], CONTROLLER)
 
     _deploy_apis(run, topology, timeout)
+    if topology.runs_instances and topology.network_driver == "ovn":  # before a compute node starts its instances
+        run.stage("networks in ovn", [rebuild_ovn], CONTROLLER)
     _deploy_object_storage(run, layout, timeout)
     _deploy_volumes(run, topology, timeout)
     _deploy_network_and_compute(run, agents, timeout)

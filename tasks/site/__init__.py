@@ -1,4 +1,4 @@
-"""Deploy several domains in one run: a whole cloud, or a database cluster with its load balancers.
+"""Deploy several domains in one run: a whole cloud, or a database cluster with its load balancers. Back up and restore a cloud.
 
 The chains use the roles and settings of those domains.
 

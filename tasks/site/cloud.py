@@ -68,6 +68,25 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     Args:
         confirm: The token that a refusal printed. Necessary if a new disk of Ceph is not empty: all its data are deleted.
     """
+    nova = cloud_settings(run.inventory, NovaSettings)
+    instances = declared_instances(run.inventory)
+    check_site(run, confirm)
+    run.refuse(image_file_blockers(nova))
+
+    downloads = [bind(download_image, image=name) for name, image in nova.images.items() if image.source]
+    if downloads:
+        run.stage("images", downloads, CLOUD)
+    deploy_machines(run)
+    deploy_storage(run, confirm)
+    deploy_services(run)
+    if instances:
+        run.include(deploy_instances())
+    for access in run.read(read_access, CLOUD, name="result").values():
+        run.conclude(describe_access(access))
+
+
+def check_site(run: Run, confirm: str) -> None:
+    """Refuse hosts and settings that would stop the deployment. This changes nothing."""
     # The VMs may not exist yet. `openstack.deploy` checks them later.
     systems = run.read(read_system, (HYPERVISORS | OPENSTACK_HOSTS) - VMS, name="systems")
     run.refuse(system_blockers(systems))
@@ -77,39 +96,20 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
 
     # Wrong settings raise here, before the first change.
     inventory = run.inventory
-    neutron = cloud_settings(inventory, NeutronSettings)
+    cloud_settings(inventory, NeutronSettings)
     topology = get_topology(inventory)
     require_strong(topology.secret)
-    nova = cloud_settings(inventory, NovaSettings)
-    instances = declared_instances(inventory)
-    has_swift = bool(get_layout(inventory).devices)
+    get_layout(inventory)
     run.refuse(skipped_cloud_blockers(inventory))
     run.refuse(suite_blockers(inventory))
-    run.refuse(image_file_blockers(nova))
     if topology.uses_iscsi:
         require_distinct_initiators(run, COMPUTE - VMS)
     if CLOUD_CEPH.resolve(inventory) and not (CLOUD_CEPH & VMS).resolve(inventory):
         list_disks_to_wipe(check_ceph_hosts(run), confirm)
 
-    downloads = [bind(download_image, image=name) for name, image in nova.images.items() if image.source]
-    if downloads:
-        run.stage("images", downloads, CLOUD)
-    _deploy_foundation(run, confirm)
-    run.include(deploy_openstack())
-    if has_swift:
-        run.include(deploy_s3())
-    if neutron.provider_networks:
-        run.include(deploy_networks())
-    if neutron.projects:
-        run.include(deploy_projects())
-    if instances:
-        run.include(deploy_instances())
-    for access in run.read(read_access, CLOUD, name="result").values():
-        run.conclude(describe_access(access))
 
-
-def _deploy_foundation(run: Run, confirm: str) -> None:
-    """Deploy what OpenStack runs on: VMs, uplinks, Ceph, and the database cluster with its load balancer."""
+def deploy_machines(run: Run) -> None:
+    """Deploy the VMs and the uplinks."""
     hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
     has_uplinks = any(settings_of(host, UplinkSettings).networks for host in hypervisors)
     if hypervisors:
@@ -121,14 +121,30 @@ def _deploy_foundation(run: Run, confirm: str) -> None:
             run.include(deploy_uplinks())
         else:
             run.stage("isolation", [uplink_rules], hosts(*exposed), serial=1)
+
+
+def deploy_storage(run: Run, confirm: str) -> None:
+    """Deploy the names of the hosts, and Ceph."""
     # An existing cloud of another shape is refused before its controller gets a database cluster.
     run.stage("controller", [inspect_controller], CONTROLLER)
     run.stage("names", [hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE)
     if CLOUD_CEPH.resolve(run.inventory):
         run.include(deploy_ceph(confirm=confirm))
+
+
+def deploy_services(run: Run) -> None:
+    """Deploy the database cluster with its load balancer, OpenStack, and the declared networks and projects."""
+    neutron = cloud_settings(run.inventory, NeutronSettings)
     if CLOUD_DB.resolve(run.inventory):
         run.include(deploy_galera())
         run.include(deploy_loadbalancer())
+    run.include(deploy_openstack())
+    if get_layout(run.inventory).devices:
+        run.include(deploy_s3())
+    if neutron.provider_networks:
+        run.include(deploy_networks())
+    if neutron.projects:
+        run.include(deploy_projects())
 
 
 def read_hostname(task: Task) -> Result[str]:

@@ -29,7 +29,7 @@ DOMAIN_FOLDER = "/etc/keystone/domains"  # default of domain_config_dir
 _OWNER, _MODE = "root:keystone", "0640"
 # Keystone runs as its own unit or in the web server.
 _UNITS = ("keystone.service", "openstack-keystone.service", "httpd.service", "apache2.service")
-_PACKAGES = ("python3-ldap", "python3-ldappool")
+LDAP_PACKAGES = ("python3-ldap", "python3-ldappool")
 _TIMEOUT = 60.0
 # Keystone's cache keeps a user enabled for so long after the directory has disabled it. The default is 600.
 _CACHE_SECONDS = 60
@@ -120,9 +120,9 @@ def try_directory(task: Task, *, domain: str) -> Result[None]:
     """
     node = Node(task)
     check_ca_readable(task, domain=domain)
-    packages(task, present=_PACKAGES)
+    packages(task, present=LDAP_PACKAGES)
     if node.gate.pending:
-        node.explain([f"The directory of {domain} is tried only after {_PACKAGES[0]} is installed."])
+        node.explain([f"The directory of {domain} is tried only after {LDAP_PACKAGES[0]} is installed."])
     else:
         require_directory(node, domain, get_ldap_domain(task.nornir.inventory, domain))
     return node.result()

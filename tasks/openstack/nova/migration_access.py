@@ -6,23 +6,14 @@ host's own sshd, nor on its host key.
 
 from __future__ import annotations
 
-import hashlib
 from pathlib import Path
 
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import (
-    Encoding,
-    NoEncryption,
-    PrivateFormat,
-    PublicFormat,
-    load_ssh_private_key,
-)
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Secret
+from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.services.nova import MIGRATION_PORT
+from nornir_stack.tasks.openstack.ssh_keys import write_private_key
 from nornir_stack.tasks.openstack.topology import COMPUTE, address_of, get_topology
-from nornir_stack.tasks.system.authority import read_secret_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.templates import render
@@ -50,8 +41,8 @@ def migration_access(task: Task) -> Result[None]:
 
     packages(task, present=("openssh-client", "openssh-server"), no_start=True)
     node.make_directory(FOLDER, mode="0755", owner="root:root")
-    host_key = _write_key(node, "host_key", topology.password("migration host key"), owner="root:root")
-    client_key = _write_key(node, "client_key", topology.password("migration client key"), owner="nova:nova")
+    host_key = write_private_key(node, f"{FOLDER}/host_key", topology.password("migration host key"), owner="root:root")
+    client_key = write_private_key(node, f"{FOLDER}/client_key", topology.password("migration client key"), owner="nova:nova")
     values = {
         "host": node.name,
         "addresses": addresses,
@@ -73,28 +64,6 @@ def migration_access(task: Task) -> Result[None]:
         node.change("systemctl", "daemon-reload", idempotent=True)
     node.run_task(restart_if_stale, unit=UNIT, files=[server_config, unit_file, f"{FOLDER}/host_key"])
     return node.result()
-
-
-def _write_key(node: Node, name: str, secret: Secret, *, owner: str) -> str:
-    """Write the private key that belongs to a secret, and return its public key."""
-    path = f"{FOLDER}/{name}"
-    key = Ed25519PrivateKey.from_private_bytes(hashlib.sha256(secret.reveal().encode()).digest())
-    public_key = key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
-    # OpenSSH's format has random bytes, so the same key never gives the same file.
-    content = read_secret_file(node, path)
-    if content is None or _public_key_of(content) != public_key:
-        content = Secret(literal=key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()).decode())
-    node.write_file(path, content, mode="0600", owner=owner, ignore_pending=True)
-    return public_key
-
-
-def _public_key_of(private_key: Secret) -> str:
-    """Return the public key, or '' for a damaged file."""
-    try:
-        key = load_ssh_private_key(private_key.reveal().encode(), None)
-    except (ValueError, TypeError):
-        return ""
-    return key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
 
 
 def _render(name: str, values: dict[str, object]) -> str:

@@ -37,7 +37,7 @@ CINDER_CONF = "/etc/cinder/cinder.conf"
 VOLUME_PACKAGES = ("cinder-volume", "lvm2", "tgt")
 BACKEND = "lvm"
 CEPH_BACKEND = "ceph"  # also its host, so that the volumes do not belong to one controller
-_POOL = "volumes"
+POOL = "volumes"
 BACKUP = "cinder-backup"  # a package, and its unit
 # Without cinder-backup the API accepts a backup, which then ends in `error`.
 BACKUP_POLICY = "/etc/cinder/policy.d/50-nornir-stack-backups.yaml"
@@ -96,7 +96,7 @@ def _in_ceph(secret: str) -> dict[str, Section]:
             "volume_driver": "cinder.volume.drivers.rbd.RBDDriver",
             "volume_backend_name": CEPH_BACKEND,
             "backend_host": CEPH_BACKEND,
-            "rbd_pool": _POOL,
+            "rbd_pool": POOL,
             "rbd_user": "cinder",
             "rbd_ceph_conf": CEPH_CONF,
             "rbd_secret_uuid": secret,
@@ -155,7 +155,7 @@ CINDER = Service(
     driver_packages=_ceph_programs,
     driver_units=_ceph_programs,
     configuration=_configuration,
-    ceph_pools={_POOL: "profile rbd", glance.POOL: "profile rbd-read-only"},
+    ceph_pools={POOL: "profile rbd", glance.POOL: "profile rbd-read-only"},
     uwsgi=("/etc/cinder/cinder-api-uwsgi.ini",),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("volumev3", "http://{}:8776/v3/%(project_id)s"),

@@ -42,4 +42,5 @@ GNOCCHI = Service(
     databases=(Database("gnocchi", "gnocchi/indexer/alembic/versions", filled_last="archive_policy"),),
     # 128 is the default of Gnocchi's authors. With Debian's 32768 sacks, gnocchi-metricd and MariaDB never rest.
     migrations=(MigrationCommand(("gnocchi-upgrade", "--config-file=/etc/gnocchi/gnocchi.conf", "--sacks-number=128")),),
+    saved_paths={"controller": ("/var/lib/gnocchi",)},
 )

@@ -44,4 +44,5 @@ KEYSTONE = Service(
     catalog_entry=CatalogEntry("identity", "http://{}:5000/v3"),
     databases=(Database("keystone", "keystone/common/sql/migrations/versions"),),
     migrations=(MigrationCommand(("keystone-manage", "db_sync")),),
+    unsaved_paths=("/etc/keystone/fernet-keys",),  # with them, tokens that were revoked after the backup would be valid again
 )

@@ -38,7 +38,8 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.topology import CephStorage, Topology
 
 NOVA_CONF, COMPUTE_CONF = "/etc/nova/nova.conf", "/etc/nova/nova-compute.conf"
-_POOL = "vms"
+COMPUTE_ID = "/var/lib/nova/compute_id"  # a known node does not start without it
+POOL = "vms"
 RESUME = "resume_guests_state_on_host_boot"
 CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
 # `live_migration_scheme = ssh` would log in as root.
@@ -191,7 +192,7 @@ def _disks_in_ceph(ceph: CephStorage) -> dict[str, Section]:
         "DEFAULT": {"disk_allocation_ratio": f"{ratio:.4f}"},
         "libvirt": {
             "images_type": "rbd",
-            "images_rbd_pool": _POOL,
+            "images_rbd_pool": POOL,
             "images_rbd_ceph_conf": CEPH_CONF,
             "rbd_user": "nova",
             "rbd_secret_uuid": ceph.secrets["nova"],
@@ -245,7 +246,7 @@ NOVA = Service(
     packages=("nova-api", "nova-conductor", "nova-scheduler", "nova-consoleproxy"),
     units=("nova-api", "nova-api-metadata", "nova-conductor", "nova-scheduler", "nova-spicehtml5proxy"),
     configuration=_configuration,
-    ceph_pools={_POOL: "profile rbd", glance.POOL: "profile rbd"},  # a snapshot of an instance becomes an image
+    ceph_pools={POOL: "profile rbd", glance.POOL: "profile rbd"},  # a snapshot of an instance becomes an image
     uwsgi=("/etc/nova/nova-api-uwsgi.ini", "/etc/nova/nova-api-metadata-uwsgi.ini"),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("compute", "http://{}:8774/v2.1"),
@@ -285,4 +286,6 @@ NOVA = Service(
         shadow_prefix="shadow_",
         kept_tables=frozenset(_UNKNOWN_TABLES.split()),
     ),
+    saved_paths={"compute": ("/etc/nova", COMPUTE_ID, "/var/lib/nova/instances")},
+    unsaved_paths=("/var/lib/nova/instances/_base",),  # a cache of images
 )

@@ -179,6 +179,8 @@ class Service:
         databases: The service's databases.
         migrations: Commands that bring the databases to the installed release.
         purge: How deleted rows are removed.
+        saved_paths: What a backup must save on the hosts of each role. It always saves /etc/NAME of the controller.
+        unsaved_paths: Patterns of files below these paths that a restore must not put back, or does not need.
     """
 
     name: str
@@ -201,6 +203,8 @@ class Service:
     databases: tuple[Database, ...] = ()
     migrations: tuple[MigrationCommand, ...] = ()
     purge: Purge | None = None
+    saved_paths: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    unsaved_paths: tuple[str, ...] = ()
 
     @property
     def logs(self) -> str:

@@ -58,4 +58,11 @@ SWIFT = Service(
     catalog_entry=OBJECT_STORE,
     ports=_ports,
     private_files=("swift.conf", "proxy-server.conf"),
+    saved_paths={"storage": ("/etc/swift", "/srv/node")},
+    unsaved_paths=(
+        "/srv/node/*/tmp",
+        "/srv/node/**/*.db",
+        "/srv/node/**/*.db-journal",
+        "/srv/node/**/*.db.pending",
+    ),  # saved as copies
 )

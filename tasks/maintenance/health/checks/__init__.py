@@ -12,6 +12,7 @@ from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS
 from nornir_stack.tasks.maintenance.health.checks.ceph import CEPH
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK
+from nornir_stack.tasks.maintenance.health.checks.cloud_backup import CLOUD_BACKUP
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.keystone_keys import KEYSTONE_KEYS
@@ -27,6 +28,6 @@ from nornir_stack.tasks.maintenance.health.checks.stale_services import STALE_SE
 from nornir_stack.tasks.maintenance.health.checks.units import UNITS
 
 CHECKS: tuple[HealthCheck[Any], ...] = (
-    *(DISKS, RAID, SMART, MEMORY, UNITS, CEPH, RABBITMQ, CERTIFICATES, KEYSTONE_KEYS, BACKUPS),
+    *(DISKS, RAID, SMART, MEMORY, UNITS, CEPH, RABBITMQ, CERTIFICATES, KEYSTONE_KEYS, BACKUPS, CLOUD_BACKUP),
     *(CLOCK, LOGS, PACKAGES, KERNEL, STALE_SERVICES, NAMESPACES, OVS_PORTS),
 )

@@ -1,0 +1,66 @@
+"""The last run of `site.backup`. Only on the controller of a cloud that has its data in Ceph."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.trends import DAY
+from nornir_stack.tasks.openstack.secret_record import RECORD
+from nornir_stack.text import format_days
+
+LAST_BACKUP = "/var/lib/nornir-stack/last-site-backup"  # one of these two words, and the store
+ELSEWHERE, ON_THE_MACHINE = "elsewhere", "on-the-machine"
+_MAX_DAYS = 2  # one night without a backup has its own alert, from the job
+_SCRIPT = f"""\
+[ -e {RECORD} ] && [ -e /etc/ceph/ceph.client.glance.keyring ] || exit
+stat -c %Y {LAST_BACKUP} 2>/dev/null && cat {LAST_BACKUP} || echo 0
+"""
+
+
+@dataclass(frozen=True)
+class LastBackup:
+    """The last complete backup of the cloud. `time` is in seconds since 1970, or 0 if there is none."""
+
+    time: int
+    is_elsewhere: bool = False
+    store: str = ""
+
+
+def parse_last_backup(text: str) -> LastBackup | None:
+    """Parse the time and the content of the record. None: the host is not such a controller."""
+    if not text.strip():
+        return None
+    time, _, record = text.strip().partition("\n")
+    place, _, store = record.partition(" ")
+    return LastBackup(int(time), is_elsewhere=place == ELSEWHERE, store=store)
+
+
+def cloud_backup_problems(backup: LastBackup | None, context: Context) -> Iterator[HealthProblem]:
+    """Warn while the cloud has no recent backup off its machines."""
+    if backup is None:
+        return
+    age = (context.now - backup.time) / DAY
+    if not backup.time:
+        yield HealthProblem("warning", "backup", "The cloud has no backup yet. Run site.backup.")
+    elif age > _MAX_DAYS:
+        yield HealthProblem("warning", "backup", f"The last backup of the cloud is {format_days(age)} old. Run site.backup.")
+    elif not backup.is_elsewhere:
+        text = f"{backup.store} is lost with the machine. Set 'host' or 'bucket' under 'site: backup'. Run site.backup."
+        yield HealthProblem("warning", "backup", text)
+
+
+def cloud_backup_gauges(backup: LastBackup | None) -> Iterator[Gauge]:
+    """Give Prometheus the time of the backup."""
+    if backup:
+        yield Gauge("cloud_backup_timestamp_seconds", "Time of the last backup of the cloud", backup.time)
+
+
+CLOUD_BACKUP = HealthCheck(
+    name="cloud-backup",
+    script=_SCRIPT,
+    parse=lambda sections: parse_last_backup(sections["cloud-backup"]),
+    find_problems=cloud_backup_problems,
+    gauges=cloud_backup_gauges,
+)

@@ -1,0 +1,209 @@
+"""`site.backup`: save all that is needed to rebuild the cloud."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Run, bind, chain, hosts, settings_of
+from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
+from nornir_stack.tasks.galera.backups.observe import product_blockers
+from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
+from nornir_stack.tasks.galera.planning.restart_order import member_survey
+from nornir_stack.tasks.maintenance.health.checks.cloud_backup import ELSEWHERE, LAST_BACKUP, ON_THE_MACHINE
+from nornir_stack.tasks.openstack.cloud import cloud_settings
+from nornir_stack.tasks.openstack.secret_record import check_secret
+from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology
+from nornir_stack.tasks.site.backups.catalog import MANIFEST, Identity, Manifest, abandoned_parts, describe_backup
+from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, save_disks, snapshot_disks
+from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files, service_paths
+from nornir_stack.tasks.site.backups.host_state import HostState, host_state
+from nornir_stack.tasks.site.backups.resources import Resource, cloud_contents, project_warnings, select_resources
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, get_store, read_backups, run_restic, store_contents
+from nornir_stack.tasks.site.backups.store_access import open_store
+from nornir_stack.tasks.site.settings import SiteSettings
+from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
+from nornir_stack.tasks.vm.settings import VmSettings
+
+_NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them
+_SAVE_MANIFEST = 'printf %s "$2" | restic backup --tag "$1" --stdin --stdin-filename manifest.json'
+_EXPIRE = 'restic forget --tag "$1" --group-by "" --keep-within "$2" --keep-weekly "$3"'
+
+
+@chain("site.backup", hosts=SAVED_HOSTS | HYPERVISORS)
+def backup(run: Run) -> None:
+    """Back up the whole cloud while it runs: databases, keys, configuration, images, objects, volumes and instances.
+
+    The inventory names the store (`site: backup`): a folder, another host, or a bucket. restic encrypts the data with a password that
+    is derived from the secret of the cloud, and sends only what the store does not have yet. A disk is saved from a snapshot, so it
+    looks as after a power cut. Users cannot delete it until it is saved. At the end, expired backups are deleted.
+    """
+    store = get_store(run.inventory)
+    run.refuse(product_blockers(run.inventory))
+    run.read(check_secret, CONTROLLER, name="secret").require_all()
+    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    states.require_all()
+    controller = get_topology(run.inventory).controller
+    run.refuse(unready_blockers(states, controller))
+
+    if open_store(run, SAVED_HOSTS) is None:
+        run.refuse(vanished_store_blockers(store, states[controller].last_store, controller))
+        run.stage("new store", [create_store], hosts(store.manager))
+    run.include(_save_cloud(states))
+
+    is_elsewhere = _is_elsewhere(run, store)
+    run.stage("record", [bind(record_backup, is_elsewhere=is_elsewhere)], CONTROLLER)
+    if not is_elsewhere:
+        run.warn([f"{store} is lost with the machine. Set 'host' or 'bucket' under 'site: backup' in the inventory."])
+    backups = run.read(store_contents, hosts(store.manager), name="result").get(store.manager)
+    if backups:
+        run.conclude(f"The cloud is saved in {store} as {describe_backup(backups[-1])}.")
+
+
+def unready_blockers(states: Mapping[str, HostState], controller: str) -> list[str]:
+    """Refuse to save a cloud that is not complete. Its backup would be the newest one."""
+    if any(state.restore_label for state in states.values()):
+        return ["A restore of this cloud has not ended. Run site.restore to continue it."]
+    if not states[controller].is_deployed:
+        return [f"{controller} has no cloud. Run site.deploy_cloud, or site.restore if it had one."]
+    return []
+
+
+def vanished_store_blockers(store: Store, last_store: str, controller: str) -> list[str]:
+    """Refuse to create a store where one has been. Its disk may not be mounted."""
+    if last_store != str(store):
+        return []
+    return [
+        f"{store} had backups, but is empty now. Mount its disk. To begin a new store, delete {LAST_BACKUP} on {controller}."
+    ]
+
+
+@chain("save", hosts=SAVED_HOSTS)
+def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
+    """Store all parts of a backup, and the manifest last."""
+    inventory = run.inventory
+    manager = hosts(get_store(inventory).manager)
+    run.stage("leftovers", [remove_work_folder], SAVED_HOSTS)
+    members = read_backup_hosts(run, "databases", folder=DATABASE_FOLDER, storage_host="")
+    plan = choose_source(members)
+    timeline = member_survey(rolling_targets(members))[plan.member].position.uuid
+    identity = Identity(label=plan.label.partition("-")[0], origin=plan.origin, timeline=timeline)
+    try:
+        run.include(backup_chain(members, plan, folder=DATABASE_FOLDER))
+        # Disks are chosen afterwards, so that the backup has the disk of each resource in its databases.
+        resources, disks = _choose_disks(run)
+        run.stage("snapshots", [remove_snapshots, bind(snapshot_disks, disks=tuple(disks))], manager)
+        run.stage("files", [bind(save_files, identity=identity)], SAVED_HOSTS)
+        run.stage("databases", [bind(save_databases, identity=identity)], hosts(plan.member))
+        run.stage("disks", [bind(save_disks, disks=disks, identity=identity)], manager)
+    finally:
+        run.stage("remove snapshots", [remove_snapshots], manager, always=True)
+        run.stage("clean up", [remove_work_folder], SAVED_HOSTS, always=True)
+    manifest = build_manifest(inventory, states, resources, database_backup=plan.label)
+    run.stage("manifest", [bind(save_manifest, identity=identity, manifest=manifest)], manager)
+    run.stage("expire", [bind(delete_expired, newest=identity)], manager)
+
+
+def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
+    """Return all resources, and the disks to save, each with its owner in words."""
+    projects = cloud_settings(run.inventory, SiteSettings).backup.projects
+    manager = get_store(run.inventory).manager
+    listed = run.read(list_disks, hosts(manager), name="Ceph")
+    listed.require_all()
+    controllers = run.read(cloud_contents, CONTROLLER, name="resources")
+    controllers.require_all()
+    (contents,) = controllers.values()
+    selected = select_resources(contents, projects)
+    run.warn(project_warnings(contents, projects))
+    if left_out := len(contents.resources) - len(selected):
+        run.explain([f"'site: backup: projects' leaves out {left_out} volumes and instances."])
+    disks = {disk: str(resource) for resource in selected for disk in resource.disks(listed[manager])}
+    return contents.resources, disks
+
+
+def build_manifest(
+    inventory: Inventory, states: Mapping[str, HostState], resources: Sequence[Resource], *, database_backup: str
+) -> Manifest:
+    """Describe the hosts as a restore expects them. `save_manifest` adds the parts."""
+    mounts = {}
+    for host, state in states.items():
+        folders = tuple(f"{path}/" for path in service_paths(inventory, inventory.hosts[host]))
+        mounts[host] = [mount for mount in state.mounts if f"{mount}/".startswith(folders)]
+    return Manifest(
+        database_backup=database_backup,
+        controller=get_topology(inventory).controller,
+        compute_ids={host: state.compute_id for host, state in states.items() if state.compute_id},
+        mounts=mounts,
+        instances={resource.id: resource.host for resource in resources if resource.host},
+    )
+
+
+def _is_elsewhere(run: Run, store: Store) -> bool:
+    """Tell whether the store survives the loss of any machine of the cloud."""
+    if store.bucket:
+        return True
+    inventory = run.inventory
+    machines = {_machine_of(inventory, host) for host in SAVED_HOSTS.resolve(inventory)}
+    if _machine_of(inventory, store.host) not in machines:
+        return True
+    return run.read(store_file_system, hosts(store.host), name="file system").get(store.host) in _NETWORK_FILE_SYSTEMS
+
+
+def _machine_of(inventory: Inventory, name: str) -> str:
+    host = inventory.hosts[name]
+    return settings_of(host, VmSettings).hypervisor if VMS.matches(host) else name
+
+
+def store_file_system(task: Task) -> Result[str]:
+    """Show the type of the file system that has the store."""
+    node = Node(task)
+    return node.result(node.read("stat", "-f", "-c", "%T", "--", get_store(task.nornir.inventory).folder).text)
+
+
+def create_store(task: Task) -> Result[None]:
+    """Create restic's repository."""
+    node = Node(task)
+    run_restic(node, "restic init", description=f"create the store {get_store(task.nornir.inventory)}")
+    return node.result()
+
+
+def save_manifest(task: Task, *, identity: Identity, manifest: Manifest) -> Result[None]:
+    """Complete a backup with the list of the parts that have arrived.
+
+    Raises:
+        RefusedError: The store does not have the backup.
+    """
+    node = Node(task)
+    stored = [backup for backup in read_backups(node) or () if backup.label == identity.label]
+    if not (stored or node.dry_run):
+        raise RefusedError(
+            f"{node.name}: the parts of {identity.label} have disappeared from the store. Run site.backup again."
+        )
+    complete = replace(manifest, parts=[part for backup in stored for part in backup.parts])
+    run_restic(node, _SAVE_MANIFEST, identity.tags(MANIFEST), complete.as_json(), description="save the manifest")
+    return node.result()
+
+
+def delete_expired(task: Task, *, newest: Identity) -> Result[None]:
+    """Delete the expired backups of this cloud, and what failed runs have left. restic chooses them by their manifests."""
+    node = Node(task)
+    settings = cloud_settings(task.nornir.inventory, SiteSettings).backup
+    rules = (f"part={MANIFEST},origin={newest.origin}", f"{settings.keep_days}d", str(settings.keep_weeks))
+    # A killed run leaves its lock. `unlock` removes only locks whose process has ended.
+    run_restic(node, f"restic unlock && {_EXPIRE}", *rules, description="let old backups expire")
+    if not node.dry_run and (parts := abandoned_parts(read_backups(node) or (), newest)):
+        run_restic(node, 'restic forget --prune -- "$@"', *parts, description="free the space of expired backups")
+    return node.result()
+
+
+def record_backup(task: Task, *, is_elsewhere: bool) -> Result[None]:
+    """Note on the controller when the last backup was, for `maintenance.check_health`."""
+    node = Node(task)
+    place = ELSEWHERE if is_elsewhere else ON_THE_MACHINE
+    node.make_directory(LAST_BACKUP.rpartition("/")[0])
+    if not node.write_file(LAST_BACKUP, f"{place} {get_store(task.nornir.inventory)}\n", ignore_pending=True):
+        node.change("touch", LAST_BACKUP, description="note the time of the backup", idempotent=True)
+    return node.result()

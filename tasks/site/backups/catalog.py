@@ -1,0 +1,153 @@
+"""What a store contains. No host is contacted.
+
+A backup consists of several snapshots of restic, its parts, which have the same label among their tags. Its manifest is stored last
+and deleted first, so a backup with a manifest is complete.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass
+from itertools import groupby
+
+from nornir_stack import RefusedError
+from nornir_stack.text import format_size, shorten_list
+
+MANIFEST, DATABASES = "manifest", "databases"
+FILES, SYSTEM, DISK = "files:", "system:", "disk:"  # followed by a host, or by the pool and the name of a disk
+_FORMAT = 1
+
+
+@dataclass(frozen=True, kw_only=True)
+class Identity:
+    """Which backup this is.
+
+    Attributes:
+        label: The time of its beginning, such as 20261124T013000Z.
+        origin: Equal in all backups of a cloud, even after a restore. A cloud that is deployed again gets another one.
+        timeline: The UUID of the database cluster, which each restore changes.
+    """
+
+    label: str
+    origin: str
+    timeline: str
+
+    def tags(self, part: str) -> str:
+        """Return the tags of a part, as restic takes them."""
+        return f"label={self.label},origin={self.origin},timeline={self.timeline},part={part}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Backup(Identity):
+    """A backup in the store.
+
+    Attributes:
+        parts: The name of each part, and the ID of its snapshot.
+        size: Bytes of all data.
+        added: Bytes by which the store grew.
+    """
+
+    parts: Mapping[str, str]
+    size: int
+    added: int
+
+    @property
+    def is_complete(self) -> bool:
+        return MANIFEST in self.parts
+
+    @property
+    def disks(self) -> dict[str, str]:
+        """Each disk as POOL/NAME, and the ID of its snapshot."""
+        return {name.removeprefix(DISK): snapshot for name, snapshot in self.parts.items() if name.startswith(DISK)}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Manifest:
+    """What a restore must know before it changes a host.
+
+    Attributes:
+        parts: The names of the other parts.
+        database_backup: The label of the backup of Galera.
+        controller: Its name.
+        compute_ids: The UUID under which Nova knows each compute node.
+        mounts: The mount points in the saved folders of each host.
+        instances: The UUID of each instance, and its compute node.
+    """
+
+    parts: Sequence[str] = ()
+    database_backup: str
+    controller: str
+    compute_ids: Mapping[str, str]
+    mounts: Mapping[str, Sequence[str]]
+    instances: Mapping[str, str]
+
+    def as_json(self) -> str:
+        return json.dumps({"format": _FORMAT, **asdict(self)}, indent=2) + "\n"
+
+
+def parse_manifest(text: str) -> Manifest:
+    """Parse a manifest. Raise RefusedError if its format is unknown."""
+    data = json.loads(text)
+    if data.pop("format") != _FORMAT:
+        raise RefusedError("The backup is from a later release of nornir-stack. Install that release.")
+    return Manifest(**data)
+
+
+def parse_backups(text: str) -> tuple[Backup, ...]:
+    """Parse the output of `restic snapshots --json`, oldest backup first. Snapshots of others are left out."""
+    by_identity: dict[Identity, list[tuple[str, str, dict[str, int]]]] = {}
+    for snapshot in json.loads(text):
+        tags = dict(tag.partition("=")[::2] for tag in snapshot.get("tags", ()))
+        if {"label", "origin", "timeline", "part"} <= set(tags):
+            identity = Identity(label=tags["label"], origin=tags["origin"], timeline=tags["timeline"])
+            by_identity.setdefault(identity, []).append((tags["part"], snapshot["id"], snapshot["summary"]))
+    backups = [
+        Backup(
+            **asdict(identity),
+            parts={name: snapshot for name, snapshot, _ in parts},
+            size=sum(summary["total_bytes_processed"] for _, _, summary in parts),
+            added=sum(summary["data_added_packed"] for _, _, summary in parts),
+        )
+        for identity, parts in by_identity.items()
+    ]
+    return tuple(sorted(backups, key=lambda backup: backup.label))
+
+
+def choose_backup(backups: Sequence[Backup], label: str) -> Backup:
+    """Return the complete backup with this label, or without one the newest.
+
+    Raises:
+        RefusedError: There is no such backup, or the newest one may be from another cloud.
+    """
+    complete = [backup for backup in backups if backup.is_complete]
+    if not complete:
+        raise RefusedError("The store has no complete backup.")
+    if label:
+        by_label = {backup.label: backup for backup in complete}
+        if label not in by_label:
+            raise RefusedError(f"There is no backup {label}. The newest ones: {shorten_list(reversed(by_label))}.")
+        return by_label[label]
+
+    newest_of_origin = {backup.origin: backup.label for backup in complete}
+    if len(newest_of_origin) > 1:
+        choices = " or ".join(f"backup={label}" for label in newest_of_origin.values())
+        raise RefusedError(f"The cloud was deployed again, so its newest backup may be that of an empty cloud. Add {choices}.")
+    periods = [timeline for timeline, _ in groupby(backup.timeline for backup in complete)]
+    if len(periods) > len(set(periods)):
+        newest_of_timeline = {backup.timeline: backup.label for backup in complete}
+        choices = " or ".join(f"backup={label}" for label in newest_of_timeline.values())
+        raise RefusedError(f"The cloud and a restored copy of it have both stored backups here. Add {choices}.")
+    return complete[-1]
+
+
+def abandoned_parts(backups: Sequence[Backup], newest: Identity) -> list[str]:
+    """List the snapshots of this cloud that belong to no complete backup: the run failed, or the backup has expired."""
+    earlier = [backup for backup in backups if backup.origin == newest.origin and backup.label < newest.label]
+    return [snapshot for backup in earlier if not backup.is_complete for snapshot in backup.parts.values()]
+
+
+def describe_backup(backup: Backup) -> str:
+    """Describe a backup in one line."""
+    disks = f"{len(backup.disks)} disk{'' if len(backup.disks) == 1 else 's'}"
+    return f"{backup.label}: {disks}, {format_size(backup.size)} of data, {format_size(backup.added)} new in the store"

@@ -1,0 +1,68 @@
+"""Save and restore the disks in Ceph. All tasks run on one host of Ceph."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, read_script, sh
+from nornir_stack.tasks.site.backups.catalog import DISK, Identity
+from nornir_stack.tasks.site.backups.resources import POOLS
+from nornir_stack.tasks.site.backups.store import run_restic
+
+SNAPSHOT = "nornir-stack-backup"
+_LIST = read_script("list_disks.sh")
+_FIND_SNAPSHOTS = read_script("find_snapshots.sh")
+_SNAPSHOT = read_script("snapshot_disks.sh")
+_SAVE = read_script("save_disk.sh")
+_RESTORE = read_script("restore_disk.sh")
+_LIST_SECONDS = 900.0
+
+
+def list_disks(task: Task) -> Result[tuple[str, ...]]:
+    """List the disks of all images, volumes and instances, each as POOL/NAME."""
+    node = Node(task)
+    return node.result(tuple(node.read(sh(_LIST, *POOLS, label="list the disks"), timeout=_LIST_SECONDS).lines))
+
+
+def remove_snapshots(task: Task) -> Result[None]:
+    """Remove the snapshots that a backup has left. Users cannot delete a disk that has one."""
+    node = Node(task)
+    find = sh(_FIND_SNAPSHOTS, SNAPSHOT, *POOLS, label="find the snapshots of a backup")
+    for snapshot in node.read(find, timeout=_LIST_SECONDS, ignore_pending=True).lines:
+        node.change("rbd", "snap", "remove", "--no-progress", "--", snapshot, description=f"remove {snapshot}")
+    return node.result()
+
+
+def snapshot_disks(task: Task, *, disks: Sequence[str]) -> Result[None]:
+    """Take the snapshots of all disks first, so that they show nearly the same moment as the databases."""
+    node = Node(task)
+    if disks:
+        node.change(sh(_SNAPSHOT, SNAPSHOT, *disks), description="take a snapshot of each disk")
+    return node.result()
+
+
+def save_disks(task: Task, *, disks: Mapping[str, str], identity: Identity) -> Result[None]:
+    """Send the snapshots of disks to the store. `disks` maps each POOL/NAME to its owner in words."""
+    node = Node(task)
+    for number, (disk, owner) in enumerate(disks.items(), 1):
+        description = f"save the {owner} ({number} of {len(disks)})"
+        run_restic(node, _SAVE, disk, SNAPSHOT, identity.tags(DISK + disk), description=description)
+    return node.result()
+
+
+def restore_disks(task: Task, *, disks: Mapping[str, str]) -> Result[None]:
+    """Restore the disks that Ceph does not have. An existing disk has newer data, and stays as it is.
+
+    Args:
+        disks: Each POOL/NAME, and the ID of its snapshot in the store.
+    """
+    node = Node(task)
+    existing = list_disks(task).value
+    missing = [disk for disk in disks if disk not in existing]
+    for number, disk in enumerate(missing, 1):
+        run_restic(node, _RESTORE, disk, SNAPSHOT, disks[disk], description=f"restore {disk} ({number} of {len(missing)})")
+    if len(missing) < len(disks):
+        node.explain([f"Ceph still has {len(disks) - len(missing)} of the {len(disks)} disks. They keep their newer data."])
+    return node.result()

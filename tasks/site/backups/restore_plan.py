@@ -1,0 +1,90 @@
+"""Decide whether a restore may run, and what it has left out. No host is contacted."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+
+from nornir_stack.tasks.site.backups.catalog import SYSTEM, Manifest
+from nornir_stack.tasks.site.backups.host_state import HostState
+from nornir_stack.tasks.site.backups.resources import Resource, lost_resources, unknown_disks
+from nornir_stack.text import join_words, shorten_list
+
+
+def alive_blockers(states: Mapping[str, HostState], core: Collection[str]) -> list[str]:
+    """Refuse to overwrite a cloud. `core` has the controller and the members of Galera."""
+    alive = [host for host in core if host in states and states[host].has_survived]
+    if not alive:
+        return []
+    blocker = (
+        f"The cloud still has its data on {join_words(alive)}, and a restore never overwrites a cloud. To repair it, run"
+        f" site.deploy_cloud. To give it up, install {join_words(alive)} again (a VM: delete it), and run site.restore again."
+    )
+    return [blocker]
+
+
+def begun_label(states: Mapping[str, HostState]) -> str:
+    """Return the backup of an interrupted restore, or ''."""
+    return next((state.restore_label for state in states.values() if state.restore_label), "")
+
+
+def mixed_backup_blockers(states: Mapping[str, HostState], label: str) -> list[str]:
+    """Refuse to continue a restore with another backup."""
+    begun = [host for host, state in states.items() if state.restore_label not in {"", label}]
+    if not begun:
+        return []
+    other = states[begun[0]].restore_label
+    return [
+        f"A restore of {other} has begun on {join_words(begun)}. Continue with backup={other}, or install these hosts again."
+    ]
+
+
+def host_blockers(states: Mapping[str, HostState], manifest: Manifest, controller: str) -> list[str]:
+    """Name the hosts that do not fit the backup."""
+    blockers = []
+    if manifest.controller != controller:
+        blockers.append(f"The controller of the backup is called {manifest.controller}. Use this name in the inventory.")
+    for host, state in states.items():
+        if state.compute_id and state.compute_id != manifest.compute_ids.get(host, state.compute_id):
+            blockers.append(f"{host} is a compute node of another cloud than that of the backup. Install it again.")
+        # Otherwise the data would fill the system disk, and be hidden when the disk is mounted.
+        unmounted = [path for path in manifest.mounts.get(host, ()) if path not in state.mounts]
+        if unmounted and not state.has_survived:
+            blockers.append(f"{host}: the backup is from a disk at {join_words(unmounted)}. Mount one there.")
+        # Otherwise Nova would start the instance a second time, on the same disk.
+        for uuid in state.running:
+            if manifest.instances.get(uuid, host) != host:
+                blockers.append(f"{host}: the instance {uuid} has moved here since the backup. Stop it: virsh shutdown {uuid}")
+    return blockers
+
+
+def missing_host_warnings(manifest: Manifest, declared: Collection[str]) -> list[str]:
+    """Name the hosts of the backup that the inventory does not have."""
+    saved = [part.removeprefix(SYSTEM) for part in manifest.parts if part.startswith(SYSTEM)]
+    return [
+        f"Not restored: the host {host}, because the inventory does not have it. Its instances stay down, and its objects are missing."
+        for host in saved
+        if host not in declared
+    ]
+
+
+def loss_warnings(resources: Sequence[Resource], disks: Collection[str]) -> list[str]:
+    """Name what the restored cloud lists but Ceph does not have, and the opposite."""
+    warnings = [
+        f"Not restored: the {resource} ({resource.id}), because the backup does not have its disk. Delete it."
+        for resource in lost_resources(resources, disks)
+    ]
+    if unknown := unknown_disks(resources, disks):
+        warnings.append(
+            f"The restored cloud does not know these disks in Ceph, because they are younger than the backup: {', '.join(unknown)}."
+            " Copy what you need with `rbd export`, and then remove them with `rbd remove`."
+        )
+    return warnings
+
+
+def stopped_warnings(expected: Sequence[Resource], states: Mapping[str, HostState]) -> list[str]:
+    """Name the instances that ran at the time of the backup and do not run now."""
+    running = {uuid for state in states.values() for uuid in state.running}
+    stopped = [instance.id for instance in expected if instance.id not in running]
+    if not stopped:
+        return []
+    return [f"These instances have not started: {shorten_list(stopped)}. Try: openstack server reboot --hard ID"]

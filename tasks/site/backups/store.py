@@ -1,0 +1,133 @@
+"""The store of the backups: a repository of restic, on a host or in a bucket. Each host of the cloud sends its own data there."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Command, Node, Output, RefusedError, Result, Secret, TimedOutError, UsageError, read_script, sh
+from nornir_stack.tasks.galera.settings import BackupBucket
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, get_topology
+from nornir_stack.tasks.site.backups.catalog import Backup, Manifest, parse_backups, parse_manifest
+from nornir_stack.tasks.site.settings import SiteSettings
+from nornir_stack.tasks.system.master_secret import derive_lasting
+from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
+from nornir_stack.tasks.vm.deploy import VMS
+
+SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB
+SSH_FOLDER = "/etc/nornir-stack/backup"
+SSH_CONFIG = f"{SSH_FOLDER}/ssh_config"
+_RESTIC = read_script("restic.sh")
+_READ = "restic --no-lock --no-cache"  # it writes nothing, so a dry run may use it
+_NO_REPOSITORY, _WRONG_PASSWORD = 10, 12  # restic's manual, "Exit codes"
+_READ_SECONDS = 120.0  # restic itself would try again for 15 minutes
+
+
+@dataclass(frozen=True, kw_only=True)
+class Store:
+    """Where the backups of a cloud are.
+
+    Attributes:
+        name: The name of the cloud.
+        host: The host that has `folder`. Empty if the backups are in `bucket`.
+        manager: The host that lists, verifies and deletes backups, and saves the disks. It has Ceph.
+    """
+
+    name: str
+    host: str
+    folder: str
+    bucket: BackupBucket | None
+    manager: str
+
+    @property
+    def repository(self) -> str:
+        """The repository for restic. On a host, the login decides the folder."""
+        return f"s3:{self.bucket.url}/{self.bucket.name}/{self.name}" if self.bucket else "rclone:"
+
+    def __str__(self) -> str:
+        return self.repository.removeprefix("s3:") if self.bucket else f"{self.host}:{self.folder}"
+
+
+def get_store(inventory: Inventory) -> Store:
+    """Return the declared store.
+
+    Raises:
+        UsageError: The cloud does not have its data in Galera and Ceph.
+    """
+    settings = cloud_settings(inventory, SiteSettings).backup
+    topology = get_topology(inventory)
+    if not (topology.database_members and topology.ceph):
+        raise UsageError(
+            "This cloud does not have its data in Galera and Ceph, as that of `init --cloud` has. Save its configuration with"
+            " maintenance.backup, and a Galera cluster with galera.backup."
+        )
+    (name,) = CLOUD.resolve(inventory)
+    manager = ((CLOUD_CEPH - VMS).resolve(inventory) or CLOUD_CEPH.resolve(inventory))[0]
+    host = "" if settings.bucket else settings.host or manager
+    folder = f"{settings.folder.rstrip('/')}/{name}"
+    return Store(name=name, host=host, folder=folder, bucket=settings.bucket, manager=manager)
+
+
+def restic(node: Node, script: str, *values: str, label: str) -> Command:
+    """Build the command for a script that may call restic."""
+    inventory = node.task.nornir.inventory
+    store = get_store(inventory)
+    # A lasting password, so that backups from before `site.change_secret` stay readable.
+    password = derive_lasting(get_topology(inventory).secret, "site backup").hex()
+    access_key, region, secret_key = "", "", ""
+    if store.bucket:
+        access_key, region, secret_key = store.bucket.access_key, store.bucket.region, store.bucket.secret_key.reveal()
+    secrets = Secret(literal=f"{password}\n{secret_key}\n")
+    return sh(_RESTIC + script, store.repository, SSH_CONFIG, access_key, region, *values, stdin=secrets, label=label)
+
+
+def run_restic(node: Node, script: str, *values: str, description: str) -> None:
+    """Run a script that calls restic as a change. It may take a day."""
+    node.change(restic(node, script, *values, label=description), description=description, timeout=DAY_SECONDS, idempotent=True)
+
+
+def read_backups(node: Node) -> tuple[Backup, ...] | None:
+    """List the backups, oldest first, also the incomplete ones. None: the store does not exist.
+
+    Raises:
+        RefusedError: The host cannot read the store.
+    """
+    store = get_store(node.task.nornir.inventory)
+    listing = restic(node, f"{_READ} snapshots --json", label=f"list the backups in {store}")
+    try:
+        output = node.read(listing, exit_codes=None, timeout=_READ_SECONDS)
+    except TimedOutError:
+        raise RefusedError(f"{node.name}: {store} does not answer. Check it, and 'site: backup' in the inventory.") from None
+    if output.exit_code == _NO_REPOSITORY:
+        return None
+    if not output.ok:
+        raise RefusedError(f"{node.name}: {_describe_failure(store, output)}")
+    return parse_backups(output.stdout)
+
+
+def _describe_failure(store: Store, output: Output) -> str:
+    if output.exit_code == _WRONG_PASSWORD:
+        return (
+            f"the backups in {store} are from a cloud with another secret. To restore them, set openstack.secret to any secret that"
+            " their cloud has had. For the backups of a new cloud, name another place under 'site: backup'."
+        )
+    reason = (output.stderr.strip() or "no answer").splitlines()[0].removesuffix(".")
+    remedy = "Check 'site: backup: bucket'" if store.bucket else f"The SSH server of {store.host} must accept this host"
+    return f"cannot read {store}: {reason}. {remedy}."
+
+
+def store_contents(task: Task) -> Result[tuple[Backup, ...] | None]:
+    """List the backups, as this host sees them. None: the store does not exist."""
+    node = Node(task)
+    return node.result(read_backups(node))
+
+
+def backup_manifest(task: Task, *, snapshot: str) -> Result[Manifest]:
+    """Read the manifest of a backup."""
+    node = Node(task)
+    dump = restic(node, f'{_READ} dump "$1" /manifest.json', snapshot, label="read the manifest")
+    return node.result(parse_manifest(node.read(dump, timeout=_READ_SECONDS).stdout))

@@ -1,0 +1,127 @@
+"""Give the hosts of the cloud access to the store.
+
+A storage host gets a user whose key can only start rclone's server for restic, in the folder of this cloud. So the cloud cannot read
+anything else there, and the storage host never sees the password or the data.
+"""
+
+from __future__ import annotations
+
+import shlex
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, Run, Secret, Selector, bind, hosts, sh
+from nornir_stack.tasks.openstack.ssh_keys import derive_public_key, write_private_key
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
+from nornir_stack.tasks.openstack.topology import address_of, cloud_password
+from nornir_stack.tasks.site.backups.catalog import Backup
+from nornir_stack.tasks.site.backups.store import SSH_CONFIG, SSH_FOLDER, get_store, store_contents
+from nornir_stack.tasks.system.packages import packages
+
+USER = "cloud-backup"
+_HOME = "/var/lib/cloud-backup"
+_HOST_KEYS = 'for file in /etc/ssh/ssh_host_*_key.pub; do [ ! -f "$file" ] || cut -d " " -f 1,2 "$file"; done'
+_SSH_OPTIONS = """\
+Host store
+    HostName {address}
+    Port {port}
+    User {user}
+    IdentityFile {folder}/key
+    IdentitiesOnly yes
+    HostKeyAlias store
+    UserKnownHostsFile {folder}/known_hosts
+    StrictHostKeyChecking yes
+    BatchMode yes
+    ConnectTimeout 30
+    ServerAliveInterval 30
+"""
+
+
+def open_store(run: Run, clients: Selector) -> tuple[Backup, ...] | None:
+    """Let hosts reach the store, and return its backups. None: the store does not exist yet."""
+    store = get_store(run.inventory)
+    host_keys: tuple[str, ...] = ()
+    if store.host:
+        servers = run.read(read_host_keys, hosts(store.host), name="storage host")
+        servers.require_all()
+        host_keys = servers[store.host]
+        run.stage("storage host", [serve_store], hosts(store.host))
+    run.stage("restic", [bind(install_client, host_keys=host_keys)], clients)
+    contents = run.read(store_contents, clients, name="store")
+    contents.require_all()
+    return next(iter(contents.values()))
+
+
+def read_host_keys(task: Task) -> Result[tuple[str, ...]]:
+    """Show the public keys of this host's SSH server.
+
+    Raises:
+        RefusedError: It has none.
+    """
+    node = Node(task)
+    keys = node.read(sh(_HOST_KEYS, label="read the host keys")).lines
+    if not keys:
+        raise RefusedError(f"{node.name}: the hosts of the cloud send their backups by SSH. Install openssh-server here.")
+    return node.result(tuple(keys))
+
+
+def serve_store(task: Task) -> Result[None]:
+    """Create the folder of the backups, and the login by which the cloud reaches it.
+
+    Raises:
+        RefusedError: That user cannot write to the folder.
+    """
+    node, inventory = Node(task), task.nornir.inventory
+    folder = get_store(inventory).folder
+    packages(task, present=("rclone",))
+    if not node.read("id", USER, exit_codes=None, ignore_pending=True).ok:
+        # Without PAM, sshd refuses a user with the default password, which means "locked".
+        node.change("useradd", "--system", "--user-group", f"--home-dir={_HOME}", "--shell=/bin/sh", "--password=*", USER)
+    node.make_directory(f"{_HOME}/.ssh", mode="0755")
+    key = derive_public_key(_client_secret(inventory))
+    node.edit_lines(
+        f"{_HOME}/.ssh/authorized_keys", lambda lines: with_login(lines, folder, key), mode="0644", ignore_pending=True
+    )
+    state = node.file_state(folder, ignore_pending=True)
+    if state is None:
+        node.change(sh('umask 022; mkdir -p -- "$1" && chmod 700 -- "$1"', folder, label=f"create {folder}"), idempotent=True)
+    if not node.read("runuser", "-u", USER, "--", "test", "-w", folder, exit_codes=None, ignore_pending=True).ok:
+        node.change("chown", "-R", "--", f"{USER}:", folder, idempotent=True)  # it may be a copy from another host
+        if not node.dry_run and not node.read("runuser", "-u", USER, "--", "test", "-w", folder, exit_codes=None).ok:
+            raise RefusedError(f"{node.name}: the user {USER} cannot enter {folder}. Choose another 'site: backup: folder'.")
+    return node.result()
+
+
+def with_login(lines: list[str], folder: str, key: str) -> list[str]:
+    """Return the lines of authorized_keys in which this key, and no other one, opens the folder and nothing else."""
+    server = f"rclone --config= serve restic --stdio {shlex.quote(folder)}".replace('"', '\\"')
+    options = f'restrict,command="{server}"'
+    login = f"{options} {key}"
+    others = [line for line in lines if line == login or not (line.startswith(f"{options} ") or line.endswith(key))]
+    return others if login in others else [*others, login]
+
+
+def install_client(task: Task, *, host_keys: tuple[str, ...]) -> Result[None]:
+    """Install restic, and what it needs to log in to a storage host with these keys."""
+    node, inventory = Node(task), task.nornir.inventory
+    store = get_store(inventory)
+    packages(task, present=("restic", "ca-certificates" if store.bucket else "openssh-client"))
+    if store.bucket:
+        return node.result()
+    server = inventory.hosts[store.host]
+    # Hosts of the cloud know each other by their private addresses. The operator's way to them may be another one.
+    is_inside = OPENSTACK_HOSTS.matches(server)
+    address = address_of(server) if is_inside else server.hostname or server.name
+    port = server.get_connection_parameters("ssh").port or 22
+    node.make_directory(SSH_FOLDER, mode="0700", owner="root:root")
+    write_private_key(node, f"{SSH_FOLDER}/key", _client_secret(inventory), owner="root:root")
+    node.write_file(f"{SSH_FOLDER}/known_hosts", "".join(f"store {key}\n" for key in host_keys), ignore_pending=True)
+    options = _SSH_OPTIONS.format(address=address, port=port, user=USER, folder=SSH_FOLDER)
+    node.write_file(SSH_CONFIG, options, ignore_pending=True)
+    return node.result()
+
+
+def _client_secret(inventory: Inventory) -> Secret:
+    """Return the source of the key. It changes with the secret of the cloud, so a leaked one loses its access."""
+    return cloud_password(inventory, "backup client key")

@@ -1,0 +1,68 @@
+"""`site.list_backups` and `site.verify_backups`: what the store has, and whether it can be read."""
+
+from __future__ import annotations
+
+from nornir.core.task import Task
+
+from nornir_stack import CommandError, Node, RefusedError, Result, Run, bind, chain, hosts
+from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, describe_backup
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, run_restic
+from nornir_stack.tasks.site.backups.store_access import open_store
+
+
+@chain("site.list_backups", hosts=SAVED_HOSTS)
+def list_backups(run: Run) -> None:
+    """List the backups of the cloud, oldest first.
+
+    Only the first machine and the store must answer. A new machine gets restic and its access to the store first.
+    """
+    backups = read_complete_backups(run)
+    run.explain([describe_backup(backup) for backup in backups])
+    run.conclude(f"The newest backup in {get_store(run.inventory)} is {backups[-1].label}.")
+
+
+@chain("site.verify_backups", hosts=SAVED_HOSTS)
+def verify_backups(run: Run) -> None:
+    """Read and decrypt all data in the store, and check that the newest backup has all its parts.
+
+    This transfers the whole store to the first machine. The weekly job `restore` runs it.
+    """
+    store = get_store(run.inventory)
+    newest = read_complete_backups(run)[-1]
+    read_manifest(run, newest)
+    run.stage("read all data", [check_store], hosts(store.manager))
+    run.conclude(f"All data in {store} can be read. The newest backup is {newest.label}.")
+
+
+def read_complete_backups(run: Run) -> list[Backup]:
+    """Return the complete backups, oldest first. Refuse if there is none."""
+    store = get_store(run.inventory)
+    backups = [backup for backup in open_store(run, hosts(store.manager)) or () if backup.is_complete]
+    if not backups:
+        raise RefusedError(f"{store} has no backup. Check 'site: backup' in the inventory, or run site.backup.")
+    return backups
+
+
+def read_manifest(run: Run, backup: Backup) -> Manifest:
+    """Return the manifest of a backup. Refuse if the store has lost one of its parts."""
+    manager = get_store(run.inventory).manager
+    manifests = run.read(bind(backup_manifest, snapshot=backup.parts[MANIFEST]), hosts(manager), name="manifest")
+    manifests.require_all()
+    if missing := [part for part in manifests[manager].parts if part not in backup.parts]:
+        raise RefusedError(f"The backup {backup.label} has lost {', '.join(missing)}. Use an earlier one, or take a new one.")
+    return manifests[manager]
+
+
+def check_store(task: Task) -> Result[None]:
+    """Let restic read and check all data.
+
+    Raises:
+        RefusedError: The check has failed.
+    """
+    node = Node(task)
+    try:
+        run_restic(node, "restic unlock && restic check --read-data", description="read all data of the store")
+    except CommandError as error:
+        remedy = "If its data are damaged, move the store aside, and run site.backup to begin a new one."
+        raise RefusedError(f"{node.name}: {error}\n{remedy}") from None
+    return node.result()

@@ -1,0 +1,154 @@
+"""`site.restore`: rebuild a lost control VM, or the whole cloud on empty machines."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from nornir.core.task import Task
+
+from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, bind, chain, hosts
+from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
+from nornir_stack.tasks.galera.restore import restore_cluster
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
+from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
+from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
+from nornir_stack.tasks.openstack.neutron.ovn_sync import forget_old_databases
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology
+from nornir_stack.tasks.site.backups.catalog import DATABASES, Backup, Manifest, choose_backup, describe_backup
+from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
+from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, fetch_databases, restore_files
+from nornir_stack.tasks.site.backups.host_state import (
+    BEGUN,
+    HAS_DATABASES,
+    HAS_FILES,
+    HostState,
+    host_state,
+    mark_restore,
+    unmark_restore,
+)
+from nornir_stack.tasks.site.backups.resources import Resource, cloud_contents, lost_resources
+from nornir_stack.tasks.site.backups.restore_plan import (
+    alive_blockers,
+    begun_label,
+    host_blockers,
+    loss_warnings,
+    missing_host_warnings,
+    mixed_backup_blockers,
+    stopped_warnings,
+)
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, get_store
+from nornir_stack.tasks.site.backups.store_access import open_store
+from nornir_stack.tasks.site.cloud import check_site, deploy_machines, deploy_services, deploy_storage
+from nornir_stack.tasks.site.list_backups import read_complete_backups, read_manifest
+from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
+
+_CORE = CONTROLLER | CLOUD_DB
+_START_SECONDS = 300.0  # Nova starts the instances of a node one after the other
+
+
+@chain("site.restore", hosts=((HYPERVISORS | SAVED_HOSTS) - VMS) | CLOUD, needs=[DeviceClient, LibvirtClient, OpenStackClient])
+def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
+    """Rebuild the cloud from a backup of `site.backup`: a lost control VM, or everything on empty machines.
+
+    The chain needs the inventory, the secret of the cloud and the store. Users, projects, networks, floating IPs, images, volumes
+    and instances come back with their IDs, and the instances that ran start again. Hosts and disks that have survived keep their newer
+    data. The chain refuses if the controller or the database still has data. At the end it lists what it could not restore. After a
+    failure, run it again: it continues where it ended.
+
+    Args:
+        backup: The label of a backup, as `site.list_backups` shows it. By default, the newest one.
+        confirm: The token that a refusal printed. Necessary if a new disk of Ceph is not empty: all its data are deleted.
+    """
+    inventory = run.inventory
+    store = get_store(inventory)
+    # The VMs may not exist yet, so the hosts are checked twice.
+    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    run.refuse(alive_blockers(states, _CORE.resolve(inventory)))
+    check_site(run, confirm)
+    chosen = choose_backup(read_complete_backups(run), backup or begun_label(states))
+    manifest = read_manifest(run, chosen)
+    _check_hosts(run, states, chosen, manifest)
+    run.explain([f"Restore from {store} the backup {describe_backup(chosen)}."])
+
+    deploy_machines(run)
+    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    states.require_all()
+    _check_hosts(run, states, chosen, manifest)
+    deploy_storage(run, confirm)
+    _restore_data(run, states, chosen, manifest)
+    deploy_services(run)
+    run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
+
+    _report_losses(run, manifest)
+    run.conclude(f"The cloud is restored from the backup {chosen.label}. Run site.backup when you have checked it.")
+
+
+def _check_hosts(run: Run, states: Mapping[str, HostState], backup: Backup, manifest: Manifest) -> None:
+    run.refuse(alive_blockers(states, _CORE.resolve(run.inventory)))
+    run.refuse(mixed_backup_blockers(states, backup.label))
+    run.refuse(host_blockers(states, manifest, get_topology(run.inventory).controller))
+
+
+def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, manifest: Manifest) -> None:
+    """Put disks, files and databases in place, before any service starts. Once a service may have run, they are never replaced."""
+    inventory = run.inventory
+    if states[get_topology(inventory).controller].restore_phase == HAS_DATABASES:
+        return
+    open_store(run, SAVED_HOSTS)
+    run.stage("pools", [ceph_access], hosts(CLOUD_CEPH.resolve(inventory)[0]))
+    run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
+
+    empty = [host for host, state in states.items() if not state.has_survived and state.restore_phase in {"", BEGUN}]
+    if empty:
+        steps = [
+            bind(mark_restore, label=backup.label, phase=BEGUN),
+            bind(restore_files, parts=backup.parts),
+            bind(mark_restore, label=backup.label, phase=HAS_FILES),
+        ]
+        run.stage("files", steps, hosts(*empty))
+    run.stage("OVN's clients", [forget_old_databases], NETWORK | COMPUTE)
+
+    member = CLOUD_DB.resolve(inventory)[0]
+    run.stage("fetch databases", [bind(fetch_databases, snapshot=backup.parts[DATABASES])], hosts(member))
+    run.include(_restore_databases(manifest.database_backup))
+    run.stage("mark databases", [bind(mark_restore, label=backup.label, phase=HAS_DATABASES)], CONTROLLER)
+
+
+@chain("restore databases", hosts=CLOUD_DB)
+def _restore_databases(run: Run, label: str) -> None:
+    restore_cluster(run, RestoreRequest(backup=label, backup_first=False))
+
+
+def _report_losses(run: Run, manifest: Manifest) -> None:
+    """Compare the restored databases with Ceph and with the compute nodes."""
+    inventory = run.inventory
+    controllers = run.read(cloud_contents, CONTROLLER, name="resources")
+    controllers.require_all()
+    (contents,) = controllers.values()
+    listed = run.read(list_disks, hosts(get_store(inventory).manager), name="Ceph")
+    listed.require_all()
+    (disks,) = listed.values()
+    run.warn(missing_host_warnings(manifest, SAVED_HOSTS.resolve(inventory)))
+    run.warn(loss_warnings(contents.resources, disks))
+
+    lost = lost_resources(contents.resources, disks)
+    expected = [resource for resource in contents.resources if resource.is_active and resource not in lost]
+    run.warn(stopped_warnings(expected, run.read(bind(wait_for_instances, expected=expected), COMPUTE, name="instances")))
+    if cloud_settings(inventory, KeystoneSettings).ldap_domains:
+        run.warn(["The dashboard does not ask for a domain yet. Run keystone.deploy_ldap."])
+    run.explain([f"A host that was empty has its old /etc in {OLD_SYSTEM}, for anything that you had added by hand."])
+
+
+def wait_for_instances(task: Task, *, expected: Sequence[Resource]) -> Result[HostState]:
+    """Wait until those of these instances run that belong to this compute node. Return its state, even if they do not."""
+    node = Node(task)
+    own = {instance.id for instance in expected if instance.host == node.name}
+    state = node.wait_until(
+        "the instances run",
+        lambda: host_state(task).value,
+        lambda state: own <= set(state.running),
+        timeout=_START_SECONDS,
+        pause=3.0,
+        check=False,
+    )
+    return node.result(state)
