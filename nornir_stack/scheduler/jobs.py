@@ -102,11 +102,12 @@ JOBS = (
     ),
     Job(
         name="backup",
-        summary="verified backups of databases and configuration",
+        summary="verified backups of databases, configuration and the cloud",
         steps=(
             Step("run", "galera.backup", role="db", unless=_PERCONA, solution="galera.backup"),
             Step("check", "galera.list_backups", ("max_age=26h",), role="db", unless=_PERCONA, solution="galera.backup"),
             Step("run", "maintenance.backup", key="maintenance.archive", solution="maintenance.backup"),
+            Step("run", "site.backup", role="cloud", key="site.backup", solution="site.backup"),
         ),
         calendar="01:30",
         cron="30 1 * * *",
@@ -116,7 +117,10 @@ JOBS = (
     Job(
         name="restore",
         summary="test that the newest backup can be restored",
-        steps=(Step("run", "galera.test_restore", role="db", unless=_PERCONA, solution="galera.backup"),),
+        steps=(
+            Step("run", "galera.test_restore", role="db", unless=_PERCONA, solution="galera.backup"),
+            Step("run", "site.verify_backups", role="cloud", key="site.backup"),
+        ),
         calendar="Sun 14:00",  # the time limit of the backup has passed, and this job ends before the next one
         cron="0 14 * * 0",
         delay=15 * _MINUTE,

@@ -1,5 +1,29 @@
 # OpenStack without Nova, Neutron, Octavia and Cinder, and the chain for a whole site.
 dangerous:
+  tasks/site/backup.py:
+    danger: Deletes old backups, and decides whether a backup counts as complete.
+    tests: [tests/unit/site/test_backup.py]
+  tasks/site/restore.py:
+    danger: Replaces the files and the databases of a cloud.
+    tests: [tests/unit/site/test_restore.py]
+  tasks/site/list_backups.py:
+    danger: Decides whether a backup can be restored.
+    tests: [tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]
+  tasks/site/backups/catalog.py:
+    danger: Chooses the backup to restore, and the snapshots to delete.
+    tests: [tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]
+  tasks/site/backups/restore_plan.py:
+    danger: Decides whether a restore may overwrite a host.
+    tests: [tests/unit/site/test_restore.py]
+  tasks/site/backups/disks.py:
+    danger: Removes snapshots, and writes disks.
+    tests: [tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]
+  tasks/site/backups/store_access.py:
+    danger: Gives the cloud a login on another host.
+    tests: [tests/unit/site/test_backup.py]
+  tasks/openstack/neutron/ovn_sync.py:
+    danger: Lets Neutron overwrite the databases of OVN.
+    tests: [tests/unit/openstack/neutron/test_ovn_sync.py]
   tasks/site/change_secret.py:
     danger: Replaces the secret from which all keys are derived.
     tests: [tests/unit/openstack/test_secret.py]
@@ -220,6 +244,10 @@ dangerous:
     danger: Bootstraps and restarts OVN's databases.
     tests: [tests/unit/openstack/test_cloud_shape.py]
 harmless:
+  tasks/openstack/ssh_keys.py: Only writes a key that is derived from a secret.
+  tasks/site/backups/files.py: Only deletes its own copies, and unpacks files on the hosts that restore.py has chosen.
+  tasks/site/backups/host_state.py: Only writes the marker of a restore.
+  tasks/site/backups/store.py: Only runs the scripts of other modules.
   tasks/openstack/permissions.py: Only sets owners and modes with which each service can still read its files.
   tasks/openstack/verification/verify.py: Only creates a flavor and an image, and runs Tempest in its own projects.
   tasks/openstack/deployment/ceph_access.py: Only creates pools, and users with derived keys.

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
+    from nornir_stack.lab import Lab
+
 
 HOME = f"{FOLDER}/t"
 STORE = "store"
@@ -99,18 +101,25 @@ class Kept(Life):
         return {name for name, said in self.rows("SELECT @@wsrep_desync").items() if said.strip() != "0"}
 
 
+def start_s3_server(lab: Lab, host: str, folder: Path) -> str:
+    """Start an S3 server with the bucket `backups`, and return its URL. `folder` is for the download."""
+    env = install_from_conda_forge(folder, "seaweedfs")
+    opt = lab.container(host).root / "opt"
+    address = lab.spec.host(host).address.partition("/")[0]
+    shutil.copy(env / "bin/weed", opt)
+    (opt / "s3.json").write_text(json.dumps(S3_USERS))
+    inside(lab, host, S3_SERVER.format(address=address))
+    return f"http://{address}:8333"
+
+
 @contextmanager
 def s3_bucket(cluster: Kept, folder: Path) -> Iterator[None]:
     """Start an S3 server on the storage host, and declare its bucket in the inventory. `folder` is for the download."""
-    env = install_from_conda_forge(folder, "seaweedfs")
-    opt = cluster.lab.container(STORE).root / "opt"
-    shutil.copy(env / "bin/weed", opt)
-    (opt / "s3.json").write_text(json.dumps(S3_USERS))
-    inside(cluster.lab, STORE, S3_SERVER.format(address=cluster.address(STORE)))
+    url = start_s3_server(cluster.lab, STORE, folder)
     (cluster.folder / "s3").write_text(S3_KEY)
     cluster.write(
         galera="      backup_bucket:\n        name: backups\n        access_key: backups\n"
-        f"        url: http://{cluster.address(STORE)}:8333\n        secret_key: !secret file:{cluster.folder}/s3\n"
+        f"        url: {url}\n        secret_key: !secret file:{cluster.folder}/s3\n"
         f"      backup_password: !secret file:{cluster.folder}/password\n"
     )
     try:

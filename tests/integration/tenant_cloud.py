@@ -78,6 +78,12 @@ class Cloud:
         nornir_stack.print_report(report)
         return report
 
+    def edit(self, name: str, old: str, new: str) -> None:
+        """Replace a text in a file of the inventory."""
+        file = self.folder / f"{name}.yaml"
+        assert old in file.read_text()
+        file.write_text(file.read_text().replace(old, new))
+
     def login(self, cloud: str) -> Callable[[Callable[[Any], Any]], Any]:
         """Return a function that calls the public endpoints, as `alice` or as `admin`."""
         names = {"demo.internal": self.address(20)}
@@ -85,22 +91,36 @@ class Cloud:
 
 
 def deploy_cloud(boot: Callable[..., Lab], folder: Path) -> Cloud:
+    cloud = boot_cloud(boot, folder)
+    began = time.monotonic()
+    well(cloud.run(site.deploy_cloud()))
+    measured(f"a cloud with two compute nodes: {time.monotonic() - began:.0f} s")
+    return cloud
+
+
+def boot_cloud(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
+    """Boot the hosts of the cloud, and write its inventory. `others` are empty hosts that the inventory does not have."""
     nics = {"ex1": "lab", "data1": "data"}
-    lab = boot("host1", "control1", "host2", image="cloud", nics={"host1": nics, "host2": nics, "control1": {"data1": "data"}})
-    for name, end in TUNNEL_ENDS.items():
-        enter(lab, name, (ROOT / "scripts/demo_container.sh").read_text())
-        enter(lab, name, NODE, end)
-    enter(lab, "control1", _CONTROLLER)
+    own = {"host1": nics, "control1": {"data1": "data"}, "host2": nics}
+    lab = boot(*own, *others, image=dict.fromkeys(own, "cloud"), nics=own)
+    prepare_containers(lab, *own)
     for script in (ROOT / "scripts/demo_image.sh", Path(__file__).with_name("login_guest.sh")):
         enter(lab, "host1", script.read_text())
     for name in ("vmlinuz", "initrd", "disk"):
         shutil.copy(lab.container("host1").root / "root/image" / name, folder)
     cloud = Cloud(lab, folder)
     _write_inventory(cloud)
-    began = time.monotonic()
-    well(cloud.run(site.deploy_cloud()))
-    measured(f"a cloud with two compute nodes: {time.monotonic() - began:.0f} s")
     return cloud
+
+
+def prepare_containers(lab: Lab, *names: str) -> None:
+    """Do what only the lab's hosts need."""
+    for name in names:
+        if name in TUNNEL_ENDS:
+            enter(lab, name, (ROOT / "scripts/demo_container.sh").read_text())
+            enter(lab, name, NODE, TUNNEL_ENDS[name])
+        else:
+            enter(lab, name, _CONTROLLER)
 
 
 def _write_inventory(cloud: Cloud) -> None:

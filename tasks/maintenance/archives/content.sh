@@ -30,7 +30,7 @@ write_definitions() {
 # pack FOLDER PATH...: print a tar archive of the folder and of the paths that exist. If a path is a link, its target is packed too.
 # Paths have no first slash. Names are sorted and
 # access times left out, so that equal content gives an equal stream. GNU tar ends with 1 if a file changed while it was read. That is
-# accepted.
+# accepted. Owners are stored with their names, because a new host numbers its users differently.
 pack() {
     definitions=$1
     shift
@@ -39,6 +39,6 @@ pack() {
         if [ -e "/$path" ] || [ -L "/$path" ]; then printf '%s\n' "$path"; fi
         if [ -e "/$path" ] && [ -L "/$path" ]; then readlink -f "/$path" | sed 's#^/##'; fi
     done)
-    tar -c --sort=name --format=gnu --numeric-owner --one-file-system --ignore-failed-read --warning=no-file-changed \
+    tar -c --sort=name --format=gnu --one-file-system --ignore-failed-read --warning=no-file-changed \
         --warning=no-file-ignored -f - -C / "$@" -C "${definitions%/*}" "${definitions##*/}" || [ $? -eq 1 ]
 }

@@ -35,7 +35,7 @@ def _configuration(topology: Topology) -> Files:
             "database": {"connection": topology.database_url("octavia")},
             "oslo_messaging": {"topic": "octavia_prov"},
             "keystone_authtoken": authtoken(topology, "octavia"),
-            "service_auth": keystone_login(topology, "octavia"),
+            "service_auth": {**keystone_login(topology, "octavia"), "valid_interfaces": "internal"},
             **BEHIND_PROXY,
             **messaging(topology),
             **(_ovn_driver(topology) if topology.balancer_driver == "ovn" else _fake_driver(topology)),

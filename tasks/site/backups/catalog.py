@@ -121,8 +121,6 @@ def choose_backup(backups: Sequence[Backup], label: str) -> Backup:
         RefusedError: There is no such backup, or the newest one may be from another cloud.
     """
     complete = [backup for backup in backups if backup.is_complete]
-    if not complete:
-        raise RefusedError("The store has no complete backup.")
     if label:
         by_label = {backup.label: backup for backup in complete}
         if label not in by_label:

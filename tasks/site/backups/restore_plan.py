@@ -17,7 +17,7 @@ def alive_blockers(states: Mapping[str, HostState], core: Collection[str]) -> li
         return []
     blocker = (
         f"The cloud still has its data on {join_words(alive)}, and a restore never overwrites a cloud. To repair it, run"
-        f" site.deploy_cloud. To give it up, install {join_words(alive)} again (a VM: delete it), and run site.restore again."
+        f" site.deploy_cloud. To give it up, install {join_words(alive)} again, or delete a VM with vm.delete, and run site.restore again."
     )
     return [blocker]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 
 from nornir.core.inventory import Inventory
@@ -115,9 +116,11 @@ def _describe_failure(store: Store, output: Output) -> str:
             f"the backups in {store} are from a cloud with another secret. To restore them, set openstack.secret to any secret that"
             " their cloud has had. For the backups of a new cloud, name another place under 'site: backup'."
         )
-    reason = (output.stderr.strip() or "no answer").splitlines()[0].removesuffix(".")
+    reason = (output.stderr.strip() or "no answer").splitlines()[0]
+    if reason.startswith("{"):  # otherwise it is from ssh
+        reason = json.loads(reason)["message"].splitlines()[0]
     remedy = "Check 'site: backup: bucket'" if store.bucket else f"The SSH server of {store.host} must accept this host"
-    return f"cannot read {store}: {reason}. {remedy}."
+    return f"cannot read {store}: {reason.removesuffix('.')}. {remedy}."
 
 
 def store_contents(task: Task) -> Result[tuple[Backup, ...] | None]:

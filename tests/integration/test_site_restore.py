@@ -1,0 +1,230 @@
+"""Back up a cloud that is in use, lose its hosts, and restore it. Each test continues where the last one ended."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import time
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks import maintenance, octavia, site
+from scripts.demo_cloud import ask_instance
+from tests.integration.backup_lab import S3_KEY, start_s3_server
+from tests.integration.cloud_lab import address, enter, well
+from tests.integration.cloud_site import MASTER
+from tests.integration.cluster_lab import measured
+from tests.integration.tenant_cloud import Cloud, boot_cloud, create_instance, prepare_containers, wait_for_answer
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from nornir_stack.lab import Lab
+
+pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+HELLO = 100  # the floating IP of the demo's instance
+HOSTS = ("host1", "control1", "host2")
+STORE = "/var/backups/cloud/demo"
+IN_VAULT = "{host: vault, projects: [main]}"
+BALANCER = "{project: main, port: 23, algorithm: SOURCE_IP_PORT, floating_ip_network: public, members: {10.1.0.11: 1}}"
+BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
+OWN_OPTION = "max_page_size = 777"
+
+
+def create_cloud(boot: Callable[..., Lab], folder: Path) -> Cloud:
+    cloud = boot_cloud(boot, folder, "vault")
+    cloud.edit("hosts", "host2:", f"vault: {{hostname: {address(cloud.lab, 'vault')}}}\n\nhost2:")
+    cloud.edit("hosts", "    neutron:", f"    octavia:\n      load_balancers:\n        shell: {BALANCER}\n    neutron:")
+    cloud.edit("defaults", "    workers:", "    balancer_driver: ovn\n    workers:")
+    well(cloud.run(site.deploy_cloud()))
+    well(cloud.run(octavia.deploy_load_balancers()))
+    return cloud
+
+
+@pytest.fixture(scope="module")
+def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
+    return create_cloud(boot, tmp_path_factory.mktemp("cloud"))
+
+
+def list_ids(cloud: Cloud) -> list[str]:
+    def read(api: Any) -> list[str]:
+        lists = [api.identity.users(), api.identity.projects(), api.network.networks(), api.network.ips(), api.image.images()]
+        lists += [api.compute.servers(all_projects=True), api.block_storage.volumes(all_projects=True)]
+        return sorted(resource.id for resources in lists for resource in resources)
+
+    return list(cloud.login("admin")(read))
+
+
+def list_labels(cloud: Cloud) -> list[str]:
+    return sorted(set(re.findall(r"\d{8}T\d{6}Z", well(cloud.run(site.list_backups())).to_json())))
+
+
+def write(cloud: Cloud, text: str) -> None:
+    """Write to the disk of the instance and to its volume."""
+    line = f"[ -b /dev/vdb ] && echo {text} | dd of=/dev/vdb conv=fsync && echo {text} >/kept && sync && echo written"
+    wait_for_answer(cloud.address(HELLO), line, "written")
+
+
+def lose(cloud: Cloud, *hosts: str) -> None:
+    cloud.lab.reset(*hosts)
+    prepare_containers(cloud.lab, *hosts)
+
+
+def health(cloud: Cloud) -> str:
+    return cloud.run(maintenance.check_health(), dry_run=True).to_json()
+
+
+def test_people_use_the_cloud(cloud: Cloud) -> None:
+    """Alice has a volume with a snapshot, a stopped instance and an object. The operator has set an option by hand."""
+
+    def attach(api: Any) -> None:
+        volume = api.create_volume(1, name="data", timeout=300)
+        api.compute.create_volume_attachment(api.compute.find_server("hello"), volume)
+        api.block_storage.wait_for_status(api.block_storage.get_volume(volume), "in-use", wait=300)
+
+    def use(api: Any) -> None:
+        api.create_volume_snapshot(api.block_storage.find_volume("data").id, name="early", force=True, timeout=300)
+        api.object_store.put("/letters")
+        api.object_store.put("/letters/one", data=b"dear diary", headers={"X-Object-Meta-Mood": "calm"})
+        spare = create_instance(api, "spare")
+        api.compute.stop_server(spare)
+        api.compute.wait_for_server(spare, "SHUTOFF", wait=300)
+
+    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    cloud.login("alice")(attach)
+    write(cloud, "early")
+    cloud.login("alice")(use)
+    write(cloud, "saved")
+    cloud.login("admin")(lambda c: c.create_volume(1, name="scratch", timeout=300))
+    enter(cloud.lab, "control1", f"sed -i '/^\\[DEFAULT\\]/a {OWN_OPTION}' /etc/keystone/keystone.conf")
+    (cloud.folder / "ids.json").write_text(json.dumps(list_ids(cloud)))
+
+
+def test_a_backup_on_the_machine_is_a_warning(cloud: Cloud) -> None:
+    assert "The cloud has no backup yet" in health(cloud)
+    assert cloud.run(site.backup(), dry_run=True).exit_code == 3
+    assert enter(cloud.lab, "host1", "ls /var/backups/cloud 2>/dev/null; command -v restic || :") == ""
+    report = well(cloud.run(site.backup()))
+    assert (report.exit_code, f"host1:{STORE} is lost with the machine" in health(cloud)) == (3, True)
+
+
+def test_a_store_that_has_vanished_is_not_created_again(cloud: Cloud) -> None:
+    enter(cloud.lab, "host1", f"mv {STORE} /root/store")
+    assert "had backups, but is empty now" in reasons(cloud.run(site.backup()))
+
+
+@pytest.mark.skipif(not shutil.which("micromamba"), reason="the S3 server comes from conda-forge, by micromamba")
+def test_a_bucket(cloud: Cloud) -> None:
+    url = start_s3_server(cloud.lab, "vault", cloud.folder / "conda")
+    (cloud.folder / "s3").touch(0o600)
+    (cloud.folder / "s3").write_text(S3_KEY)
+    bucket = f"{{url: '{url}', name: backups, access_key: backups, secret_key: !secret 'file:{cloud.folder}/s3'}}"
+    setting = f"    site:\n      backup: {{bucket: {bucket}}}\n"
+    cloud.edit("hosts", "    neutron:", f"{setting}    neutron:")
+    report = cloud.run(site.backup())
+    assert (report.exit_code, S3_KEY in report.to_json()) == (0, False)
+    well(cloud.run(site.verify_backups()))
+    cloud.edit("hosts", setting, "")
+    enter(cloud.lab, "vault", "systemctl stop s3")
+
+
+def test_a_backup_on_another_host(cloud: Cloud) -> None:
+    """It is encrypted, the second one is small, and the key of the cloud opens nothing else there."""
+    cloud.edit("hosts", "    neutron:", f"    site:\n      backup: {IN_VAULT}\n    neutron:")
+    sizes = []
+    for _ in range(2):
+        report = cloud.run(site.backup())
+        assert report.exit_code == 0
+        sizes.append(int(enter(cloud.lab, "vault", f"du -sk {STORE}").split()[0]))
+        measured(f"site.backup: {report.duration:.0f} s, {sizes[-1]} KiB in the store. {report.answer}")
+    assert sizes[1] - sizes[0] < sizes[0] / 3
+    assert enter(cloud.lab, "vault", f"grep -rla -e 'dear diary' -e {MASTER} -e keystone {STORE} || :") == ""
+    assert "root:" not in enter(
+        cloud.lab, "host2", "ssh -F /etc/nornir-stack/backup/ssh_config store cat /etc/passwd </dev/null || :"
+    )
+    assert "nornir-stack-backup" not in enter(cloud.lab, "host1", "rbd ls -l vms; rbd ls -l volumes; rbd ls -l images")
+    assert "site.backup" not in health(cloud)
+    assert well(cloud.run(site.list_backups())).changed == ()
+
+
+def test_the_drill_finds_a_damaged_store(cloud: Cloud) -> None:
+    well(cloud.run(site.verify_backups()))
+    pack = max((cloud.lab.container("vault").root / STORE[1:] / "data").glob("*/*"), key=os.path.getsize)
+    content = pack.read_bytes()
+    pack.write_bytes(content[:100] + bytes(10) + content[110:])
+    report = cloud.run(site.verify_backups())
+    pack.write_bytes(content)
+    assert (report.exit_code, "move the store aside" in reasons(report)) == (1, True)
+
+
+def test_a_living_cloud_is_not_overwritten(cloud: Cloud) -> None:
+    report = cloud.run(site.restore())
+    assert ("a restore never overwrites a cloud" in reasons(report), report.changed) == (True, ())
+
+
+def assert_cloud_serves(cloud: Cloud, data: str) -> None:
+    """Alice logs in with her old password, and finds all that she had."""
+    alice = cloud.login("alice")
+    assert list_ids(cloud) == json.loads((cloud.folder / "ids.json").read_text())
+    wait_for_answer(cloud.address(HELLO), "cat /kept; head -n 1 /dev/vdb", f"{data}\n{data}")
+    wait_for_answer(cloud.address(HELLO), "wget -qO- 169.254.169.254/latest/meta-data/hostname | cut -c 1-5", "hello")
+    letter = alice(lambda c: c.object_store.get("/letters/one"))
+    assert (letter.content, letter.headers["X-Object-Meta-Mood"]) == (b"dear diary", "calm")
+    assert alice(lambda c: c.object_store.get("/letters").text) == "one\n"
+    (balanced,) = alice(lambda c: {ip.floating_ip_address for ip in c.network.ips()}) - {cloud.address(HELLO)}
+    wait_for(lambda: ask_instance("echo balanced", address=balanced) == "balanced", 120, "an answer of the load balancer")
+    assert OWN_OPTION in enter(cloud.lab, "control1", "cat /etc/keystone/keystone.conf")
+
+
+def test_a_lost_controller_comes_back(cloud: Cloud) -> None:
+    """The instance runs on, and keeps what it wrote after the backup. A younger volume is named, and stays in Ceph."""
+    write(cloud, "later")
+    boot = ask_instance(BOOT_ID, address=cloud.address(HELLO))
+    younger = cloud.login("alice")(lambda c: c.create_volume(1, name="younger", timeout=300))
+    lose(cloud, "control1")
+    report = well(cloud.run(site.restore()))
+    measured(f"site.restore of the controller: {report.duration:.0f} s")
+    assert f"younger than the backup: volumes/volume-{younger.id}." in report.to_json()
+    assert_cloud_serves(cloud, "later")
+    assert ask_instance(BOOT_ID, address=cloud.address(HELLO)) == boot
+
+
+def test_all_comes_back_on_empty_hosts(cloud: Cloud) -> None:
+    """The backup is older than the secret. The volume of a project that the inventory leaves out is reported as lost."""
+    first = list_labels(cloud)[0]
+    well(cloud.run(site.change_secret()))
+    well(cloud.run(site.backup()))
+    lose(cloud, *HOSTS)
+    began = time.monotonic()
+    report = well(cloud.run(site.restore(backup=first)))
+    assert_cloud_serves(cloud, "saved")
+    measured(f"site.restore on empty hosts: {report.duration:.0f} s, all serves after {time.monotonic() - began:.0f} s")
+    assert report.to_json().count("Not restored") == 1
+    assert "Not restored: the volume scratch of admin" in report.to_json()
+
+
+def test_the_restored_cloud_is_a_whole_cloud(cloud: Cloud) -> None:
+    """The stopped instance starts, the snapshot has its old data, and the image gives a new instance."""
+
+    def use(api: Any) -> None:
+        spare = api.compute.find_server("spare")
+        assert api.compute.get_server(spare).status == "SHUTOFF"
+        api.compute.start_server(spare)
+        api.compute.wait_for_server(spare, wait=300)
+        early = api.create_volume(1, snapshot_id=api.block_storage.find_snapshot("early").id, timeout=300)
+        api.compute.create_volume_attachment(api.compute.find_server("hello"), early)
+        create_instance(api, "new")
+
+    cloud.login("alice")(use)
+    wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdc", "early")
+    for name in ("spare", "new"):
+        wait_for_answer(cloud.address(HELLO), f"echo 'hostname; exit' | nc {name} 23", name)
+    assert well(cloud.run(site.deploy_cloud())).changed == ()
+    assert "a restore never overwrites a cloud" in reasons(cloud.run(site.restore()))
+    well(cloud.run(site.backup()))

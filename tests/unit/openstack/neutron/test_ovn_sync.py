@@ -1,0 +1,53 @@
+"""OVN's databases are rebuilt only after a loss. The proof `cloud-restore` shows that instances then answer."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import hosts
+from nornir_stack.tasks.openstack.neutron import ovn_sync
+from tests.unit.openstack.scripted_cloud import Cloud
+from tests.unit.scripted import Reply
+
+if TYPE_CHECKING:
+    from tests.unit.scripted import Script, Site
+
+SWITCHES = "list the networks in OVN"
+
+
+def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, *, networks: int, switches: str, **openstack: str) -> Site:
+    site = Cloud(scripted, monkeypatch, {"compute": ["ctl"]}, {"network_driver": "ovn", **openstack}).site
+    monkeypatch.setattr(ovn_sync, "query_as_service", lambda *_: [(1,)] * networks)
+    site["ctl"].answer(SWITCHES, switches)
+    return site
+
+
+@pytest.mark.parametrize(("networks", "switches"), [(0, ""), (1, "neutron-1\n")])
+def test_a_new_or_a_working_cloud_is_left_alone(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, networks: int, switches: str
+) -> None:
+    site = new_site(scripted, monkeypatch, networks=networks, switches=switches)
+    assert (site.run(ovn_sync.rebuild_ovn, on=hosts("ctl")).ok, site.changes) == (True, [])
+
+
+def test_an_interrupted_rebuild_is_completed(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """OVN has networks by then, but no load balancers."""
+    site = new_site(scripted, monkeypatch, networks=1, switches="", balancer_driver="ovn")
+    site["ctl"].answer("octavia-ovn-db-sync-util", Reply(exit_code=1))
+    assert not site.run(ovn_sync.rebuild_ovn, on=hosts("ctl")).ok
+    site["ctl"].answer(SWITCHES, "neutron-1\n")
+    site["ctl"].answer("octavia-ovn-db-sync-util")
+    assert [bool(site.run(ovn_sync.rebuild_ovn, on=hosts("ctl")).changed) for _ in range(2)] == [True, False]
+    assert len(site["ctl"].commands("octavia-ovn-db-sync-util")) == 2
+
+
+@pytest.mark.parametrize(("exit_code", "changes"), [(0, 2), (3, 0)])
+def test_only_running_clients_forget_their_databases(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, exit_code: int, changes: int
+) -> None:
+    site = new_site(scripted, monkeypatch, networks=1, switches="")
+    site["ctl"].answer("is-active", Reply(exit_code=exit_code))
+    site.run(ovn_sync.forget_old_databases, on=hosts("ctl"))
+    assert len(site.changes) == changes

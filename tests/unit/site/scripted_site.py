@@ -1,0 +1,89 @@
+"""The cloud of `init --cloud` on scripted hosts, with a store. Galera, Ceph and the deployment have their own tests."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import nornir_stack
+from nornir_stack import Node
+from nornir_stack.tasks.site.backups import resources
+from nornir_stack.tasks.site.backups.catalog import Identity, Manifest
+from nornir_stack.tasks.site.backups.resources import CloudContents, Resource
+from nornir_stack.tasks.system.packages import packages
+from tests.unit.cli.clouds import init_cloud
+from tests.unit.maintenance.models import stand_in
+from tests.unit.scripted import Reply
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    import pytest
+
+    from tests.unit.scripted import Script
+
+OLD = Identity(label="20261101T013000Z", origin="first", timeline="one")
+NEW = replace(OLD, label="20261102T013000Z")
+IMAGE = Resource(kind="image", id="i1", name="debian", project="admin", prefix="images/i1")
+VOLUME = Resource(kind="volume", id="v1", name="data", project="shop", prefix="volumes/volume-v1")
+INSTANCE = Resource(kind="instance", id="s1", name="web", project="main", prefix="vms/s1_disk", host="host1", is_active=True)
+DISKS = ("images/i1", "volumes/volume-v1", "vms/s1_disk", "vms/s1_disk.config")
+PARTS = ("databases", "system:host1", "system:control1", "files:host1", "files:control1", *(f"disk:{disk}" for disk in DISKS))
+MANIFEST = Manifest(
+    parts=PARTS,
+    database_backup=f"{OLD.label}-full",
+    controller="control1",
+    compute_ids={"host1": "c1"},
+    mounts={},
+    instances={"s1": "host1"},
+)
+READ_HOST, LIST_BACKUPS = "read the state of the host", "list the backups in"
+
+
+def snapshots(identity: Identity, *parts: str) -> list[dict[str, Any]]:
+    """Return what restic lists for the parts of a backup."""
+    summary = {"total_bytes_processed": 1 << 20, "data_added_packed": 1 << 10}
+    return [{"id": f"{identity.label}/{part}", "tags": identity.tags(part).split(","), "summary": summary} for part in parts]
+
+
+def complete(identity: Identity) -> list[dict[str, Any]]:
+    return snapshots(identity, *PARTS, "manifest")
+
+
+class SavedCloud:
+    """A cloud with an image, a volume and an instance.
+
+    Attributes:
+        stored: The snapshots in the store. None: it does not exist.
+        disks: Those in Ceph.
+    """
+
+    def __init__(self, scripted: Script, monkeypatch: pytest.MonkeyPatch, folder: Path, **settings: object) -> None:
+        init_cloud(folder)
+        with (folder / "inventory/hosts.yaml").open("a") as file:
+            file.write("vault: {hostname: vault.example.net}\n" if settings.get("host") == "vault" else "")
+        nr = nornir_stack.open(folder / "inventory")
+        nr.inventory.hosts["shop"].data["site"] = {"backup": settings}
+        self.site = scripted(nr)
+        self.stored: list[dict[str, Any]] | None = complete(OLD)
+        self.disks = list(DISKS)
+        self.manifest = MANIFEST
+        self.contents = CloudContents(("admin", "main", "shop"), (IMAGE, VOLUME, INSTANCE))
+        stand_in(monkeypatch, resources.cloud_contents, lambda task: Node(task).result(self.contents))
+        stand_in(monkeypatch, packages, lambda task, **_: Node(task).result({}))
+        for name in nr.inventory.hosts:
+            host = self.site[name]
+            host.answer(READ_HOST, "")
+            host.answer("read the host keys", "ssh-ed25519 AAAA\n")
+            host.answer("id cloud-backup")
+            host.answer("test -w")
+            host.answer("stat -f", "ext2/ext3\n")
+            host.answer(LIST_BACKUPS, lambda _: Reply(exit_code=10) if self.stored is None else json.dumps(self.stored))
+            host.answer("read the manifest", lambda _: self.manifest.as_json())
+            host.answer("list the disks", lambda _: "".join(f"{disk}\n" for disk in self.disks))
+            host.answer("find the snapshots of a backup")
+
+    def changes(self, *words: str) -> list[str]:
+        """Return the changes that have one of these words, in their order."""
+        return [change for change in self.site.changes if any(word in change for word in words)]

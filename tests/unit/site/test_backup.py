@@ -1,0 +1,272 @@
+"""`site.backup` and the chains that read its store. The proof `cloud-restore` runs them with restic and Ceph."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from dataclasses import replace
+from functools import partial
+from importlib import import_module
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+import nornir_stack
+from nornir_stack import Chain, Secret, Stage, UsageError, hosts
+from nornir_stack.secret import reveal
+from nornir_stack.tasks import site
+from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
+from nornir_stack.tasks.openstack.secret_record import RECORD
+from nornir_stack.tasks.site.backups.catalog import parse_manifest
+from nornir_stack.tasks.site.backups.store_access import with_login
+from nornir_stack.tasks.system.master_secret import next_secret
+from tests import ROOT
+from tests.unit.maintenance.models import note_task
+from tests.unit.scripted import Reply, reasons
+from tests.unit.site.scripted_site import LIST_BACKUPS, NEW, OLD, PARTS, READ_HOST, SavedCloud, complete, snapshots
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from nornir_stack import Command
+    from tests.unit.scripted import Script
+
+    NewCloud = Callable[..., SavedCloud]
+
+STORE = "host1:/var/backups/cloud/shop"
+BUCKET = {
+    "url": "https://s3.example.org",
+    "name": "backups",
+    "access_key": "key",
+    "secret_key": Secret(literal="of the bucket"),
+}
+
+
+@pytest.fixture
+def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> NewCloud:
+    """Return a function that creates a running cloud. Each command that saves a part adds it to the store."""
+    module = import_module("nornir_stack.tasks.site.backup")
+    plan = SimpleNamespace(member="control1", label=f"{NEW.label}-full", origin=NEW.origin)
+    members = {"control1": SimpleNamespace(position=SimpleNamespace(uuid=NEW.timeline))}
+    galera = Chain("take backup", Stage("back up", [note_task("mariadb-backup")], hosts("control1")))
+    replaced = {"read_backup_hosts": None, "rolling_targets": None, "choose_source": plan, "member_survey": members}
+    for name, value in {**replaced, "backup_chain": galera}.items():
+        monkeypatch.setattr(module, name, partial(lambda value, *_, **__: value, value))
+
+    def create(**settings: object) -> SavedCloud:
+        cloud = SavedCloud(scripted, monkeypatch, tmp_path, **settings)
+
+        def save(command: Command) -> None:
+            (tags,) = [word for word in command.argv if word.startswith("label=")]
+            cloud.stored = [*(cloud.stored or ()), *snapshots(NEW, tags.rpartition("part=")[2])]
+
+        for name in ("host1", "control1"):
+            cloud.site[name].answer("restic backup", save)
+            cloud.site[name].answer(READ_HOST, "deployed yes\n")
+        return cloud
+
+    return create
+
+
+def saved_manifest(cloud: SavedCloud) -> Any:
+    (command,) = cloud.site["host1"].commands("save the manifest")
+    return parse_manifest(command.argv[-1])
+
+
+def test_the_manifest_comes_last_and_names_all_parts(new_cloud: NewCloud) -> None:
+    """The snapshots follow the databases directly. Nothing expires before the backup is complete."""
+    cloud = new_cloud(host="vault")
+    cloud.site["host1"].answer(READ_HOST, "deployed yes\ncompute c1\n")
+    cloud.site["control1"].answer(READ_HOST, "deployed yes\nmount /\nmount /srv/node/d1\nmount /srv/nodes\n")
+    report = cloud.site.run(site.backup())
+    assert (report.exit_code, report.answer.partition(":/")[0]) == (0, "The cloud is saved in vault")
+    steps = [
+        change.partition(": ")[2] for change in cloud.changes("mariadb", "snapshot", "the databases", "manifest", "expire")
+    ]
+    assert steps == [
+        "mariadb-backup",
+        "take a snapshot of each disk",
+        "save the databases",
+        "save the manifest",
+        "let old backups expire",
+    ]
+    manifest = saved_manifest(cloud)
+    assert sorted(manifest.parts) == sorted(PARTS)
+    assert (manifest.compute_ids, manifest.instances) == ({"host1": "c1"}, {"s1": "host1"})
+    assert manifest.mounts == {"host1": [], "control1": ["/srv/node/d1"]}
+    assert cloud.site["control1"].files[LAST_BACKUP] == "elsewhere vault:/var/backups/cloud/shop\n"
+
+
+def test_a_dry_run_changes_nothing(new_cloud: NewCloud) -> None:
+    cloud = new_cloud()
+    assert cloud.site.run(site.backup(), dry_run=True).exit_code == 3
+    assert cloud.site.changes == []
+
+
+def test_a_failed_part_leaves_no_backup_and_no_snapshot(new_cloud: NewCloud) -> None:
+    cloud = new_cloud()
+    machine = cloud.site["host1"]
+
+    def fail(_: Command) -> Reply:
+        machine.answer("find the snapshots of a backup", "vms/s1_disk@nornir-stack-backup\n")
+        return Reply(exit_code=1, err="no space left on device")
+
+    machine.answer("save the volume data", fail)
+    assert cloud.site.run(site.backup()).exit_code == 1
+    assert cloud.changes("manifest", "expire", "remove vms") == ["host1: remove vms/s1_disk@nornir-stack-backup"]
+    assert LAST_BACKUP not in cloud.site["control1"].files
+
+
+def test_parts_that_did_not_arrive_get_no_manifest(new_cloud: NewCloud) -> None:
+    cloud = new_cloud()
+    for name in ("host1", "control1"):
+        cloud.site[name].answer("restic backup")
+    assert "have disappeared from the store" in reasons(cloud.site.run(site.backup()))
+
+
+@pytest.mark.parametrize(
+    ("host", "reading"), [("host1", "list the disks"), ("control1", LIST_BACKUPS), ("control1", READ_HOST)]
+)
+def test_a_failed_read_ends_the_backup(new_cloud: NewCloud, host: str, reading: str) -> None:
+    cloud = new_cloud()
+    cloud.site[host].answer(reading, Reply(exit_code=1, err="timed out"))
+    assert "timed out" in reasons(cloud.site.run(site.backup()))
+    assert cloud.changes("save ") == []
+
+
+def test_only_abandoned_parts_of_this_cloud_are_deleted(new_cloud: NewCloud) -> None:
+    """Complete backups stay. So do the parts of an earlier cloud, of a later run, and the snapshots of others."""
+    cloud = new_cloud()
+    failed, other, later = (replace(OLD, label=f"2026{day}T013000Z") for day in ("1030", "1001", "1224"))
+    abandoned = [*snapshots(failed, "databases"), *snapshots(replace(other, origin="earlier"), "databases")]
+    cloud.stored = [*complete(OLD), *abandoned, *snapshots(later, "databases"), {"id": "of-the-operator"}]
+    cloud.site.run(site.backup())
+    (expire,) = cloud.site["host1"].commands("let old backups expire")
+    (delete,) = cloud.site["host1"].commands("--prune")
+    assert expire.argv[-3:] == ("part=manifest,origin=first", "7d", "4")
+    assert delete.argv[8:] == (f"{failed.label}/databases",)
+
+
+def test_the_inventory_selects_projects(new_cloud: NewCloud) -> None:
+    """Images are always saved. A misspelled project would leave its disks out in silence."""
+    cloud = new_cloud(host="vault", projects=["main", "shpo"])
+    report = cloud.site.run(site.backup())
+    assert [part for part in saved_manifest(cloud).parts if "disk:" in part] == [
+        part for part in PARTS[5:] if "volume" not in part
+    ]
+    assert (report.exit_code, "no project 'shpo'. Did you mean 'shop'?" in report.to_json()) == (3, True)
+
+
+@pytest.mark.parametrize(
+    ("settings", "file_system", "exit_code"),
+    [
+        ({}, "xfs", 3),
+        ({"host": "control1"}, "xfs", 3),
+        ({}, "nfs", 0),
+        ({"host": "vault"}, "xfs", 0),
+        ({"bucket": BUCKET}, "", 0),
+    ],
+)
+def test_a_store_on_the_machine_is_a_warning(
+    new_cloud: NewCloud, settings: dict[str, Any], file_system: str, exit_code: int
+) -> None:
+    cloud = new_cloud(**settings)
+    cloud.site["host1"].answer("stat -f", file_system)
+    assert cloud.site.run(site.backup()).exit_code == exit_code
+
+
+def test_a_store_is_created_only_where_none_has_been(new_cloud: NewCloud) -> None:
+    cloud = new_cloud()
+    cloud.stored = None
+    cloud.site["control1"].answer(READ_HOST, f"deployed yes\nbackup on-the-machine {STORE}\n")
+    assert "had backups, but is empty now" in reasons(cloud.site.run(site.backup()))
+    assert cloud.changes("create the store") == []
+    cloud.site["control1"].answer(READ_HOST, "deployed yes\nbackup elsewhere vault:/old\n")
+    cloud.site.run(site.backup())
+    assert cloud.changes("create the store") == [f"host1: create the store {STORE}"]
+
+
+@pytest.mark.parametrize(
+    ("state", "reason"), [("", "control1 has no cloud"), ("deployed yes\nrestore 1 files\n", "has not ended")]
+)
+def test_an_incomplete_cloud_is_not_saved(new_cloud: NewCloud, state: str, reason: str) -> None:
+    cloud = new_cloud()
+    cloud.site["control1"].answer(READ_HOST, state)
+    assert reason in cloud.site.refusal(site.backup())
+
+
+def test_another_secret_saves_nothing(new_cloud: NewCloud) -> None:
+    cloud = new_cloud()
+    cloud.site["control1"].files[RECORD] = "of another secret"
+    assert "another secret" in cloud.site.refusal(site.backup())
+
+
+def test_a_cloud_without_ceph_is_refused() -> None:
+    with nornir_stack.open(ROOT / "inventory/three-host-cloud") as nr, pytest.raises(UsageError, match=r"maintenance\.backup"):
+        site.backup().run(nr, dry_run=True)
+
+
+@pytest.mark.parametrize(
+    ("reply", "reason"),
+    [
+        (Reply(exit_code=12), "are from a cloud with another secret"),
+        (Reply(exit_code=1, err="rclone: ssh: No route to host\n{}"), "No route to host. The SSH server of host1 must accept"),
+        (
+            Reply(exit_code=1, err=json.dumps({"message": "Fatal: Access Denied.\nIs there a repository?"})),
+            "Access Denied. The",
+        ),
+        (Reply(exit_code=10), "has no backup"),
+        (Reply(json.dumps(snapshots(OLD, "databases"))), "has no backup"),
+    ],
+)
+def test_a_store_without_readable_backups(new_cloud: NewCloud, reply: Reply, reason: str) -> None:
+    cloud = new_cloud()
+    cloud.site["host1"].answer(LIST_BACKUPS, reply)
+    assert reason in reasons(cloud.site.run(site.list_backups()))
+
+
+def test_the_drill(new_cloud: NewCloud) -> None:
+    """It finds damaged data, and a backup that has lost a part."""
+    cloud = new_cloud()
+    assert cloud.site.run(site.verify_backups()).exit_code == 0
+    cloud.site["host1"].answer("restic check", Reply(exit_code=1, err="repository contains errors"))
+    assert "move the store aside" in reasons(cloud.site.run(site.verify_backups()))
+    cloud.stored = complete(OLD)[1:]
+    assert "has lost databases" in reasons(cloud.site.run(site.verify_backups()))
+
+
+def test_a_storage_host_that_cannot_serve(new_cloud: NewCloud) -> None:
+    cloud = new_cloud(host="vault")
+    cloud.site["vault"].answer("read the host keys")
+    assert "Install openssh-server" in cloud.site.refusal(site.backup())
+    cloud.site["vault"].answer("read the host keys", "ssh-ed25519 AAAA\n")
+    cloud.site["vault"].answer("test -w", Reply(exit_code=1))
+    assert "cannot enter /var/backups/cloud/shop" in reasons(cloud.site.run(site.backup()))
+
+
+def test_one_key_opens_one_folder() -> None:
+    """A new key replaces the old one, and a new folder the old one. Other clouds keep their lines."""
+    other = with_login(["# a comment"], "/srv/other", "ssh-ed25519 OTHER")
+    first = with_login(other, "/srv/shop", "ssh-ed25519 FIRST")
+    assert first[-1] == 'restrict,command="rclone --config= serve restic --stdio /srv/shop" ssh-ed25519 FIRST'
+    assert with_login(first, "/srv/shop", "ssh-ed25519 FIRST") == first
+    assert with_login(first, "/srv/shop", "ssh-ed25519 NEXT") == with_login(other, "/srv/shop", "ssh-ed25519 NEXT")
+    assert with_login(first, "/srv/new", "ssh-ed25519 FIRST") == with_login(other, "/srv/new", "ssh-ed25519 FIRST")
+
+
+def test_the_password_survives_a_new_secret_and_is_in_no_command_line(new_cloud: NewCloud, tmp_path: Path) -> None:
+    """OpenSSL gives the same password, as docs/how-to/cloud-backup.md says."""
+    master = tmp_path / "secrets/master"
+    cloud = new_cloud(bucket=BUCKET)
+    first = master.read_text().strip()
+    master.write_text(next_secret(Secret(literal=first)).reveal())
+    cloud.site.run(site.list_backups())
+    (listing,) = cloud.site["host1"].commands(LIST_BACKUPS)
+    password, key = reveal(listing.stdin).decode().splitlines()
+    digest = subprocess.run(
+        ["openssl", "dgst", "-sha256", "-r", "-hmac", first], input=b"site backup", capture_output=True, check=True
+    )
+    assert (password, key) == (digest.stdout.split()[0].decode(), "of the bucket")
+    assert [word for word in listing.argv if password in word or key in word] == []

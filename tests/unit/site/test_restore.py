@@ -1,0 +1,200 @@
+"""`site.restore` on scripted hosts. The proof `cloud-restore` restores a real cloud."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from functools import partial
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from nornir_stack import RefusedError, hosts
+from nornir_stack.tasks import site
+from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest
+from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER
+from tests.unit.maintenance.models import note_task, stand_in
+from tests.unit.scripted import Reply, reasons
+from tests.unit.site.scripted_site import DISKS, INSTANCE, MANIFEST, NEW, OLD, READ_HOST, SavedCloud, complete, snapshots
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from nornir_stack import Command, Run
+    from tests.unit.scripted import Script
+
+STEPS = ("deploy_", "restore ", "fetch", "restore_cluster", "forget_old")
+DATA = ("restore ", "unpack", "fetch", "restore_cluster")
+
+
+def step(name: str, run: Run, *_: object) -> None:
+    run.stage(name, [note_task(name)], hosts("host1"))
+
+
+@pytest.fixture
+def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> SavedCloud:
+    """Return empty hosts and a store with one backup. The instance runs as soon as its disk is back."""
+    cloud = SavedCloud(scripted, monkeypatch, tmp_path)
+    module = import_module("nornir_stack.tasks.site.restore")
+    for name in ("deploy_machines", "deploy_storage", "deploy_services", "restore_cluster"):
+        monkeypatch.setattr(module, name, partial(step, name))
+    monkeypatch.setattr(module, "check_site", lambda *_: None)
+    for name in ("ceph_access", "forget_old_databases"):
+        stand_in(monkeypatch, getattr(module, name), note_task(name))
+    cloud.disks = []
+    cloud.site["host1"].answer("rbd import", lambda command: cloud.disks.append(command.argv[8]))
+    for name in ("host1", "control1"):
+        cloud.site[name].answer(READ_HOST, partial(host_state, cloud, name))
+    return cloud
+
+
+def host_state(cloud: SavedCloud, name: str, _: Command) -> str:
+    marker = cloud.site[name].files.get(RESTORE_MARKER)
+    is_running = name == "host1" and "vms/s1_disk" in cloud.disks
+    return (f"deployed yes\nrestore {marker}" if marker else "") + ("running s1\n" if is_running else "")
+
+
+def test_all_data_are_in_place_before_a_service_starts(cloud: SavedCloud) -> None:
+    report = cloud.site.run(site.restore())
+    assert (report.exit_code, cloud.disks) == (0, list(DISKS))
+    steps = [change.partition(": ")[2].split()[0] for change in cloud.changes(*STEPS)]
+    expected = [
+        "deploy_machines",
+        "deploy_storage",
+        "restore",
+        "forget_old_databases",
+        "fetch",
+        "restore_cluster",
+        "deploy_services",
+    ]
+    assert list(dict.fromkeys(steps)) == expected
+    assert len(cloud.changes("restore the files")) == 2
+    assert [name for name in ("host1", "control1") if RESTORE_MARKER in cloud.site[name].files] == []
+
+
+def test_a_living_cloud_is_refused_before_any_change(cloud: SavedCloud) -> None:
+    cloud.site["control1"].answer(READ_HOST, "deployed yes\n")
+    assert "a restore never overwrites a cloud" in cloud.site.refusal(site.restore())
+
+
+@pytest.mark.parametrize(
+    ("later", "reason"), [("deployed yes\n", "never overwrites"), (Reply(exit_code=1, err="gone"), "gone")]
+)
+def test_a_stopped_vm_is_checked_after_its_start(cloud: SavedCloud, later: str | Reply, reason: str) -> None:
+    cloud.site["control1"].answer(READ_HOST, lambda _: later if cloud.changes("deploy_machines") else Reply(exit_code=1))
+    assert reason in reasons(cloud.site.run(site.restore()))
+    assert cloud.changes("deploy_storage", *DATA) == []
+
+
+def test_a_surviving_machine_keeps_its_files_and_disks(cloud: SavedCloud) -> None:
+    """Only the volume was deleted after the backup. A younger disk stays, and is named."""
+    cloud.site["host1"].answer(READ_HOST, "deployed yes\ncompute c1\nrunning s1\nrunning younger\n")
+    cloud.disks = ["images/i1", "vms/s1_disk", "vms/s1_disk.config", "vms/younger_disk"]
+    cloud.manifest = replace(MANIFEST, mounts={"host1": ["/var/lib/nova/instances"]})
+    report = cloud.site.run(site.restore())
+    assert [change for change in cloud.changes("restore ", "unpack") if "host1" in change] == [
+        "host1: restore volumes/volume-v1 (1 of 1)"
+    ]
+    assert (report.exit_code, "younger than the backup: vms/younger_disk." in report.to_json()) == (3, True)
+
+
+@pytest.mark.parametrize(
+    ("state", "manifest", "reason"),
+    [
+        ("deployed yes\ncompute other\n", {}, "host1 is a compute node of another cloud"),
+        ("deployed yes\nrunning s1\n", {"instances": {"s1": "host2"}}, "has moved here since the backup"),
+        ("mount /\n", {"mounts": {"host1": ["/srv/node/d1"]}}, "a disk at /srv/node/d1. Mount one there"),
+        ("", {"controller": "old"}, "is called old"),
+        (f"restore {NEW.label} files\n", {}, f"Continue with backup={NEW.label}"),
+    ],
+)
+def test_hosts_that_do_not_fit_the_backup(cloud: SavedCloud, state: str, manifest: dict[str, Any], reason: str) -> None:
+    cloud.site["host1"].answer(READ_HOST, state)
+    cloud.manifest = replace(MANIFEST, **manifest)
+    assert reason in reasons(cloud.site.run(site.restore(backup=OLD.label)))
+    assert cloud.changes("deploy_", *DATA) == []
+
+
+def test_a_mounted_disk_is_accepted(cloud: SavedCloud) -> None:
+    cloud.site["control1"].answer(READ_HOST, "mount /srv/node/d1\n")
+    cloud.manifest = replace(MANIFEST, mounts={"control1": ["/srv/node/d1"]})
+    assert cloud.site.run(site.restore()).exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("phase", "expected"),
+    [
+        ("begun", ["unpack", "restore", "fetch"]),
+        ("files", ["fetch"]),
+        ("databases", []),
+    ],
+)
+def test_an_interrupted_restore_continues_with_its_backup(cloud: SavedCloud, phase: str, expected: list[str]) -> None:
+    """Once a service may have run, its files and databases stay."""
+    cloud.stored = [*complete(OLD), *complete(NEW)]
+    cloud.disks = list(DISKS)
+    cloud.site["control1"].files[RESTORE_MARKER] = f"{OLD.label} {phase}\n"
+    assert OLD.label in cloud.site.run(site.restore()).answer
+    assert [change.split()[1] for change in cloud.changes(*DATA) if change.startswith("control1")] == expected
+
+
+def test_a_failed_restore_keeps_its_marker(cloud: SavedCloud) -> None:
+    cloud.site["control1"].answer("restore the files", Reply(exit_code=1))
+    assert cloud.site.run(site.restore()).exit_code == 1
+    assert (cloud.site["control1"].files[RESTORE_MARKER], cloud.changes("deploy_services")) == (f"{OLD.label} begun\n", [])
+
+
+def test_losses_are_listed(cloud: SavedCloud) -> None:
+    """A volume and an instance were left out, a host is no longer declared, and an instance on a volume does not start."""
+    parts = [part for part in MANIFEST.parts if "volume" not in part and "vms" not in part]
+    cloud.manifest = replace(MANIFEST, parts=[*parts, "system:host2"])
+    cloud.stored = snapshots(OLD, *cloud.manifest.parts, "manifest")
+    on_volume = replace(INSTANCE, id="s2", prefix="vms/s2_disk", needs_disk=False)
+    stopped = replace(on_volume, id="s3", is_active=False)
+    cloud.contents = replace(cloud.contents, resources=(*cloud.contents.resources, on_volume, stopped))
+    report = cloud.site.run(site.restore())
+    warnings = [warning.partition(",")[0] for stage in report.stages for warning in stage.warnings]
+    assert warnings == [
+        "Not restored: the host host2",
+        "Not restored: the volume data of shop (v1)",
+        "Not restored: the instance web of main (s1)",
+        "These instances have not started: s2. Try: openstack server reboot --hard ID",
+    ]
+
+
+def choose(*backups: list[dict[str, Any]], label: str = "") -> str:
+    return choose_backup(parse_backups(json.dumps([snapshot for backup in backups for snapshot in backup])), label).label
+
+
+def test_the_newest_complete_backup_is_the_default() -> None:
+    """A restore between two backups does not matter."""
+    assert choose(complete(replace(NEW, timeline="two")), complete(OLD)) == NEW.label
+    assert choose(complete(OLD), snapshots(NEW, "databases")) == OLD.label
+    assert choose(complete(OLD), complete(replace(NEW, origin="second")), label=OLD.label) == OLD.label
+
+
+@pytest.mark.parametrize(
+    ("backups", "label", "reason"),
+    [
+        (
+            [complete(OLD), snapshots(NEW, "databases")],
+            NEW.label,
+            f"There is no backup {NEW.label}. The newest ones: {OLD.label}",
+        ),
+        ([complete(OLD), complete(replace(NEW, origin="second"))], "", f"Add backup={OLD.label} or backup={NEW.label}"),
+        (
+            [complete(OLD), complete(replace(OLD, label="20261101T120000Z", timeline="copy")), complete(NEW)],
+            "",
+            "and a restored copy of it",
+        ),
+    ],
+)
+def test_a_doubtful_backup_is_refused(backups: list[Any], label: str, reason: str) -> None:
+    with pytest.raises(RefusedError, match=reason):
+        choose(*backups, label=label)
+
+
+def test_a_manifest_of_a_later_release_is_refused() -> None:
+    with pytest.raises(RefusedError, match="later release"):
+        parse_manifest('{"format": 2}')
