@@ -7,7 +7,7 @@ from typing import ClassVar, Literal, TypeAlias
 
 from nornir.core.inventory import Host, Inventory
 
-from nornir_stack import RefusedError, settings_of
+from nornir_stack import Node, RefusedError, role, settings_of, sh
 from nornir_stack.inventory import Network, networks_of, read_networks
 from nornir_stack.settings import Address, Device, SettingsProblem, Text, join_path
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, is_virtual_ip
@@ -16,7 +16,9 @@ from nornir_stack.tasks.system.firewall_backends.rules import IPV4, IPV6
 from nornir_stack.text import did_you_mean
 
 _LINK_LOCAL = IPv6Network("fe80::/64")  # the kernel gives each link this route
-UplinkMode: TypeAlias = Literal["bridged", "routed", "proxy_arp"]
+UplinkMode: TypeAlias = Literal["bridged", "routed", "proxy_arp", "nat"]
+_BRIDGE_PORT_KINDS = ("", "bond", "vlan", "veth")  # '' is a NIC
+_LIST_WIRELESS = "cd /sys/class/net && ls -d -- */wireless 2>/dev/null | cut -d / -f 1"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -26,12 +28,20 @@ class Uplink:
     `bridged`: the interface is a port of the bridge, and the bridge has the interface's addresses.
     `routed`: the upstream router has a route to this host.
     `proxy_arp`: this host answers ARP requests for the network on the interface.
+    `nat`: the network is only behind this host, which translates each of the single `addresses` to one of the network.
     """
 
     mode: UplinkMode
     interface: Device
     bridge: Device
     next_hop: Address | None = None  # for `routed`; by default the hostname
+    addresses: Mapping[IPv4Address, IPv4Address] = field(default_factory=dict)  # for `nat`: from outside to inside
+
+    def __post_init__(self) -> None:
+        if self.addresses and self.mode != "nat":
+            raise ValueError("'addresses' are only valid in mode 'nat'")
+        if len(set(self.addresses.values())) < len(self.addresses):
+            raise ValueError("two 'addresses' lead to the same address. Give each its own")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,6 +51,11 @@ class UplinkSettings:
     key: ClassVar[str] = "uplinks"
 
     networks: Mapping[Text, Uplink] = field(default_factory=dict)
+
+    @property
+    def is_bridged(self) -> bool:
+        """Whether a NIC of the host is a port of a bridge for a public network."""
+        return any(uplink.mode == "bridged" for uplink in self.networks.values())
 
     @staticmethod
     def check(mine: Mapping[str, "UplinkSettings"], inventory: "Inventory") -> Iterator[SettingsProblem]:
@@ -64,6 +79,14 @@ def uplink_problems(name: str, networks: Mapping[str, Network], settings: Uplink
         yield f"{network.cidr} is IPv6. Uplinks support only IPv4."
     if uplink.mode != "bridged" and network.gateway is None:
         yield f"network {name!r} has no 'gateway'. {uplink.bridge} needs it as its own address."
+    for outside, inside in uplink.addresses.items():
+        if outside in network.cidr or inside not in network.cidr:
+            yield f"addresses: '{outside}: {inside}' must lead from an address outside of {network.cidr} to one inside."
+    yield from _device_problems(name, settings)
+
+
+def _device_problems(name: str, settings: UplinkSettings) -> Iterator[str]:
+    uplink = settings.networks[name]
     if uplink.interface == uplink.bridge:
         yield f"'interface' and 'bridge' are both {uplink.interface}"
     owner = next((other for other, one in settings.networks.items() if one.bridge == uplink.bridge), name)
@@ -72,6 +95,26 @@ def uplink_problems(name: str, networks: Mapping[str, Network], settings: Uplink
     for other, one in settings.networks.items():
         if other != name and one.interface == uplink.interface and one.mode == "bridged":
             yield f"{uplink.interface} is a port of {one.bridge} for network {other!r}. It cannot have another uplink."
+
+
+def outside_address(inventory: Inventory, address: str) -> str:
+    """Return the address at which users reach an address of a public network. It differs behind an uplink with NAT."""
+    for name in role("hypervisor").resolve(inventory):
+        for uplink in settings_of(inventory.hosts[name], UplinkSettings).networks.values():
+            for outside, inside in uplink.addresses.items():
+                if str(inside) == address:
+                    return str(outside)
+    return address
+
+
+def can_join_bridge(link: LinkState) -> bool:
+    """Tell whether a device of this kind can be a port of a bridge. A tunnel or another bridge cannot."""
+    return link.kind in _BRIDGE_PORT_KINDS
+
+
+def list_wireless_nics(node: Node) -> tuple[str, ...]:
+    """List the NICs for Wi-Fi. An access point drops the frames of guests, so the kernel does not bridge these NICs."""
+    return tuple(node.read(sh(_LIST_WIRELESS, label="list the wireless NICs")).lines)
 
 
 def public_ranges(network: Network, uplink: Uplink) -> tuple[str, ...]:

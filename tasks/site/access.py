@@ -11,6 +11,7 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
+from nornir_stack.tasks.networking.uplink_settings import outside_address
 from nornir_stack.tasks.openstack.cloud import read_cloud
 from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
 from nornir_stack.tasks.openstack.deployment.access_files import access_folder
@@ -42,18 +43,22 @@ class CloudAccess(AccessInfo):
 def read_access(task: Task) -> Result[CloudAccess]:
     """Show where to log in, and the addresses of the declared instances."""
     node = Node(task)
-    topology = get_topology(task.nornir.inventory)
-    declared = declared_instances(task.nornir.inventory)
+    inventory = task.nornir.inventory
+    topology = get_topology(inventory)
+    declared = declared_instances(inventory)
 
     def read_addresses(cloud: Any) -> dict[str, str]:
         states = {name: read_instance(cloud, name, instance) for name, instance in declared.items()}
-        return {name: state.floating_ip or state.address for name, state in states.items()}
+        return {name: outside_address(inventory, state.floating_ip or state.address) for name, state in states.items()}
 
     virtual_ips = topology.virtual_ips
+    dns_record = ""
+    if virtual_ips:
+        dns_record = f"{virtual_ips.public_name}. IN A {outside_address(inventory, virtual_ips.public_address)}"
     access = CloudAccess(
         **vars(access_info(task, horizon=True).value),
         cloud=node.name,
-        dns_record=f"{virtual_ips.public_name}. IN A {virtual_ips.public_address}" if virtual_ips else "",
+        dns_record=dns_record,
         folder=str(access_folder(task) or ""),
         has_own_authority=topology.https is True,
         s3=read_cloud(node, "the URL of S3", partial(find_s3_url, interface="public")) if topology.has_swift else "",

@@ -21,6 +21,7 @@ from nornir_stack.settings import (
     Text,
     matching,
 )
+from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.system.settings import PublicKey
 from nornir_stack.tasks.vm.naming import DISK_NAME, RESERVED_DISKS, is_nova_name, mac_of, volume_of
 from nornir_stack.text import did_you_mean
@@ -215,9 +216,12 @@ def hidden_networks(hypervisor: Host) -> dict[str, IPv4Network | IPv6Network]:
     (https://libvirt.org/formatnetwork.html). If the hypervisor's hostname is in a network, this machine is in it too.
     """
     declared, found = networks_of(hypervisor.defaults), {}
+    uplinks = settings_of(hypervisor, UplinkSettings).networks
+    translated = {name for name, uplink in uplinks.items() if uplink.mode == "nat"}
     for name, each in settings_of(hypervisor, HypervisorSettings).networks.items():
         network = declared.get(each.network or name)
-        if network and each.address and each.mode in {"isolated", "nat"} and not _contains(network.cidr, hypervisor.hostname):
+        is_closed = each.mode in {"isolated", "nat"} or (each.network or name) in translated
+        if network and each.address and is_closed and not _contains(network.cidr, hypervisor.hostname):
             found[name] = network.cidr
     return found
 

@@ -32,6 +32,7 @@ class PublicNetwork:
 
     `ranges` are its own addresses. `gateway` is the host's address in it, or ''. `host_networks` are those of the addresses on
     the physical interface. For them the kernel answers ARP only with its own addresses, also with those that it gets later.
+    `translated` leads from each address outside to its address in the network.
     """
 
     mode: UplinkMode
@@ -40,6 +41,7 @@ class PublicNetwork:
     ranges: tuple[str, ...]
     gateway: str = ""
     host_networks: tuple[str, ...] = ()
+    translated: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -99,6 +101,8 @@ def _ip(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isola
         own = format_set(network.ranges)
         forward.append(f'iifname "{network.bridge}" ip saddr != {own} drop')
         forward.append(f'oifname "{network.bridge}" ip daddr != {own} drop')
+        if network.mode == "nat":
+            forward.append(f'iifname "{network.interface}" oifname "{network.bridge}" {_NEW} drop')
         if network.gateway:
             match = f'iifname "{network.bridge}" ip daddr {network.gateway} ct state new'
             gateway.append(f"{match} {_REJECT}")
@@ -106,7 +110,29 @@ def _ip(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isola
         "forward", [*forward, *_isolate_forwarded(isolation), *_limit_uplinks(routed, routed_networks, isolation)]
     )
     yield from format_chain("input", [*gateway, *_isolate_host(isolation)])
-    yield from format_chain("postrouting", _masquerade(isolation), kind="nat", priority=110)  # after libvirt's
+    for hook in ("prerouting", "output"):
+        yield from format_chain(hook, _translate_targets(networks), kind="nat", priority=-110)  # before Docker's ports
+    sources = [*_translate_sources(networks), *_masquerade(isolation)]
+    yield from format_chain("postrouting", sources, kind="nat", priority=110)  # after libvirt's
+
+
+def _translate_targets(networks: Sequence[PublicNetwork]) -> list[str]:
+    lines = []
+    for network in networks:
+        lines += [f"ip daddr {outside} dnat to {inside}" for outside, inside in network.translated.items()]
+    return lines
+
+
+def _translate_sources(networks: Sequence[PublicNetwork]) -> Iterator[str]:
+    """Give a packet the outside address of its sender, or else the address of the host."""
+    for network in networks:
+        if network.mode != "nat":
+            continue
+        way_out, own = f'oifname "{network.interface}"', format_set(network.ranges)
+        yield from (f"{way_out} ip saddr {inside} snat to {outside}" for outside, inside in network.translated.items())
+        yield f"{way_out} ip saddr {own} masquerade"
+        # An instance uses the outside address of another one. The answer must pass the host too.
+        yield f'oifname "{network.bridge}" ip saddr {own} ct status dnat masquerade'
 
 
 def _limit_uplinks(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isolation: Isolation) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Connect public networks to the instances behind a hypervisor: bridged, routed, or by proxy ARP."""
+"""Connect public networks to the instances behind a hypervisor: bridged, routed, by proxy ARP, or by NAT."""
 
 from __future__ import annotations
 
@@ -67,12 +67,16 @@ class PublicRanges:
 
 @dataclass(frozen=True)
 class ForwardingRules:
-    """The rules, the interfaces with proxy ARP, whether the host forwards packets, and what Docker must let pass."""
+    """The rules, the interfaces with proxy ARP, whether the host forwards packets, and what Docker must let pass.
+
+    `addresses` are those that the rules translate. The host answers ARP requests for them.
+    """
 
     rules: str
     interfaces: Sequence[str]
     forward: bool
     exceptions: Sequence[str]
+    addresses: Sequence[str]
 
 
 def deploy_uplinks() -> Chain:
@@ -128,6 +132,7 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
         interfaces=sorted({network.interface for network in networks.values() if network.mode == "proxy_arp"}),
         forward=any(network.mode != "bridged" for network in networks.values()),
         exceptions=docker_exceptions(networks.values()) if has_docker else (),
+        addresses=[address for network in networks.values() for address in network.translated],
     )
     _apply(node, desired, state, timeout)
     return node.result(PublicRanges({name: each.ranges for name, each in networks.items()}, tuple(dict.fromkeys(blocked))))
@@ -200,6 +205,7 @@ def _public_network(network: PlannedNetwork, settings: UplinkSettings, name: str
         ranges=public_ranges(network, uplink),
         gateway="" if uplink.mode == "bridged" else str(network.gateway),
         host_networks=tuple(str(address.network) for address in addresses if address.version == IPV4),
+        translated={str(outside): str(inside) for outside, inside in uplink.addresses.items()},
     )
 
 
@@ -256,18 +262,24 @@ def _foreign_proxy_blockers(node: Node, networks: Iterable[PublicNetwork], state
     return blockers
 
 
-def unit_file(interfaces: Sequence[str], *, forward: bool = False, exceptions: Sequence[str] = ()) -> str:
+def unit_file(
+    interfaces: Sequence[str], *, forward: bool = False, exceptions: Sequence[str] = (), addresses: Sequence[str] = ()
+) -> str:
     """Write the systemd unit that loads the rules, then enables forwarding and proxy ARP.
 
     One unit does all of it, so that proxy ARP never works without the rules. nftables.service flushes all tables when it stops,
     starts or reloads. So this unit stops, starts and reloads with it. firewalld changes only its own table. Forwarding stays
     enabled when the unit stops, because other programs may need it.
+
+    A local route makes the host answer ARP requests for each of the `addresses`. No NIC has them, so DHCP leaves them alone.
     """
     start = [f"nft -f {RULES}", *([f"echo 1 >{_FORWARD}"] if forward else [])]
     start += [f"echo 1 >{_proxy_arp(interface)}" for interface in interfaces]
+    start += [f"ip route replace local {address} dev lo" for address in addresses]
     start += [f"iptables -C {rule} 2>/dev/null || iptables -A {rule}" for rule in exceptions]
     stop = [f"iptables -D {rule} 2>/dev/null" for rule in exceptions]
     stop += [f"echo 0 >{_proxy_arp(interface)}" for interface in interfaces]
+    stop += [f"ip route delete local {address} dev lo" for address in addresses]
     stop += [f"nft delete table {family} {TABLE} 2>/dev/null" for family in FAMILIES]
     return f"""[Unit]
 Description=Rules and proxy ARP for public networks behind this host
@@ -298,22 +310,27 @@ def proxy_arp_interfaces(unit: str) -> list[str]:
 def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: float) -> None:
     is_loaded = has_tables(node, TABLE, desired.rules)
     drop_in = reload_drop_in(RULES)
-    unit = unit_file(desired.interfaces, forward=desired.forward, exceptions=desired.exceptions)
+    unit = unit_file(desired.interfaces, forward=desired.forward, exceptions=desired.exceptions, addresses=desired.addresses)
     files = ((RULES, desired.rules), (UNIT_FILE, unit), drop_in)
     steps: list[Command | WriteFile] = [WriteFile(path, text) for path, text in files if node.read_file(path) != text]
-    former = proxy_arp_interfaces(node.read_file(UNIT_FILE) or "")
+    former_unit = node.read_file(UNIT_FILE) or ""
+    former = proxy_arp_interfaces(former_unit)
+    addresses = sorted({*desired.addresses, *re.findall(r"replace local (\S+)", former_unit)})
+    claimed = _list_claimed(node, addresses)
     disable = [each for each in former if each not in desired.interfaces and each in state.proxy_arp]
     complete = set(desired.interfaces) <= set(state.proxy_arp) and state.forwarding >= desired.forward
-    if not steps and is_loaded and complete:
+    if not steps and is_loaded and complete and claimed == set(desired.addresses):
         return
     folders = [path.rpartition("/")[0] for path in (RULES, drop_in[0])]
     if missing := [folder for folder in folders if node.file_state(folder) is None]:
         steps.insert(0, command("mkdir", "-p", *missing))
     reload = command("systemctl", "daemon-reload")
     steps += [_set_proxy_arp(interface, enabled=False) for interface in disable]  # the new unit does not know these
+    steps += [_set_claim(address, claimed=False) for address in sorted(claimed.difference(desired.addresses))]
     steps += [reload, command("systemctl", "enable", UNIT), command("systemctl", "restart", UNIT)]
     restore = [reload]
     restore += [_set_proxy_arp(each, enabled=each in state.proxy_arp) for each in (*desired.interfaces, *disable)]
+    restore += [_set_claim(address, claimed=address in claimed) for address in addresses]
     if desired.forward and not state.forwarding:
         restore.append(sh('echo 0 >"$1"', _FORWARD))
     links_to_unit = [f"/etc/systemd/system/{target}.wants/{UNIT}" for target in _TARGETS]
@@ -331,6 +348,20 @@ def _remaining_problems(node: Node, desired: ForwardingRules) -> list[str]:
     found = [] if has_tables(node, TABLE, desired.rules) else [f"The loaded rules are not those of {RULES}."]
     found += ["Forwarding is disabled."] if desired.forward and not state.forwarding else []
     return found + [f"Proxy ARP is disabled on {each}." for each in desired.interfaces if each not in state.proxy_arp]
+
+
+def _list_claimed(node: Node, addresses: Sequence[str]) -> set[str]:
+    """Return those of the addresses that have a local route."""
+    if not addresses:
+        return set()
+    routes = node.read("ip", "-4", "route", "show", "table", "local", "dev", "lo", ignore_pending=True).text
+    return set(routes.split()).intersection(addresses)
+
+
+def _set_claim(address: str, *, claimed: bool) -> Command:
+    if claimed:
+        return command("ip", "route", "replace", "local", address, "dev", "lo")
+    return sh('ip route delete local "$1" dev lo 2>/dev/null; :', address, label=f"ip route delete local {address} dev lo")
 
 
 def _set_proxy_arp(interface: str, *, enabled: bool) -> Command:

@@ -1,4 +1,4 @@
-"""Public networks in each of the three modes: a client outside reaches an instance through two hosts.
+"""Public networks in each mode: a client outside reaches an instance through two hosts.
 
 up1 is the upstream router, host1 the physical host, net1 the network node with Open vSwitch, and inst1 an instance behind it.
 """
@@ -34,6 +34,7 @@ CARDS = {
 ROLES = {"router": ["up1"], "hypervisor": ["host1"], "network": ["net1"], "instance": ["inst1"]}
 OUTSIDE = "203.0.113.1"
 HOST = "203.0.113.10"
+SINGLE = "203.0.113.77"  # an additional address of the physical host
 FOREIGN = "192.0.2.7"  # an address of the physical host that must stay hidden from outside
 # A second run must not change this. Start times are in microseconds after the boot.
 STATE = r"""
@@ -76,7 +77,9 @@ def inventory(mode: str) -> dict[str, dict[str, Any]]:
         }
     networks = {"external": public, **({"outside": {"cidr": "203.0.113.0/24"}} if routed else {})}
     card = {"addresses": [f"{instance(mode)}/{'28' if routed else '24'}"], "tx_checksum_offload": False}
-    uplink = {"mode": mode, "interface": "peth0", "bridge": "virbr2", "next_hop": HOST}
+    uplink: dict[str, Any] = {"mode": mode, "interface": "peth0", "bridge": "virbr2", "next_hop": HOST}
+    if mode == "nat":
+        uplink["addresses"] = {SINGLE: instance(mode)}
     out = [{"to": "203.0.113.0/24", "via": "111.0.0.1"}] if routed else []
     return {
         "defaults": {"networks": networks},
@@ -214,6 +217,23 @@ def test_proxy_arp(lab: Lab) -> None:
     reached(lab, instance("proxy_arp"))
     assert f"Reply {management}" not in asked_for(lab, management)
     inside(lab, "up1", "ip route delete 111.0.0.0/28 dev out1")
+
+
+def test_a_single_address(lab: Lab) -> None:
+    """The instance answers at the address, also after nftables restarts and after a boot. Another mode gives it up."""
+    bring(lab, "nat")
+    key = inside(lab, "inst1", "ssh-keyscan -t ed25519 127.0.0.1").split()[-1]
+    scan = f"ip neigh flush dev out1; ping -c 1 -w 20 {SINGLE} && ssh-keyscan -T 10 -t ed25519 {SINGLE}"
+    assert key in inside(lab, "up1", scan)
+    enter(lab, "host1", "systemctl start nftables && systemctl restart nftables")
+    assert key in inside(lab, "up1", scan)
+    lab.stop("host1")
+    lab.start("host1")
+    inside(lab, "host1", f"systemctl is-system-running --wait; ip address add {FOREIGN}/24 dev lo")
+    assert key in inside(lab, "up1", scan)
+    assert run(lab, "nat").changed == ()
+    bring(lab, "proxy_arp")
+    assert f"Reply {SINGLE}" not in asked_for(lab, SINGLE)
 
 
 def test_bridged(lab: Lab) -> None:

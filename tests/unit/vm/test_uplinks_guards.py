@@ -160,6 +160,29 @@ def test_proxy_arp_that_is_still_declared_is_not_disabled(site: Site) -> None:
     assert "proxy_arp" not in sent_script(host, "steps.sh")
 
 
+def test_translated_addresses_follow_the_inventory(site: Site) -> None:
+    """The host gives up a former address, and the rollback claims it again. A second run repairs only a lost route."""
+    host = site["hv1"]
+    uplink = {"mode": "nat", "interface": "eth0", "bridge": "virbr2", "addresses": {"192.0.2.5": "111.0.0.2"}}
+    site.nr.inventory.hosts["hv1"].data["uplinks"] = {"networks": {"external": uplink}}
+    host.files[UNIT_FILE] = unit_file([], addresses=["192.0.2.9"])
+    Kernel(host)
+    host.answer("route show table local", "local 192.0.2.9 scope host")
+    assert reasons(site.run(uplink_rules, on=HV1)) == ""
+    assert "192.0.2.9" in sent_script(host, "steps.sh")
+    restore = sent_script(host, "restore.sh")
+    assert ("replace local 192.0.2.9" in restore, "192.0.2.5" in restore) == (True, True)
+
+    host.files[RULES] = str(host.commands("compare the rules")[0].stdin)
+    host.files[UNIT_FILE] = unit_file([], forward=True, addresses=["192.0.2.5"])
+    host.files |= dict([reload_drop_in(RULES)])
+    for routes, changes in (("local 192.0.2.5 scope host", 0), ("", 1)):
+        site.changes.clear()
+        host.answer("route show table local", routes)
+        site.run(uplink_rules, on=HV1)
+        assert len(site.changes) == changes
+
+
 def test_only_missing_folders_are_created(site: Site) -> None:
     host = site["hv1"]
     host.folders.add("/etc/nornir-stack")

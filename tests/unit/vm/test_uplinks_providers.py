@@ -1,0 +1,94 @@
+"""The rules and the unit of an uplink, on the networks that providers hand out. Namespaces are the router, the server and guests."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack.tasks.vm.uplink_rules import Isolation, PublicNetwork, rules
+from nornir_stack.tasks.vm.uplinks import RULES, unit_file
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from nornir_stack.tasks.networking.uplink_settings import UplinkMode
+
+pytestmark = pytest.mark.heavy
+SERVER, ROUTER, SINGLE = "198.51.100.7", "198.51.100.1", "203.0.113.77"
+BLOCK, GATEWAY, FIRST, SECOND = "192.0.2.8/29", "192.0.2.9", "192.0.2.10", "192.0.2.11"
+# `see FROM TO ADDRESS` prints the sender that TO sees, or `nothing` if FROM does not get an answer.
+NETWORK = f"""
+set -e
+mkdir -p /run/netns; mount -t tmpfs none /run/netns
+ip link set lo up; ip link add br0 up type bridge; ip address add {GATEWAY}/29 dev br0
+for n in router {FIRST} {SECOND}; do ip netns add $n; done
+ip link add wan0 up type veth peer name eth0 netns router
+ip -n router link set eth0 up; ip -n router address add {ROUTER}/26 dev eth0
+for n in {FIRST} {SECOND}; do
+    ip link add v$n up master br0 type veth peer name eth0 netns $n
+    ip -n $n link set eth0 up; ip -n $n address add $n/29 dev eth0; ip -n $n route add default via {GATEWAY}
+done
+ip netns attach server $$
+see() {{ ip netns exec $2 "$0" -c "$SEE" "$0" $1 $3; }}
+"""
+SEE = """
+import socket, subprocess, sys, threading
+python, origin, target = sys.argv[1:]
+listener = socket.create_server(("", 8000))
+def answer():
+    client, (address, _) = listener.accept()
+    client.sendall(address.encode())
+threading.Thread(target=answer, daemon=True).start()
+ask = f"import socket; print(socket.create_connection(('{target}', 8000), 4).recv(99).decode())"
+asked = subprocess.run(["ip", "netns", "exec", origin, python, "-c", ask], capture_output=True, text=True)
+print(asked.stdout.strip() or "nothing")
+"""
+
+
+def try_uplink(folder: Path, network: PublicNetwork, prefix: int, script: str) -> list[str]:
+    """Start the unit on a server with this prefix length, and return the words that the script prints. It can call `stop`."""
+    isolation = Isolation(instance_bridges={"br0": BLOCK}, gateways=(GATEWAY,), uplinks=("wan0",))
+    (folder / "rules").write_text(rules([network], (), isolation))
+    unit = unit_file(["wan0"] if network.mode == "proxy_arp" else [], forward=True, addresses=list(network.translated))
+    start, stop = re.findall("^Exec(?:Start|Stop)=(.*)", unit.replace(RULES, str(folder / "rules")), re.MULTILINE)
+    server = f"ip address add {SERVER}/{prefix} dev wan0; ip route add default via {ROUTER} dev wan0 onlink"
+    lines = ["SEE=$1", NETWORK, server, start, f"stop() {{ {stop}; }}", script]
+    command = ["unshare", "--net", "--mount", "sh", "-c", "\n".join(lines), sys.executable, SEE]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.stderr == ""
+    return done.stdout.split()
+
+
+@pytest.mark.parametrize("prefix", [26, 32])
+@pytest.mark.parametrize(
+    ("mode", "way"), [("routed", f"via {SERVER}"), ("proxy_arp", f"via {SERVER}"), ("proxy_arp", "dev eth0")]
+)
+def test_a_block(tmp_path: Path, mode: UplinkMode, way: str, prefix: int) -> None:
+    """The provider routes the block to the server, or asks for its addresses by ARP."""
+    network = PublicNetwork(mode, "wan0", "br0", (BLOCK,), GATEWAY, (f"{SERVER}/32" if prefix == 32 else "198.51.100.0/26",))
+    script = f"ip -n router route add {BLOCK} {way}; see router {FIRST} {FIRST}; see {FIRST} router {ROUTER}"
+    assert try_uplink(tmp_path, network, prefix, f"{script}; see router server {SERVER}") == [ROUTER, FIRST, ROUTER]
+
+
+NAT = PublicNetwork("nat", "wan0", "br0", (BLOCK,), GATEWAY, translated={SINGLE: FIRST})
+
+
+@pytest.mark.parametrize("prefix", [26, 32])
+@pytest.mark.parametrize("way", [f"via {SERVER}", "dev eth0"])
+def test_a_single_address(tmp_path: Path, way: str, prefix: int) -> None:
+    """The router, another guest and the server reach the guest at its address. Other guests leave with that of the server."""
+    script = f"""ip -n router route add {SINGLE} {way}
+    see router {FIRST} {SINGLE}; see {SECOND} {FIRST} {SINGLE}; see server {FIRST} {SINGLE}
+    see {FIRST} router {ROUTER}; see {SECOND} router {ROUTER}"""
+    assert try_uplink(tmp_path, NAT, prefix, script) == [ROUTER, GATEWAY, SINGLE, SINGLE, SERVER]
+
+
+def test_a_single_address_opens_nothing_else(tmp_path: Path) -> None:
+    """The router does not reach the inner addresses. Without the rules, the server does not take the address for itself."""
+    script = f"""ip -n router route add default via {SERVER}
+    see router {SECOND} {SECOND}; stop; see router server {SINGLE}"""
+    assert try_uplink(tmp_path, NAT, 26, script) == ["nothing", "nothing"]
