@@ -16,6 +16,7 @@ from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig, parse_dns
 from nornir_stack.tasks.networking.settings import AnyAddress, AnyInterface, AnyNetwork, NetworkSettings
 
 _OBSERVE = read_script("observe.sh")
+_MIN_PREFIX = 8  # a larger network is a default route, which a VPN splits in two
 _UNITS = ("systemd-networkd", "NetworkManager", "networking", "network", "openvswitch-switch", "openvswitch")  # as observe.sh
 
 
@@ -88,6 +89,14 @@ class NetworkState:
     def datapath(self) -> str:
         """The datapath for a new Open vSwitch bridge."""
         return "system" if self.kernel_ovs else "netdev"
+
+    @property
+    def used_networks(self) -> dict[AnyNetwork, str]:
+        """The networks in which the host has an address, or to which it has a route, each with its link."""
+        used = {route.target: route.link for route in self.routes if route.target.prefixlen >= _MIN_PREFIX}
+        for link in self.links.values():
+            used |= {address.network: link.name for address in (*link.addresses, *link.dynamic)}
+        return used
 
     @property
     def link_names(self) -> list[str]:

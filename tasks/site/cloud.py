@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from pathlib import Path
 
 from nornir.core.inventory import Inventory
-from nornir.core.task import Task
 
 from nornir_stack import (
     DeviceClient,
     LibvirtClient,
-    Node,
     OpenStackClient,
-    Result,
     Run,
     Survey,
     bind,
@@ -26,12 +22,12 @@ from nornir_stack.tasks.ceph.deploy import deploy as deploy_ceph
 from nornir_stack.tasks.ceph.parts.osd_plan import list_disks_to_wipe
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
+from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.deploy import inspect_controller
-from nornir_stack.tasks.openstack.hardware import check_hardware, read_hardware
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
@@ -43,6 +39,7 @@ from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.access import describe_access, read_access
+from nornir_stack.tasks.site.machines import check_kvm_again, check_machines
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import require_strong
 from nornir_stack.tasks.system.packages import packages
@@ -70,13 +67,13 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     """
     nova = cloud_settings(run.inventory, NovaSettings)
     instances = declared_instances(run.inventory)
-    check_site(run, confirm)
+    untried_kvm = check_site(run, confirm)
     run.refuse(image_file_blockers(nova))
 
     downloads = [bind(download_image, image=name) for name, image in nova.images.items() if image.source]
     if downloads:
         run.stage("images", downloads, CLOUD)
-    deploy_machines(run)
+    deploy_machines(run, untried_kvm)
     deploy_storage(run, confirm)
     deploy_services(run)
     if instances:
@@ -85,14 +82,12 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
         run.conclude(describe_access(access))
 
 
-def check_site(run: Run, confirm: str) -> None:
-    """Refuse hosts and settings that would stop the deployment. This changes nothing."""
+def check_site(run: Run, confirm: str) -> list[str]:
+    """Refuse hosts and settings that would stop the deployment. Return the machines that cannot try KVM yet."""
     # The VMs may not exist yet. `openstack.deploy` checks them later.
     systems = run.read(read_system, (HYPERVISORS | OPENSTACK_HOSTS) - VMS, name="systems")
     run.refuse(system_blockers(systems))
-    hostnames = run.read(read_hostname, (NETWORK | COMPUTE) - VMS, name="host names")
-    run.refuse(hostname_blockers(hostnames))
-    check_hardware(run.read(read_hardware, (HYPERVISORS | COMPUTE) - VMS, name="hardware"))
+    untried_kvm = check_machines(run)
 
     # Wrong settings raise here, before the first change.
     inventory = run.inventory
@@ -107,11 +102,16 @@ def check_site(run: Run, confirm: str) -> None:
     if CLOUD_CEPH.resolve(inventory) and not (CLOUD_CEPH & VMS).resolve(inventory):
         list_disks_to_wipe(check_ceph_hosts(run), confirm)
 
+    return untried_kvm
 
-def deploy_machines(run: Run) -> None:
-    """Deploy the VMs and the uplinks."""
+
+def deploy_machines(run: Run, untried_kvm: list[str]) -> None:
+    """Deploy the VMs and the uplinks. `untried_kvm` is the result of `check_site`."""
     hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
     has_uplinks = any(settings_of(host, UplinkSettings).networks for host in hypervisors)
+    check_kvm_again(run, untried_kvm)
+    if bridged := [host.name for host in hypervisors if settings_of(host, UplinkSettings).is_bridged]:
+        run.stage("bridges", [links], hosts(*bridged), serial=1)  # a VM does not start without its bridge
     if hypervisors:
         run.include(deploy_vms())
         run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs")))
@@ -145,20 +145,6 @@ def deploy_services(run: Run) -> None:
         run.include(deploy_networks())
     if neutron.projects:
         run.include(deploy_projects())
-
-
-def read_hostname(task: Task) -> Result[str]:
-    """Show the name that a host has itself."""
-    node = Node(task)
-    return node.result(node.read("uname", "-n").text)
-
-
-def hostname_blockers(hostnames: Mapping[str, str]) -> list[str]:
-    """Name the hosts with another name than in the inventory. Nova and Neutron know a host by its own name."""
-    wrong = [f"{host} calls itself {name}" for host, name in hostnames.items() if name != host]
-    if not wrong:
-        return []
-    return [f"{', '.join(wrong)}. Use this name in the inventory, or change it: system.hostname to=NAME --limit HOST"]
 
 
 def suite_blockers(inventory: Inventory) -> list[str]:

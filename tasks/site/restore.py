@@ -64,13 +64,13 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     # The VMs may not exist yet, so the hosts are checked twice.
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
     run.refuse(alive_blockers(states, _CORE.resolve(inventory)))
-    check_site(run, confirm)
+    untried_kvm = check_site(run, confirm)
     chosen = choose_backup(read_complete_backups(run), backup or begun_label(states))
     manifest = read_manifest(run, chosen)
     _check_hosts(run, states, chosen, manifest)
     run.explain([f"Restore from {store} the backup {describe_backup(chosen)}."])
 
-    deploy_machines(run)
+    deploy_machines(run, untried_kvm)
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
     states.require_all()
     _check_hosts(run, states, chosen, manifest)

@@ -104,8 +104,8 @@ QEMU = Support(
 KVM = Support(
     "KVM",
     State.UNTESTED,
-    "It is the default on a physical machine, but no guest has booted with it in our tests. The check of a compute node only asks"
-    " whether `/dev/kvm` exists, and the comparison of processors before a migration has never met a real guest.",
+    "It is the default on a physical machine, but no guest has booted with it in our tests. A deployment first boots a kernel"
+    " with it, but the comparison of processors before a migration has never met a real guest.",
     "Debian, with its kernel.",
 )
 CEPH = Support(

@@ -18,6 +18,7 @@ from nornir_stack.tasks.system.support import KVM
 from nornir_stack.tasks.vm import capacity, hotplug, volumes
 from nornir_stack.tasks.vm.addresses import declared_dns, nics_of
 from nornir_stack.tasks.vm.images import image_files
+from nornir_stack.tasks.vm.kvm import boots_with_kvm
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DiskAttachment,
@@ -43,9 +44,7 @@ if TYPE_CHECKING:
     from libvirt import virConnect
 
 _SEED_SIZE = Size.parse("1M")
-KVM_PROBE = read_script("kvm_probe.sh")
 _NAME_SERVERS = read_script("name_servers.sh")
-_KVM_TIMEOUT = 90.0  # seconds. The probe ends itself after 20 s.
 
 
 @dataclass(frozen=True)
@@ -330,9 +329,7 @@ def _has_kvm(node: Node, accelerator: str, image: ImageFiles) -> bool:
 
     def probe() -> bool:
         program = LibvirtClient(node).read("its QEMU", read_emulator, ignore_pending=True)
-        script = sh(KVM_PROBE, kernel, program, label="boot a kernel with KVM")
-        output = node.read(script, exit_codes=None, ignore_pending=True, timeout=_KVM_TIMEOUT)
-        return "Kernel panic" in output.stdout
+        return boots_with_kvm(node, kernel, program)
 
     return node.cached(f"hypervisor.kvm {kernel}", probe)
 

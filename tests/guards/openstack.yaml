@@ -220,6 +220,9 @@ dangerous:
     tests:
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
+  tasks/site/machines.py:
+    danger: Refuses machines that do not suit the inventory.
+    tests: [tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud_machines.py]
   tasks/openstack/systems.py:
     danger: Refuses hosts on which the packages do not fit.
     tests:

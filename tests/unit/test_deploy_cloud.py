@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.openstack.hardware import Hardware, check_hardware
+from nornir_stack.tasks.openstack.hardware import Hardware, hardware_blockers
 from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
-from nornir_stack.tasks.site.cloud import hostname_blockers, image_file_blockers, missing_vm_blockers
+from nornir_stack.tasks.site.cloud import image_file_blockers, missing_vm_blockers
+from nornir_stack.tasks.site.machines import hostname_blockers
 from nornir_stack.tasks.vm.capacity import Reservation
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.migration.location import HostDomains
@@ -34,16 +34,17 @@ def test_a_missing_image_is_found_first() -> None:
     [
         ({"cpus": 2}, "controller1 needs 4 CPUs, and the hypervisor has 2. Reduce 'vm: cpus' of controller1"),
         ({"memory": 6 << 30}, "not enough memory. The VMs need 5120 MiB"),
-        ({"has_kvm": False}, "/dev/kvm is missing"),
+        ({"kvm": "missing"}, "/dev/kvm is missing"),
+        ({"kvm": "broken"}, "/dev/kvm exists, but a kernel does not boot"),
     ],
 )
 def test_a_small_machine_is_refused_first(change: dict[str, Any], problem: str) -> None:
     """Otherwise the run would fail after it has installed libvirt, or at the first instance."""
     vms = (Reservation("controller1", 4, 5 << 30),)
-    enough = Hardware(cpus=4, memory=7 << 30, has_kvm=True, needs_kvm=True, reserved=2 << 30, vms=vms)
-    check_hardware(Survey({"host1": enough, "host2": Hardware(cpus=1, memory=1 << 30, has_kvm=False)}))
-    with pytest.raises(RefusedError, match=f"host1: {problem}"):
-        check_hardware(Survey({"host1": replace(enough, **change)}))
+    enough = Hardware(cpus=4, memory=7 << 30, kvm="works", reserved=2 << 30, vms=vms)
+    assert hardware_blockers(Survey({"host1": enough, "host2": Hardware(cpus=1, memory=1 << 30)})) == []
+    (blocker,) = hardware_blockers(Survey({"host1": replace(enough, **change)}))
+    assert blocker.startswith(f"host1: {problem}")
 
 
 def test_services_wait_for_their_vms() -> None:

@@ -12,16 +12,17 @@ from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
 from nornir_stack.tasks.site import cloud as parts
 from nornir_stack.tasks.site.cloud import deploy_cloud
+from nornir_stack.tasks.vm.install import libvirt
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
 from tests.unit.openstack.nova.test_instance_hosts import PUBLIC
 from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import reasons
+from tests.unit.vm.test_uplinks_guards import Kernel
 
 if TYPE_CHECKING:
-    from tests.unit.scripted import Script, Site
+    from tests.unit.scripted import Script, ScriptedHost, Site
 
-HARDWARE = "read processors, memory and KVM"
 CHAINS = """deploy_vms deploy_uplinks deploy_galera deploy_loadbalancer deploy_openstack deploy_s3 deploy_networks
 deploy_projects deploy_instances"""
 NEUTRON = {"provider_networks": {"public": PUBLIC}, "projects": {"shop": {"cidr": "10.1.0.0/24"}}}
@@ -34,11 +35,18 @@ def part(name: str) -> Chain:
     return Chain(name, Stage(name, [note_task(name)], hosts("cloud1")))
 
 
+def set_hardware(host: ScriptedHost) -> None:
+    """Give a host its own name, enough memory, and working KVM."""
+    set_host_name(host, host.name)
+    host.answer("read processors and memory", "4\n16777216\n")
+    host.answer("look for KVM", "yes\n/boot/vmlinuz\n/usr/bin/qemu\n")
+    host.answer("boot a kernel with KVM", "Kernel panic")
+
+
 def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str, list[str]], **settings: Any) -> Site:
     """Return a site whose controller is also its compute node."""
     site = Cloud(scripted, monkeypatch, {"compute": ["ctl"], **roles}, **settings).site
-    set_host_name(site["ctl"], "ctl")
-    site["ctl"].answer(HARDWARE, "4\n16777216\nkvm\n")
+    set_hardware(site["ctl"])
     for name in CHAINS.split():
         monkeypatch.setattr(parts, name, partial(part, name))
     for name in ("hosts_file", "download_image"):
@@ -49,7 +57,7 @@ def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str,
 def test_a_host_that_does_not_fit_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The host has no KVM, another name, or another system."""
     site = new_site(scripted, monkeypatch, {})
-    site["ctl"].answer(HARDWARE, "4\n16777216\n")
+    site["ctl"].answer("look for KVM", "no\n")
     assert "/dev/kvm is missing" in site.refusal(deploy_cloud())
     set_host_name(site["ctl"], "pve")
     assert "ctl calls itself pve" in site.refusal(deploy_cloud())
@@ -70,8 +78,7 @@ def test_a_wrong_inventory_prevents_all_changes(
 
 def test_equal_iscsi_names_prevent_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     site = new_site(scripted, monkeypatch, {"compute": ["ctl", "n1"], "storage": ["ctl"]}, cinder={"volume_group": "volumes"})
-    set_host_name(site["n1"], "n1")
-    site["n1"].answer(HARDWARE, "4\n16777216\nkvm\n")
+    set_hardware(site["n1"])
     for name in ("ctl", "n1"):
         site[name].files[NAME_FILE] = "InitiatorName=iqn.of-the-image\n"
     assert "the same iSCSI initiator name" in site.refusal(deploy_cloud())
@@ -94,7 +101,7 @@ def test_existing_hosts_get_only_the_declared_parts(scripted: Script, monkeypatc
     site = new_site(scripted, monkeypatch, {})
     report = site.run(deploy_cloud())
     assert (report.ok, site.changes) == (True, SERVICES)
-    assert [stage.name for stage in report.stages[4:]] == ["names", "deploy_openstack/deploy_openstack", "result"]
+    assert [stage.name for stage in report.stages[-3:]] == ["names", "deploy_openstack/deploy_openstack", "result"]
 
 
 @pytest.mark.parametrize(("declared", "changes"), [((), SERVICES), (("vm1",), [])])
@@ -154,6 +161,7 @@ def test_ceph_comes_before_the_services(scripted: Script, monkeypatch: pytest.Mo
     site = new_site(scripted, monkeypatch, {"ceph": ["ctl"]})
     secret = Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9")
     site.nr.inventory.hosts["ctl"].data["ceph"] = {"address": "10.0.0.5", "secret": secret, "file_size": "20G"}
+    site["ctl"].answer("read the free space", f"space 1 100 200 {1 << 30}")
     monkeypatch.setattr(parts, "check_ceph_hosts", lambda _: {})
     monkeypatch.setattr(parts, "list_disks_to_wipe", lambda *_: {})
     monkeypatch.setattr(parts, "deploy_ceph", lambda confirm: part(f"deploy_ceph {confirm}"))
@@ -161,18 +169,22 @@ def test_ceph_comes_before_the_services(scripted: Script, monkeypatch: pytest.Mo
     assert site.changes == [SERVICES[0], "cloud1: deploy_ceph token", SERVICES[1]]
 
 
-def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Wrong settings of the uplinks prevent the VMs too."""
+@pytest.mark.parametrize(("mode", "first"), [("routed", []), ("bridged", ["ctl: links"])])
+def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch, mode: str, first: list[str]) -> None:
+    """Wrong settings of the uplinks prevent the VMs too. The bridge to a LAN comes before its VMs."""
     site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]})
     stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ())))
     site.nr.inventory.hosts["ctl"].data["uplinks"] = {"typo": 1}
     assert "typo" in site.refusal(deploy_cloud())
     site.nr.inventory.hosts["ctl"].data["uplinks"] = {
-        "networks": {"public": {"mode": "routed", "interface": "eth0", "bridge": "br-ex"}}
+        "networks": {"public": {"mode": mode, "interface": "eth0", "bridge": "br-ex"}}
     }
+    Kernel(site["ctl"])
+    site["ctl"].answer("list the wireless NICs", "")
+    monkeypatch.setattr(parts, "links", note_task("links"))
     site["ctl"].answer("read the state of packages", "ii \tnftables\t1\n")
     assert site.run(deploy_cloud()).ok
-    assert site.changes == ["cloud1: deploy_vms", "cloud1: deploy_uplinks", *SERVICES]
+    assert site.changes == [*first, "cloud1: deploy_vms", "cloud1: deploy_uplinks", *SERVICES]
 
 
 def test_a_dry_run_ends_at_vms_that_do_not_exist_yet(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -189,3 +201,29 @@ def test_a_skipped_cloud_prevents_all_changes(scripted: Script, monkeypatch: pyt
     site = new_site(scripted, monkeypatch, {})
     site.nr.inventory.hosts["cloud1"].data["skip"] = "moving"
     assert "cloud1: the inventory skips this host" in site.refusal(deploy_cloud())
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_one_refusal_names_all_problems(scripted: Script, monkeypatch: pytest.MonkeyPatch, *, dry_run: bool) -> None:
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"], "ceph": ["ctl"]})
+    data = site.nr.inventory.hosts["ctl"].data
+    data["ceph"] = {"address": "10.0.0.5", "secret": Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9"), "file_size": "20G"}
+    data["uplinks"] = {"networks": {"public": {"mode": "routed", "interface": "eth9", "bridge": "br-ex"}}}
+    Kernel(site["ctl"])
+    set_host_name(site["ctl"], "pve")
+    site["ctl"].answer("list the wireless NICs", "")
+    site["ctl"].answer("boot a kernel with KVM", "")
+    site["ctl"].answer("read the free space", f"space 1 3 3 {1 << 30}")
+    refusal = site.refusal(deploy_cloud(), dry_run=dry_run)
+    for problem in ("calls itself pve", "a kernel does not boot", "eth9 does not exist", "only 3.0 GiB are free"):
+        assert problem in refusal
+
+
+def test_kvm_is_tried_between_qemu_and_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An empty machine has /dev/kvm, but no QEMU for the trial."""
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]})
+    stand_in(monkeypatch, libvirt, note_task("libvirt"))
+    site["ctl"].answer("look for KVM", lambda _: "yes\n/boot/vmlinuz\n/usr/bin/qemu\n" if site.changes else "yes\n")
+    site["ctl"].answer("boot a kernel with KVM", "")
+    assert "a kernel does not boot" in reasons(site.run(deploy_cloud()))
+    assert site.changes == ["ctl: libvirt"]

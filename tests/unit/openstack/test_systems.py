@@ -107,7 +107,9 @@ def test_a_vm_with_an_image_of_debian_12_is_refused_before_it_exists(scripted: S
     site = scripted(cloud(roles, hv1=hypervisor, c1=old, n1=new, web1=old))
     for name in ("n2", "hv1"):
         set_host_name(site[name], name)
-        site[name].answer("read processors, memory and KVM", "16\n67108864\nkvm\n")
+        site[name].answer("read processors and memory", "16\n67108864\n")
+        site[name].answer("look for KVM", "yes\n")
+        site[name].answer("read the free space", f"space 1 900 1000 {1 << 30}\n" * 2)
     assert site.refusal(deploy_cloud()).startswith(
         "c1 has an image of bookworm. This library installs OpenStack only on Debian 13. Set 'suite: trixie'"
     )

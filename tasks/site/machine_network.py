@@ -1,0 +1,107 @@
+"""Compare the network of a machine with the uplinks and the virtual networks that the inventory gives it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from nornir.core.inventory import Host
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, settings_of
+from nornir_stack.inventory import networks_of
+from nornir_stack.tasks.networking.observe import NetworkState, read_network
+from nornir_stack.tasks.networking.settings import AnyAddress, Link, NetworkSettings
+from nornir_stack.tasks.networking.uplink_settings import (
+    Uplink,
+    UplinkSettings,
+    can_join_bridge,
+    dhcp_addresses,
+    list_wireless_nics,
+    with_uplink_bridges,
+)
+from nornir_stack.tasks.vm.settings import HypervisorSettings, VirtualNetwork
+from nornir_stack.text import shorten_list
+
+_BRIDGE_KINDS = ("bridge", "openvswitch", "tun")  # the last is a bridge of Open vSwitch in userspace
+
+
+@dataclass(frozen=True)
+class MachineNetwork:
+    """The network of a machine, and the names of its wireless NICs."""
+
+    state: NetworkState
+    wireless: tuple[str, ...] = ()
+
+
+def read_machine_network(task: Task) -> Result[MachineNetwork]:
+    """Show the network of a hypervisor, if the inventory adds something to it."""
+    node = Node(task)
+    if not settings_of(task.host, HypervisorSettings).networks and not settings_of(task.host, UplinkSettings).networks:
+        return node.result(MachineNetwork(NetworkState()))
+    return node.result(MachineNetwork(read_network(node), list_wireless_nics(node)))
+
+
+def network_blockers(host: Host, network: MachineNetwork) -> list[str]:
+    """Name the uplinks that do not suit their NIC, and the new virtual networks whose addresses the machine already uses."""
+    problems = [_uplink_problem(host, uplink, network) for uplink in settings_of(host, UplinkSettings).networks.values()]
+    for name, virtual in settings_of(host, HypervisorSettings).networks.items():
+        problems.append(_collision(host, virtual.network or name, virtual, network.state))
+    blockers = [f"{host.name}: {problem}" for problem in problems if problem]
+    try:
+        with_uplink_bridges(host, network.state, {})
+    except RefusedError as error:
+        blockers.append(str(error))
+    return blockers
+
+
+def _uplink_problem(host: Host, uplink: Uplink, network: MachineNetwork) -> str:
+    state, name = network.state, uplink.interface
+    declared = settings_of(host, NetworkSettings).links.get(name, Link())
+    link = state.links.get(name)
+    if link is None and declared.kind != "ethernet":  # the run creates it
+        return ""
+    if link is None:
+        ways_out = dict.fromkeys(route.link for route in state.routes if route.link and not route.target.prefixlen)
+        others = shorten_list([*ways_out] or [other for other in state.links if other != "lo"])
+        return f"the interface {name} does not exist. Set 'interface' under 'uplinks' to a NIC of the machine: {others}"
+    if uplink.mode == "bridged" and (name in network.wireless or not can_join_bridge(link)):
+        return (
+            f"{name} cannot be a port of a bridge. Name a wired NIC under 'uplinks', or let `init --cloud` choose the uplink."
+        )
+    if uplink.mode == "proxy_arp" and dhcp_addresses(link) and not declared.addresses:
+        return (
+            f"{name} has its address by DHCP, and proxy ARP needs a static one. Declare one under 'networking: links', or set"
+            " 'mode: routed' under 'uplinks' if a router sends the public addresses to this machine."
+        )
+    for address in uplink.addresses:
+        if _links_with(address, state):
+            return f"{address} is an address of the machine itself. Remove it from the machine, or from 'uplinks'."
+    return ""
+
+
+def _collision(host: Host, name: str, virtual: VirtualNetwork, state: NetworkState) -> str:
+    """Say which route a new virtual network would hide. A network that runs already has its own routes."""
+    planned = networks_of(host.defaults).get(name)
+    if planned is None or virtual.address is None:
+        return ""
+    for link in _links_with(virtual.address, state):
+        if state.links[link].kind in _BRIDGE_KINDS:
+            return ""
+    # A public or routed network may be a part of the LAN. The machine then passes its packets on.
+    may_be_part = planned.kind == "public" or virtual.mode == "route"
+    for target, link in state.used_networks.items():
+        if target.version != planned.cidr.version or not target.overlaps(planned.cidr):
+            continue
+        if not may_be_part or target.prefixlen >= planned.cidr.prefixlen:
+            return (
+                f"the network {name} ({planned.cidr}) collides with {target} on {link or 'this machine'}. Give it other"
+                " addresses in the inventory. `init --cloud` chooses free ones if it can read the machine."
+            )
+    return ""
+
+
+def _links_with(address: AnyAddress, state: NetworkState) -> list[str]:
+    names = []
+    for name, link in state.links.items():
+        names += [name for held in (*link.addresses, *link.dynamic) if held.ip == address]
+    return names

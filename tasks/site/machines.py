@@ -1,0 +1,52 @@
+"""The first check of `site.deploy_cloud`: do the machines suit the inventory? One refusal names all problems."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, Run, hosts
+from nornir_stack.tasks.openstack.hardware import hardware_blockers, read_hardware
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK
+from nornir_stack.tasks.site.machine_network import network_blockers, read_machine_network
+from nornir_stack.tasks.site.machine_space import read_space, space_blockers, space_warnings
+from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
+from nornir_stack.tasks.vm.install import libvirt
+
+
+def check_machines(run: Run) -> list[str]:
+    """Refuse machines whose name, hardware, network or free space does not fit. Return those that cannot try KVM yet."""
+    blockers = hostname_blockers(run.read(read_hostname, (NETWORK | COMPUTE) - VMS, name="host names"))
+    hardware = run.read(read_hardware, (HYPERVISORS | COMPUTE) - VMS, name="hardware")
+    blockers += hardware_blockers(hardware)
+    for name, network in run.read(read_machine_network, HYPERVISORS - VMS, name="networks").items():
+        blockers += network_blockers(run.inventory.hosts[name], network)
+    warnings = []
+    for name, systems in run.read(read_space, (HYPERVISORS | CLOUD_CEPH) - VMS, name="space").items():
+        blockers += space_blockers(name, systems)
+        warnings += space_warnings(name, systems)
+    run.refuse(blockers)
+    run.warn(warnings)
+    return [name for name, machine in hardware.items() if machine.kvm == "untried"]
+
+
+def check_kvm_again(run: Run, untried: list[str]) -> None:
+    """Install QEMU on the hypervisors that could not try KVM without it, and try KVM before they get a VM."""
+    if names := [name for name in HYPERVISORS.resolve(run.inventory) if name in untried]:
+        run.stage("QEMU", [libvirt], hosts(*names))
+        run.refuse(hardware_blockers(run.read(read_hardware, hosts(*names), name="KVM")))
+
+
+def read_hostname(task: Task) -> Result[str]:
+    """Show the name that a host has itself."""
+    node = Node(task)
+    return node.result(node.read("uname", "-n").text)
+
+
+def hostname_blockers(hostnames: Mapping[str, str]) -> list[str]:
+    """Name the hosts with another name than in the inventory. Nova and Neutron know a host by its own name."""
+    wrong = [f"{host} calls itself {name}" for host, name in hostnames.items() if name != host]
+    if not wrong:
+        return []
+    return [f"{', '.join(wrong)}. Use this name in the inventory, or change it: system.hostname to=NAME --limit HOST"]
