@@ -175,7 +175,7 @@ PROOFS = (
     # VMs
     Proof(
         "vm",
-        ("vm", "networking", "system"),
+        ("vm", "networking", "system", "site"),
         on_hosts("vm_deploy", "vm_libvirt", "vm_deploy_uplinks", "vm_create_cloud_init", "cli_init"),
     ),
     Proof("vm-with-debian", ("vm",), on_hosts("vm_deploy_debian"), labs=1, data=("tests/vm",)),

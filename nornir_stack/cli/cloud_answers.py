@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import math
 import re
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
+from nornir_stack.cli.cloud_uplink import CloudUplink, choose_uplink, describe_uplink, parse_public_addresses
 from nornir_stack.cli.output import print_line
 from nornir_stack.errors import ConnectError, UsageError
 from nornir_stack.importers.machine import read_machine
 from nornir_stack.inventory.writer import to_host_names
+from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT
+from nornir_stack.tasks.site.machine_space import FIRST_SPACE
+from nornir_stack.tasks.vm.kvm import describe_kvm_problem
 from nornir_stack.text import shorten_list
 
 if TYPE_CHECKING:
@@ -26,10 +31,11 @@ if TYPE_CHECKING:
 TAKEN_NAMES = frozenset(
     "hypervisor compute controller network storage ceph db loadbalancer cloud vm instance control1 instance1".split()  # noqa: SIM905
 )
+_TAKEN_HOST_NAMES = ("control1", "instance1")  # a machine may have the name of a group
 QUESTIONS = {
     "name": "Name of the cloud",
     "address": "Address of the machine, or nothing for this machine",
-    "public_addresses": "Public addresses for the dashboard and for instances, such as 203.0.113.8/29, or nothing",
+    "public_addresses": "Public addresses for the dashboard and for instances, such as 203.0.113.8/29 or a list, or nothing",
     "interface": "NIC of the machine at which the public addresses arrive",
     "host_name": "Host name of the machine",
     "memory": "Memory of the machine in GiB",
@@ -44,7 +50,6 @@ USUAL_NETWORKS = {
 # The upper halves of these are rare in LANs, and neither Docker nor libvirt takes them first.
 _SPARE_RANGES = tuple(map(IPv4Network, ("172.16.0.0/16", "10.200.0.0/16", "192.168.0.0/16")))
 _GUESSES = {"interface": "eth0", "host_name": "host1", "memory": "64"}
-_MIN_ADDRESSES = 8  # network, gateway, virtual IP, router, broadcast, and some for instances
 _MIN_MEMORY = 12  # GiB: the control VM needs 6, and the machine itself with Ceph 3
 _MAX_MEMORY = 8191  # GiB. A larger number was meant as MiB
 _MIN_DISK, _USUAL_DISK = 30, 100  # GiB: instances may use 38 % of it, and the first one needs 10
@@ -60,6 +65,7 @@ class CloudMachine:
         host: The machine's host name.
         address: Its address for SSH. Empty: the commands run on this machine.
         interface: The NIC with its public addresses. Empty: it has none for instances.
+        uplink: How these addresses reach the cloud.
         networks: Those of USUAL_NETWORKS, or others where these collide.
         memory: GiB.
         disk: GiB for Ceph.
@@ -73,6 +79,7 @@ class CloudMachine:
     networks: Mapping[str, IPv4Network]
     memory: int
     disk: int
+    uplink: CloudUplink = field(default_factory=CloudUplink)
     guessed: tuple[str, ...] = ()
 
 
@@ -85,10 +92,10 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
     name = _parse_name(_ask(args, "name", "my-cloud" if folder.name in TAKEN_NAMES else folder.name))
     address = _parse_address(_ask(args, "address"))
     machine = _look_at(address)
-    public = _parse_public_addresses(_ask(args, "public_addresses"), address)
+    public = parse_public_addresses(_ask(args, "public_addresses"))
 
     known = {"interface": machine.interface, "host_name": machine.name, "memory": str(machine.memory)} if machine else {}
-    if known.get("host_name") in TAKEN_NAMES:  # a warning says how to rename it
+    if known.get("host_name") in _TAKEN_HOST_NAMES:  # a warning says how to rename it
         known["host_name"] = _GUESSES["host_name"]
     answers, guessed = {"interface": ""}, [] if machine else ["networks"]
     for option in _GUESSES if public else ("host_name", "memory"):
@@ -96,20 +103,24 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
         if not answers[option]:
             answers[option] = _GUESSES[option]
             guessed.append(option)
-    disk = min(max(machine.free_space - _OTHER_SPACE, _MIN_DISK), _USUAL_DISK) if machine else _USUAL_DISK
+    disk = min(max(machine.free_space - _other_space(machine), _MIN_DISK), _USUAL_DISK) if machine else _USUAL_DISK
 
-    used = [*(machine.networks if machine else ()), *([IPv4Network(address)] if address else ())]
+    uplink = choose_uplink(public, mode=args.uplink or "", machine=machine, interface=answers["interface"], address=address)
+    used = [*public, *(machine.networks if machine else ()), *([IPv4Network(address)] if address else ())]
     cloud = CloudMachine(
         name=name,
         host=answers["host_name"],
         address=address,
         interface=answers["interface"],
-        networks=choose_networks(used, public),
+        uplink=uplink,
+        networks=choose_networks(used, uplink.network),
         memory=_parse_gib("memory", answers["memory"]),
         disk=_parse_gib("disk", _ask(args, "disk", str(disk))),
         guessed=tuple(guessed),
     )
     _check(cloud, machine)
+    if public:
+        print_line(describe_uplink(uplink))
     for warning in list_warnings(cloud, machine) if machine else ():
         print_line(f"Warning: {warning}")
     return cloud
@@ -159,25 +170,24 @@ def choose_networks(used: Sequence[IPv4Network], public: IPv4Network | None) -> 
 def list_warnings(cloud: CloudMachine, machine: Machine) -> list[str]:
     """List what would stop the deployment, unless the operator changes the machine or the inventory before."""
     warnings = []
-    if not machine.has_kvm:
+    if problem := describe_kvm_problem(machine.kvm):
+        warnings.append(f"{problem} For a trial, set 'openstack: compute_driver: qemu'.")
+    needed = cloud.disk + _other_space(machine)
+    if machine.free_space < needed:
         warnings.append(
-            "/dev/kvm is missing. Enable virtualization in the firmware, or set 'openstack: compute_driver: qemu' for a trial."
-        )
-    if machine.free_space < cloud.disk + _OTHER_SPACE:
-        warnings.append(
-            f"Ceph's file and the control VM need {cloud.disk + _OTHER_SPACE} GiB, but {machine.free_space} GiB are free."
+            f"Ceph's file and the control VM need {needed} GiB, but {machine.free_space} GiB are free."
             " Name a spare disk under 'ceph: disks', or make room in /var/lib."
-        )
-    if cloud.interface in machine.dhcp_links:
-        warnings.append(
-            f"{cloud.interface} has its address by DHCP, and proxy ARP needs a static one. Give it one, or set 'mode: routed'"
-            " under 'uplinks' if your router sends the public addresses to this machine."
         )
     if cloud.host != machine.name:
         warnings.append(
             f"Nova needs the same host name as in the inventory. Rename {machine.name}: hostnamectl set-hostname {cloud.host}"
         )
     return warnings
+
+
+def _other_space(machine: Machine) -> int:
+    """Return the GiB that the file of Ceph must leave free. On a large file system, its monitor needs most of them."""
+    return max(_OTHER_SPACE, math.ceil(machine.size * FREE_PERCENT / 100) + (FIRST_SPACE >> 30))
 
 
 def _check(cloud: CloudMachine, machine: Machine | None) -> None:
@@ -189,7 +199,7 @@ def _check(cloud: CloudMachine, machine: Machine | None) -> None:
         raise UsageError(f"--disk: a cloud with one instance needs {_MIN_DISK} GiB for Ceph, found {cloud.disk}")
     if not re.fullmatch(r"(?=.*[A-Za-z])[A-Za-z0-9][A-Za-z0-9.-]*", cloud.host):
         raise UsageError(f"--host-name: '{cloud.host}' is not a host name, such as host1")
-    if cloud.host in TAKEN_NAMES:
+    if cloud.host in _TAKEN_HOST_NAMES:
         raise UsageError(f"--host-name: '{cloud.host}' is the name of a part of the cloud. Choose another one, such as host1.")
     if cloud.name == cloud.host:
         raise UsageError(f"--name: the machine is called {cloud.host} too. Choose another name, such as my-cloud.")
@@ -220,19 +230,3 @@ def _parse_address(text: str) -> str:
         return text and str(IPv4Address(text))
     except ValueError:
         raise UsageError(f"--address: expected the IPv4 address of the machine, found '{text}'") from None
-
-
-def _parse_public_addresses(text: str, address: str) -> IPv4Network | None:
-    if not text:
-        return None
-    try:
-        network = IPv4Network(text)
-    except ValueError as error:
-        raise UsageError(f"--public-addresses: {error}. Write a network as 203.0.113.8/29.") from None
-    if network.num_addresses < _MIN_ADDRESSES:
-        raise UsageError(
-            f"--public-addresses: {network} has {network.num_addresses} addresses. A cloud needs {_MIN_ADDRESSES}."
-        )
-    if address and IPv4Address(address) in network:
-        raise UsageError(f"--address: {address} is in {network}, which the cloud uses.")
-    return network

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -64,12 +65,15 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
         keep_trailing_newline=True,
         autoescape=False,  # noqa: S701  YAML
     )
-    addresses = list(machine.networks["public"].hosts())
+    addresses = list(machine.uplink.own or machine.networks["public"].hosts())
+    inside = [addresses[1], *reversed(addresses)]  # the virtual IP, the floating IP of instance1, and those below it
     values: dict[str, Any] = {
         **vars(machine),
         **machine.networks,
         "gateway": addresses[0],
         "virtual_ip": addresses[1],
+        "translated": dict(zip(machine.uplink.translated, inside, strict=False)),
+        "is_outside": machine.address and IPv4Address(machine.address) not in machine.networks["public"],
         "domain": _domain_of(machine.name),
         "first": addresses[2],
         "last": addresses[-1],

@@ -53,7 +53,7 @@ def command(args: Namespace) -> int:
         InventoryError: The new inventory has errors that the operator has to correct.
     """
     folder = Path(args.folder).expanduser().absolute()
-    if given := [option for option in QUESTIONS if getattr(args, option) is not None and not args.cloud]:
+    if given := [option for option in (*QUESTIONS, "uplink") if getattr(args, option) is not None and not args.cloud]:
         raise UsageError(f"--{given[0].replace('_', '-')} is only valid with --cloud")
     if args.cloud:
         return _write_cloud(args, folder)

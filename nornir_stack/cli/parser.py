@@ -185,8 +185,13 @@ examples:
     answers.add_argument("--address", help="the machine's address for SSH (default: this machine)")
     answers.add_argument(
         "--public-addresses",
-        metavar="CIDR",
-        help="for the dashboard and for instances, such as 203.0.113.8/29 (default: private ones)",
+        metavar="ADDRESSES",
+        help="for the dashboard and for instances: a block such as 203.0.113.8/29, or a list (default: private ones)",
+    )
+    answers.add_argument(
+        "--uplink",
+        choices=("bridged", "routed", "proxy_arp", "nat"),
+        help="how the public addresses reach the cloud (default: what suits the machine)",
     )
     answers.add_argument(
         "--interface", help="the NIC at which the public addresses arrive (default: that of the default route)"

@@ -7,7 +7,10 @@ echo "free=$(for folder in /var/lib/ceph /var/lib/libvirt/images; do
     while ! [ -d "$folder" ]; do folder=${folder%/*}; done
     df -k --output=avail "$folder" | tail -n 1 | tr -d ' '
 done | sort -n | head -n 1)"
-if [ -c /dev/kvm ]; then echo kvm=yes; fi
+folder=/var/lib/ceph
+while ! [ -d "$folder" ]; do folder=${folder%/*}; done
+echo "size=$(df -k --output=size "$folder" | tail -n 1 | tr -d ' ')"
+if systemd-detect-virt -q 2>/dev/null; then echo virtual=yes; fi
 if grep -qsx ENABLED=yes /etc/ufw/ufw.conf; then echo firewall=ufw; fi
 for unit in firewalld nftables; do
     if systemctl -q is-active $unit 2>/dev/null; then echo "firewall=$unit"; fi

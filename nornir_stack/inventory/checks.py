@@ -36,7 +36,9 @@ def check_names(problems: ProblemList, roles: Roles) -> None:
             problems.add_at(hosts, (name,), f"host name {name!r}: letters, digits, hyphens and dots only (RFC 1123)")
         elif not _NAME.fullmatch(name):
             problems.add_at(hosts, (name,), f"host name {name!r}: letters, digits, hyphens, dots and underscores only")
-        if name in groups.data or name == EVERYONE:
+        # Nova needs the name that a compute node has itself. After --limit, that name then means the host.
+        is_ambiguous = name in groups.data and not host.has_parent_group("compute")
+        if is_ambiguous or name == EVERYONE:
             problems.add_at(hosts, (name,), f"host name {name!r} is also the name of a group")
     for name in groups.data:
         if not _NAME.fullmatch(name):

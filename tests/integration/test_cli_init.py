@@ -10,13 +10,21 @@ import pytest
 from nornir_stack import role, survey
 from nornir_stack.cli.main import main
 from nornir_stack.inventory import load
+from nornir_stack.tasks.site.cloud import deploy_cloud
 from nornir_stack.tasks.vm.deploy import deploy
 from nornir_stack.tasks.vm.lifecycle import status
+from tests.integration.cloud_lab import enter
+from tests.integration.conftest import nornir
 from tests.integration.hypervisors import sockets
 from tests.integration.libvirtd import reason_against
+from tests.unit.cli.clouds import init_cloud
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
+
+    from nornir_stack.lab import Lab
 
 # libvirt's own default network has the first form.
 NETWORKS = (
@@ -57,3 +65,19 @@ def test_a_hypervisor_stays_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixtu
         nr.close_connections()
         assert list(vms["hv1"]) == ["old_web"]
         assert (report.exit_code, report.changed) == (0, ())
+
+
+def test_a_cloud_is_checked_against_its_machine(boot: Callable[..., Lab], tmp_path: Path) -> None:
+    """The inventory is guessed. One dry run names the NIC, the LAN and the disk of the real machine."""
+    lab = boot("host1", image="cloud", nics={"host1": {"lan0": "lan"}})
+    enter(lab, "host1", "ip link set lan0 up && ip address add 192.168.10.50/24 dev lan0")
+    enter(lab, "host1", "mkdir -p /var/lib/libvirt/images && mount -t tmpfs -o size=3G small /var/lib/libvirt/images")
+    init_cloud(tmp_path, "--public-addresses", "203.0.113.5,203.0.113.77", "--memory", "12")
+    nr = load(tmp_path / "inventory").require().nornir()
+    host, reachable = nr.inventory.hosts["host1"], nornir(lab, {"hypervisor": ["host1"]}).inventory.hosts["host1"]
+    host.hostname, host.connection_options = reachable.hostname, reachable.connection_options
+    report = deploy_cloud().run(nr, dry_run=True)
+    nr.close_connections()
+    assert (report.exit_code, report.changed) == (1, ())
+    for problem in ("eth0 does not exist", "collides with 192.168.10.0/24 on lan0", "only 3.0 GiB are free"):
+        assert problem in reasons(report)

@@ -67,9 +67,8 @@ def user(boot: Callable[..., Lab]) -> Iterator[User]:
     user = User(lab)
     with debian_mirror(lab):
         prepare_machine(lab)
-        assert (
-            user.type(f"nornir-stack init /{FOLDER} --cloud --public-addresses {user.public(0)}/28 --memory 16 --disk 30") == 0
-        )
+        options = f"--public-addresses {user.public(0)}/28 --uplink proxy_arp --memory 16 --disk 30"
+        assert user.type(f"nornir-stack init /{FOLDER} --cloud {options}") == 0
         user.fit_to_lab()
         # Unlike the VM, its container has a NIC in the lab's network. It would answer ARP there, and users would bypass the machine.
         run("ip", "route", "add", user.public(VIRTUAL_IP), "via", address(lab, "host1"))

@@ -21,6 +21,7 @@ run_by:
   tests/integration/test_galera_adopt.py::test_an_inventory_of_the_running_cluster: [nornir-stack init cloud --from-galera]
   tests/integration/test_openstack_deploy.py::test_an_inventory_of_the_running_cloud: [nornir-stack init cloud --from-openstack]
   tests/unit/cli/test_init_cloud.py::test_an_inventory_without_a_terminal: [nornir-stack init my-cloud --cloud, cd my-cloud]
+  tests/unit/cli/test_init_cloud.py::test_the_commands_for_a_rented_server: [nornir-stack init my-cloud --cloud --address]
   tests/integration/test_apply_with_rollback.py::test_the_controller_killed_before_it_confirmed: [cat /var/lib/nornir-stack/rolled-back/log]
   tests/integration/test_cluster_etcd.py::test_the_commands_of_the_page:
     - nornir-stack check myetcd:etcd.form

@@ -7,18 +7,22 @@ import re
 import subprocess
 import sys
 from dataclasses import replace
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from typing import TYPE_CHECKING, Any
 from unittest.mock import Mock
 
 import pytest
+from ruamel.yaml import YAML
 
-from nornir_stack import ConnectError
+from nornir_stack import ConnectError, role, settings_of
 from nornir_stack.cli.cloud_answers import TAKEN_NAMES, USUAL_NETWORKS, CloudMachine
 from nornir_stack.cli.cloud_inventory import render
 from nornir_stack.cli.main import main
 from nornir_stack.importers.machine import Machine
-from nornir_stack.inventory import host_rows, load
+from nornir_stack.inventory import host_rows, load, networks_of
+from nornir_stack.tasks.networking.observe import LinkState, NetworkState
+from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, outside_address, public_ranges, with_uplink_bridges
+from nornir_stack.tasks.networking.validation import networking_problems
 from nornir_stack.tasks.vm.specs import reserved_memory
 from tests import ROOT
 
@@ -35,7 +39,7 @@ EXAMPLE = CloudMachine(
     memory=64,
     disk=200,
 )
-SERVER = Machine(name="host1", cpus=8, memory=64, free_space=900, has_kvm=True, links=("eno1", "eno2"), interface="eno1")
+SERVER = Machine(name="host1", cpus=8, memory=64, free_space=900, kvm="works", links=("eno1", "eno2"), interface="eno1")
 PUBLIC = ("--public-addresses", "203.0.113.8/29")
 
 
@@ -118,13 +122,26 @@ def test_a_cloud_on_another_machine(
 
 
 def test_names_that_the_cloud_needs(tmp_path: Path, machine: Mock, capsys: pytest.CaptureFixture[str]) -> None:
-    """The cloud and the machine get another name if theirs is that of a group or of a VM."""
+    """The cloud and the machine get another name if theirs is that of a VM. The machine may have that of a group."""
     assert main(["init", str(tmp_path / "cloud"), "--cloud"]) == 0
     inventory = load(tmp_path / "cloud/inventory").inventory
     assert {*inventory.groups, *inventory.hosts} == TAKEN_NAMES | {"my-cloud", "host1"}
-    machine.return_value = replace(SERVER, name="vm")
+    machine.return_value = replace(SERVER, name="control1")
     assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
     assert "hostnamectl set-hostname host1" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("name", sorted(TAKEN_NAMES - {"control1", "instance1"}))
+def test_a_machine_with_the_name_of_a_group_keeps_it(tmp_path: Path, machine: Mock, name: str) -> None:
+    """The group still has its own hosts."""
+    machine.return_value = replace(SERVER, name=name)
+    assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
+    loaded = load(tmp_path / "shop/inventory")
+    assert (loaded.problems, loaded.warnings) == ((), ())
+    assert (list(role("vm").resolve(loaded.inventory)), list(role("compute").resolve(loaded.inventory))) == (
+        ["control1"],
+        [name],
+    )
 
 
 def test_a_name_with_dots_is_the_dns_name(tmp_path: Path) -> None:
@@ -180,9 +197,13 @@ def test_the_networks_do_not_collide(tmp_path: Path, machine: Mock, used: list[s
         ({"free_space": 80}, [], ""),
         ({"free_space": 80}, ["--disk", "70"], "need 100 GiB, but 80 GiB are free"),
         ({"free_space": 3}, [], "need 60 GiB, but 3 GiB are free"),
-        ({"has_kvm": False}, [], "/dev/kvm is missing"),
+        ({"free_space": 130, "size": 500}, [], ""),
+        ({"free_space": 130, "size": 500}, ["--disk", "100"], "need 160 GiB, but 130 GiB are free"),
+        ({"kvm": "missing"}, [], "/dev/kvm is missing"),
+        ({"kvm": "broken"}, [], "a kernel does not boot"),
+        ({"kvm": "untried"}, [], ""),
         ({"dhcp_links": ("eno1",)}, [], ""),
-        ({"dhcp_links": ("eno1",)}, PUBLIC, "eno1 has its address by DHCP"),
+        ({"dhcp_links": ("eno1",)}, PUBLIC, ""),
         ({}, ["--host-name", "a1"], "set-hostname a1"),
     ],
 )
@@ -224,14 +245,17 @@ def test_a_real_machine_is_read(tmp_path: Path) -> None:
     [
         (["--cloud", "--memory", "8"], "needs 12 GiB, found 8"),
         (["--cloud", "--disk", "much"], "--disk: expected a number of GiB, found 'much'"),
-        (["--cloud", "--public-addresses", "203.0.113.8/30"], "203.0.113.8/30 has 4 addresses"),
+        (["--cloud", "--public-addresses", "203.0.113.5", "--uplink", "routed"], "Choose nat."),
+        (["--cloud", *PUBLIC, "--uplink", "bridged"], "Choose proxy_arp or routed or nat."),
+        (["--cloud", "--uplink", "nat"], "only valid with --public-addresses"),
         (["--cloud", "--public-addresses", "203.0.113.9/29"], "has host bits set"),
         (["--cloud", "--name", "compute"], "--name: 'compute' is a number, or the name of a part"),
         (["--cloud", "--name", "2024"], "--name: '2024' is a number"),
         (["--cloud", "--name", "host1"], "the machine is called host1 too"),
         (["--cloud", "--host-name", "a: b"], "is not a host name"),
         (["--cloud", "--address", "2001:db8::1"], "expected the IPv4 address of the machine"),
-        (["--cloud", "--address", "203.0.113.10", "--public-addresses", "203.0.113.8/29"], "is in 203.0.113.8/29"),
+        (["--cloud", "--address", "203.0.113.10", "--public-addresses", "203.0.113.10"], "has each of these"),
+        (["--cloud", "--address", "203.0.113.10", "--public-addresses", "203.0.113.0/24"], "up to 126 addresses"),
         (["--cloud", *PUBLIC, "--interface", "eth0"], "host1 has no eth0, only eno1, eno2"),
         (["--cloud", *PUBLIC, "--interface", "a b"], "is not the name of a NIC"),
         (["--cloud", "--memory", "16384"], "looks like MiB"),
@@ -254,3 +278,84 @@ def test_the_table_of_sizes(tmp_path: Path, memory: int) -> None:
     free = memory - (reserved_memory(inventory.hosts["host1"], inventory) >> 30)
     row = f"| {memory}G | {vm} | {free}G | {inventory.defaults.data['openstack']['workers']} |"
     assert row in (ROOT / "docs/how-to/own-cloud.md").read_text()
+
+
+def on_network(address: str, gateway: str, **facts: Any) -> Machine:
+    held = IPv4Interface(address)
+    machine = replace(SERVER, addresses={"eno1": [held]}, gateway=IPv4Address(gateway), networks=(held.network,))
+    return replace(machine, **{"wired_links": ("eno1",), **facts})
+
+
+HOME, RENTED = ("192.168.1.50/24", "192.168.1.1"), ("198.51.100.7/26", "198.51.100.1")
+
+
+@pytest.mark.parametrize(
+    ("facts", "public", "mode"),
+    [
+        (on_network(*HOME), "192.168.1.64/28", "bridged"),
+        (on_network(*HOME, dhcp_links=("eno1",)), "192.168.1.64/28", "bridged"),
+        (on_network(*HOME), "192.168.1.64/28 --uplink proxy_arp", "proxy_arp"),
+        (on_network(*HOME, wired_links=()), "192.168.1.64/28", "proxy_arp"),
+        (on_network(*HOME, is_virtual=True), "192.168.1.64/28", "proxy_arp"),
+        (on_network(*HOME, wired_links=(), dhcp_links=("eno1",)), "192.168.1.64/28", "nat"),
+        (on_network(*HOME), "192.168.1.48/28", "nat"),
+        (on_network(*HOME), "192.168.1.0/28", "nat"),
+        (on_network(*RENTED), "198.51.100.16/29", "proxy_arp"),
+        (on_network(*RENTED), "198.51.100.16/29 --uplink bridged", "bridged"),
+        (on_network(*RENTED), "203.0.113.8/29", "proxy_arp"),
+        (on_network(*RENTED, dhcp_links=("eno1",)), "203.0.113.8/29", "routed"),
+        (on_network("198.51.100.7/32", "192.0.2.1"), "203.0.113.8/29", "proxy_arp"),
+        (on_network(*RENTED), "203.0.113.5", "nat"),
+        (on_network(*RENTED), "203.0.113.5,203.0.113.77", "nat"),
+        (on_network(*RENTED), "203.0.113.8/30", "nat"),
+    ],
+)
+def test_the_uplink_suits_the_machine(tmp_path: Path, machine: Mock, facts: Machine, public: str, mode: str) -> None:
+    machine.return_value = facts
+    address = str(facts.addresses["eno1"][0].ip)
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--address", address, "--public-addresses", *public.split()]) == 0
+    loaded = load(tmp_path / "shop/inventory")
+    assert (loaded.problems, loaded.warnings) == ((), ())
+    host = loaded.inventory.hosts["host1"]
+    assert settings_of(host, UplinkSettings).networks["public"].mode == mode
+    assert ("networking" in host.data) == (mode == "bridged" and bool(facts.dhcp_links))
+
+
+def test_a_bridged_cloud_takes_only_its_part_of_the_lan(tmp_path: Path, machine: Mock) -> None:
+    """The rules of the uplink let these addresses pass, also the public virtual IP. The whole LAN is refused."""
+    machine.return_value = on_network(*HOME)
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--public-addresses", "192.168.1.0/24"]) == 2
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--public-addresses", "192.168.1.64/28"]) == 0
+    inventory = load(tmp_path / "shop/inventory").inventory
+    network = networks_of(inventory.defaults)["public"]
+    uplink = settings_of(inventory.hosts["host1"], UplinkSettings).networks["public"]
+    assert (str(network.cidr), str(network.gateway)) == ("192.168.1.0/24", "192.168.1.1")
+    assert public_ranges(network, uplink) == ("192.168.1.66-192.168.1.78", "192.168.1.65")
+    now = NetworkState(links={"eno1": LinkState("eno1", addresses=(IPv4Interface(HOME[0]),))})
+    settings = with_uplink_bridges(inventory.hosts["host1"], now, {})
+    assert settings.links["br-public"].addresses == now.links["eno1"].addresses
+    assert list(networking_problems("host1", settings, networks_of(inventory.defaults))) == []
+
+
+@pytest.mark.parametrize("answers", [True, False])
+def test_a_block_with_the_address_of_the_machine(tmp_path: Path, machine: Mock, *, answers: bool) -> None:
+    """The machine and its gateway keep their addresses. The next ones lead to the dashboard and to instance1."""
+    machine.side_effect = [on_network("203.0.113.10/29", "203.0.113.9") if answers else ConnectError("No route")]
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--address", "203.0.113.10", *PUBLIC]) == 0
+    loaded = load(tmp_path / "shop/inventory")
+    hosts = loaded.inventory.hosts
+    inside = [hosts["control1"].data["loadbalancer"]["public"]["address"], hosts["instance1"].data["instance"]["floating_ip"]]
+    assert [outside_address(loaded.inventory, address) for address in inside] == ["203.0.113.11", "203.0.113.12"]
+    assert "through host1" in {row.host: row.connection for row in host_rows(loaded)}["instance1"]
+
+
+def test_the_commands_for_a_rented_server(tmp_path: Path, machine: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each `init` of the page works, and the last writes the uplink that the page shows."""
+    machine.return_value = on_network(*RENTED)
+    page = (ROOT / "docs/how-to/rented-server.md").read_text()
+    for number, line in enumerate(re.findall(r"^nornir-stack (init .*)", page, re.MULTILINE)):
+        (tmp_path / str(number)).mkdir()
+        monkeypatch.chdir(tmp_path / str(number))
+        assert main(line.split()) == 0
+    (shown,) = re.findall(r"^```yaml\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
+    assert YAML(typ="safe").load(shown)["uplinks"] == load("my-cloud/inventory").inventory.hosts["host1"].data["uplinks"]
