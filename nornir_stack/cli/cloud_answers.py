@@ -10,6 +10,7 @@ from ipaddress import IPv4Address, IPv4Network
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
+from nornir_stack.cli.cloud_backups import BackupPlace, parse_backup_place
 from nornir_stack.cli.cloud_uplink import CloudUplink, choose_uplink, describe_uplink, parse_public_addresses
 from nornir_stack.cli.output import print_line
 from nornir_stack.errors import ConnectError, UsageError
@@ -29,9 +30,9 @@ if TYPE_CHECKING:
 
 # Groups and hosts of the templates
 TAKEN_NAMES = frozenset(
-    "hypervisor compute controller network storage ceph db loadbalancer cloud vm instance control1 instance1".split()  # noqa: SIM905
+    "hypervisor compute controller network storage ceph db loadbalancer cloud vm instance control1 instance1 backups".split()  # noqa: SIM905
 )
-_TAKEN_HOST_NAMES = ("control1", "instance1")  # a machine may have the name of a group
+_TAKEN_HOST_NAMES = ("control1", "instance1", "backups")  # a machine may have the name of a group
 QUESTIONS = {
     "name": "Name of the cloud",
     "address": "Address of the machine, or nothing for this machine",
@@ -40,6 +41,7 @@ QUESTIONS = {
     "host_name": "Host name of the machine",
     "memory": "Memory of the machine in GiB",
     "disk": "GiB for Ceph, which has images, volumes and instances",
+    "backups": "Place for backups: HOST:/FOLDER, https://ACCESS_KEY@SERVER/BUCKET, or nothing for a folder of the machine",
 }
 USUAL_NETWORKS = {
     "control": IPv4Network("192.168.10.0/24"),
@@ -69,6 +71,7 @@ class CloudMachine:
         networks: Those of USUAL_NETWORKS, or others where these collide.
         memory: GiB.
         disk: GiB for Ceph.
+        backups: Where `site.backup` stores the cloud.
         guessed: The options without an answer, and `networks`, if the machine could not be read.
     """
 
@@ -80,6 +83,7 @@ class CloudMachine:
     memory: int
     disk: int
     uplink: CloudUplink = field(default_factory=CloudUplink)
+    backups: BackupPlace = field(default_factory=BackupPlace)
     guessed: tuple[str, ...] = ()
 
 
@@ -116,6 +120,7 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
         networks=choose_networks(used, uplink.network),
         memory=_parse_gib("memory", answers["memory"]),
         disk=_parse_gib("disk", _ask(args, "disk", str(disk))),
+        backups=parse_backup_place(_ask(args, "backups"), address),
         guessed=tuple(guessed),
     )
     _check(cloud, machine)

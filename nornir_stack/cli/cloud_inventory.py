@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
+from nornir_stack.cli.cloud_backups import describe_backup_place
 from nornir_stack.cli.output import print_line
 from nornir_stack.lab.keys import create_key_pair, create_password
 
@@ -73,7 +74,8 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
         "gateway": addresses[0],
         "virtual_ip": addresses[1],
         "translated": dict(zip(machine.uplink.translated, inside, strict=False)),
-        "is_outside": machine.address and IPv4Address(machine.address) not in machine.networks["public"],
+        "is_outside": _is_outside(machine.address, machine),
+        "has_backup_network": _is_outside(machine.backups.address, machine),
         "domain": _domain_of(machine.name),
         "first": addresses[2],
         "last": addresses[-1],
@@ -87,6 +89,14 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
         "public_key": public_key,
     }
     return {name: templates.get_template(f"cloud-{name}.j2").render(values) for name in FILES}
+
+
+def _is_outside(address: str, machine: CloudMachine) -> bool:
+    """Tell whether a host needs a network for its address in the inventory. A host with a DNS name does not."""
+    try:
+        return IPv4Address(address) not in machine.networks["public"]
+    except ValueError:
+        return False
 
 
 def create_secrets(folder: Path) -> str:
@@ -106,13 +116,16 @@ def print_next_steps(folder: Path, machine: CloudMachine) -> None:
     """Print the commands that create the cloud."""
     lines = [
         f"{folder} has the inventory of the cloud {machine.name}, and its passwords in secrets/.",
-        "Git ignores that folder. Keep a copy of it in a safe place.",
+        "Git ignores that folder. Keep a copy of it and of the inventory away from the machine:",
+        "without secrets/master, no backup can be restored.",
+        describe_backup_place(machine.backups),
         "",
         "Next steps:",
         f"  cd {folder}",
         "  edit inventory/hosts.yaml      # the cloud's DNS name under `public`, and a spare disk under `ceph`",
         "  nornir-stack inventory check",
         "  nornir-stack run site.deploy_cloud",
+        "  nornir-stack schedule install  # nightly backups, and checks",
     ]
     if machine.guessed:
         lines += ["", "Before that, correct the lines of inventory/ that are marked as guessed."]

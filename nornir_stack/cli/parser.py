@@ -201,6 +201,11 @@ examples:
     answers.add_argument(
         "--disk", metavar="GIB", help="space for Ceph, which has images, volumes and instances (default: up to 100)"
     )
+    answers.add_argument(
+        "--backups",
+        metavar="PLACE",
+        help="/FOLDER, HOST:/FOLDER or https://ACCESS_KEY@SERVER/BUCKET (default: a folder of the machine)",
+    )
 
 
 def _run(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:

@@ -125,13 +125,13 @@ def test_names_that_the_cloud_needs(tmp_path: Path, machine: Mock, capsys: pytes
     """The cloud and the machine get another name if theirs is that of a VM. The machine may have that of a group."""
     assert main(["init", str(tmp_path / "cloud"), "--cloud"]) == 0
     inventory = load(tmp_path / "cloud/inventory").inventory
-    assert {*inventory.groups, *inventory.hosts} == TAKEN_NAMES | {"my-cloud", "host1"}
+    assert {*inventory.groups, *inventory.hosts, "backups"} == TAKEN_NAMES | {"my-cloud", "host1"}
     machine.return_value = replace(SERVER, name="control1")
     assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
     assert "hostnamectl set-hostname host1" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("name", sorted(TAKEN_NAMES - {"control1", "instance1"}))
+@pytest.mark.parametrize("name", sorted(TAKEN_NAMES - {"control1", "instance1", "backups"}))
 def test_a_machine_with_the_name_of_a_group_keeps_it(tmp_path: Path, machine: Mock, name: str) -> None:
     """The group still has its own hosts."""
     machine.return_value = replace(SERVER, name=name)
@@ -150,7 +150,7 @@ def test_a_name_with_dots_is_the_dns_name(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("error", "questions"), [(None, ["Name", "GiB"]), (ConnectError("No route"), ["Name", "NIC", "Host", "Memory", "GiB"])]
+    ("error", "questions"), [(None, ["Name", "GiB", "Place"]), (ConnectError("No route"), ["Name", "NIC", "Host", "Memory", "GiB", "Place"])]
 )
 def test_questions_in_a_terminal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, machine: Mock, error: Exception | None, questions: list[str]
@@ -217,7 +217,7 @@ def test_what_would_stop_the_deployment_is_said_first(
     warning: str,
 ) -> None:
     machine.return_value = replace(SERVER, **facts)
-    assert main(["init", str(tmp_path / "shop"), "--cloud", *options]) == 0
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--backups", "vault:/srv", *options]) == 0
     output = capsys.readouterr().out
     assert (output.count("Warning"), warning in output) == (1 if warning else 0, True)
 

@@ -7,10 +7,14 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.cli.main import main
+from nornir_stack.inventory import load
+from nornir_stack.inventory.common_keys import ScheduleData
+from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.tasks.maintenance.health.check import Context, Readings
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import cloud_backup_problems, parse_last_backup
 from nornir_stack.tasks.maintenance.health.trends import DAY
 from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.tasks.site.backups.store import get_store
 from tests.unit.cli.clouds import init_cloud
 
 if TYPE_CHECKING:
@@ -48,3 +52,34 @@ def test_a_wrong_store(tmp_path: Path, capsys: pytest.CaptureFixture[str], setti
 def test_the_health_check_wants_a_recent_backup_elsewhere(output: str, problem: str) -> None:
     problems = cloud_backup_problems(parse_last_backup(output), Context(Readings(now=10 * DAY), Care()))
     assert "".join(problem.text for problem in problems).partition(".")[0] == problem
+
+
+@pytest.mark.parametrize(
+    ("place", "store"),
+    [
+        ("", "host1:/var/backups/cloud/shop"),
+        ("/mnt/usb/", "host1:/mnt/usb/shop"),
+        ("198.51.100.7:/srv", "host1:/srv/shop"),
+        ("198.51.100.20:/srv", "backups:/srv/shop"),
+        ("vault.example.net:/srv", "backups:/srv/shop"),
+        ("https://0123@s3.example.org/copies", "https://s3.example.org/copies/shop"),
+    ],
+)
+def test_init_schedules_backups(tmp_path: Path, capsys: pytest.CaptureFixture[str], place: str, store: str) -> None:
+    """It warns about a place on the machine, and names the secret to keep."""
+    init_cloud(tmp_path, "--backups", place)
+    printed = capsys.readouterr().out
+    loaded = load(tmp_path / "inventory")
+    inventory = loaded.nornir().inventory
+    assert (str(get_store(inventory)), list(loaded.problems)) == (store, [])
+    assert ("lost with the machine" in printed, "secrets/master" in printed) == (store.startswith("host1"), True)
+    chains = {step.chain for job in fitting_jobs(inventory, ScheduleData()) for step in job.steps}
+    assert {"site.backup", "site.verify_backups"} <= chains
+
+
+@pytest.mark.parametrize("place", ["backups", "vault:backups", "https://key:hidden@s3.example.org/copies"])
+def test_init_refuses_another_place(tmp_path: Path, capsys: pytest.CaptureFixture[str], place: str) -> None:
+    with pytest.raises(AssertionError):
+        init_cloud(tmp_path / "shop", "--backups", place)
+    error = capsys.readouterr().err
+    assert ("HOST:/FOLDER" in error, "hidden" in error, (tmp_path / "shop").exists()) == (True, False, False)
