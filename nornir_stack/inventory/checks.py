@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import validation as schema
 from nornir_stack.connections import login_parameters
+from nornir_stack.inventory.common_keys import OWN_KEYS
 from nornir_stack.inventory.roles import EVERYONE, classes_of, has_role
 from nornir_stack.settings import raw_settings
 
@@ -116,13 +118,17 @@ def _check_together(problems: ProblemList, cls: type[Settings], mine: dict[str, 
 
 def _unused_settings(problems: ProblemList, roles: Roles) -> None:
     """Warn about settings of a host that none of its roles uses."""
-    readers: defaultdict[str, list[str]] = defaultdict(list)
-    for role, classes in roles.items():
-        for cls in classes:
-            readers[cls.key].append(role)
+
+    @cache  # many hosts have the same groups and keys
+    def missing_roles(key: str, groups: tuple[Group, ...]) -> list[str]:
+        parents = [parent for group in groups for parent in group.extended_groups()]
+        names = [EVERYONE, *(group.name for group in (*groups, *parents))]
+        if key in OWN_KEYS or any(cls.key == key for name in names for cls in roles.get(name, ())):
+            return []
+        return [role for role, classes in roles.items() for cls in classes if cls.key == key]
+
     for host in problems.inventory.hosts.values():
         for key in host.data:
-            wanted = readers.get(key, [EVERYONE])
-            if EVERYONE not in wanted and not any(host.has_parent_group(role) for role in wanted):
+            if wanted := missing_roles(key, tuple(host.groups)):
                 text = f"has no effect: the host does not have the role {' or '.join(map(repr, wanted))}"
                 problems.add_for(host, (key,), text, warning=True)

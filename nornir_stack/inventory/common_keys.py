@@ -10,7 +10,7 @@ from pydantic import AfterValidator
 
 from nornir_stack import validation as schema
 from nornir_stack.inventory.problems import ProblemList
-from nornir_stack.inventory.roles import EVERYONE, Roles
+from nornir_stack.inventory.roles import EVERYONE, Roles, settings_keys
 from nornir_stack.inventory.yaml_source import Source
 from nornir_stack.peers import ALWAYS_PEERS
 from nornir_stack.secret import Secret
@@ -139,6 +139,11 @@ class DefaultsData(CommonData):
 OWN_KEYS = schema.list_keys(DefaultsData, ()) | schema.list_keys(HostData, ()) | schema.list_keys(GroupData, ())
 
 
+def data_keys(roles: Roles) -> set[str]:
+    """List all keys under `data:` that the library reads. This imports the settings of all roles."""
+    return OWN_KEYS | settings_keys(roles)
+
+
 def schedule_settings(inventory: Inventory) -> ScheduleData:
     """Return the settings of the scheduled jobs. `check_data` has reported wrong ones."""
     settings, _ = schema.validate(ScheduleData, inventory.defaults.data.get("schedule") or {})
@@ -148,13 +153,15 @@ def schedule_settings(inventory: Inventory) -> ScheduleData:
 def check_data(problems: ProblemList, roles: Roles) -> None:
     """Report wrong values of common keys under `data:`, and warn about keys that are nearly ours."""
     inventory, sources = problems.inventory, problems.sources
-    settings = {cls.key for classes in roles.values() for cls in classes}
     # `routes` is not a misspelled `router` in an inventory without that role.
     used = {cls.key for role in (EVERYONE, *inventory.groups) for cls in roles.get(role, ())}
 
     @cache  # many hosts have the same keys
     def hint_for(key: str) -> str:
-        return "" if key in settings or key in OWN_KEYS else near_miss(key, sorted(used | OWN_KEYS))
+        if key in used or key in OWN_KEYS:
+            return ""
+        hint = near_miss(key, sorted(used | OWN_KEYS))
+        return hint if hint and key not in settings_keys(roles) else ""
 
     for name, host in inventory.hosts.items():
         _check(problems, sources.hosts, (name, "data"), host.data, (HostData, hint_for))

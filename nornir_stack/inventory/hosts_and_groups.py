@@ -1,6 +1,6 @@
 """Read the entries of hosts.yaml, groups.yaml and defaults.yaml, and build Nornir's inventory."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from ipaddress import ip_address
 from pathlib import Path
@@ -21,6 +21,8 @@ from nornir_stack.settings import Port, Text, join_path
 from nornir_stack.text import did_you_mean, near_miss
 
 E = TypeVar("E", bound="DefaultsEntry")
+# Lists the keys under `data:` that the library reads. The first call is slow, and few inventories need the answer.
+DataKeys = Callable[[], Collection[str]]
 FILE_NAMES = ("hosts.yaml", "groups.yaml", "defaults.yaml")
 
 
@@ -85,11 +87,11 @@ class Sources:
     defaults: Source
 
 
-def read_sources(files: Sequence[Path], own_keys: Collection[str]) -> Sources:
+def read_sources(files: Sequence[Path], own_keys: DataKeys) -> Sources:
     """Read the files of hosts, groups and defaults. Keys in `data` that are not among `own_keys` belong to the user."""
 
     def is_foreign(path: schema.DataPath) -> bool:
-        return path[:1] == ("data",) and len(path) > 1 and path[1] not in own_keys
+        return path[:1] == ("data",) and len(path) > 1 and path[1] not in own_keys()
 
     def is_foreign_in_entry(path: schema.DataPath) -> bool:
         return is_foreign(path[1:])
@@ -102,12 +104,12 @@ def read_sources(files: Sequence[Path], own_keys: Collection[str]) -> Sources:
     return Sources(hosts, read_source(group_file, is_foreign_in_entry), read_source(defaults_file, is_foreign))
 
 
-def read_entries(source: Source, data_keys: Iterable[str]) -> dict[str, Entry]:
+def read_entries(source: Source, data_keys: DataKeys) -> dict[str, Entry]:
     """Read the entries of hosts.yaml or groups.yaml by name. Report invalid parts and leave them out."""
     return {name: read_entry(source, (name,), Entry, raw, data_keys) for name, raw in source.data.items()}
 
 
-def read_entry(source: Source, path: schema.DataPath, cls: type[E], raw: Any, data_keys: Iterable[str]) -> E:
+def read_entry(source: Source, path: schema.DataPath, cls: type[E], raw: Any, data_keys: DataKeys) -> E:
     """Read one entry. `path` is its place in the file."""
     if raw is not None and not isinstance(raw, Mapping):
         source.add_problem(path, "expected a mapping", _name(path))
@@ -131,12 +133,12 @@ def read_entry(source: Source, path: schema.DataPath, cls: type[E], raw: Any, da
     return entry
 
 
-def _ignored_keys(parts: Mapping[str, Any], cls: type, data_keys: Iterable[str]) -> list[str]:
+def _ignored_keys(parts: Mapping[str, Any], cls: type, data_keys: DataKeys) -> list[str]:
     """List the keys of an entry that mean nothing to Nornir or to us, and are not misspelled keys either."""
     unknown = parts.keys() - {one.name for one in fields(cls)}
     if not unknown:
         return []
-    meaningful = [*(one.name for one in fields(Entry)), *data_keys]
+    meaningful = [*(one.name for one in fields(Entry)), *data_keys()]
     return [key for key in parts if key in unknown and not near_miss(key, meaningful)]
 
 
@@ -154,9 +156,9 @@ def _name(path: schema.DataPath) -> str:
     return str(path[0]) if path else ""
 
 
-def _hint(problem: schema.ValidationProblem, data_keys: Iterable[str]) -> str:
+def _hint(problem: schema.ValidationProblem, data_keys: DataKeys) -> str:
     where = ".".join(str(step) for step in problem.path)
-    if problem.text.startswith("unknown") and len(problem.path) == 1 and where in data_keys:
+    if problem.text.startswith("unknown") and len(problem.path) == 1 and where in data_keys():
         return f"'{where}' belongs under 'data:'"
     return f"{where}: {problem.text}"
 

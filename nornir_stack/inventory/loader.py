@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,12 +17,12 @@ from nornir.core.state import GlobalState
 from nornir_stack.connections.passwords import hide_inventory_passwords
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import InventoryError
-from nornir_stack.execution.runner import StackRunner
 from nornir_stack.inventory.address_checks import check_addresses
 from nornir_stack.inventory.checks import check_hostnames, check_names, check_settings
-from nornir_stack.inventory.common_keys import OWN_KEYS, check_data
+from nornir_stack.inventory.common_keys import check_data, data_keys
 from nornir_stack.inventory.hosts_and_groups import (
     FILE_NAMES,
+    DataKeys,
     DefaultsEntry,
     Sources,
     build,
@@ -33,7 +34,7 @@ from nornir_stack.inventory.networks import Network, read_networks
 from nornir_stack.inventory.nornir_config import ConfigError, ConfigFile
 from nornir_stack.inventory.plain_secrets import check_plain_secrets
 from nornir_stack.inventory.problems import ProblemList
-from nornir_stack.inventory.roles import ExtraSettings, Roles, add_hostnames, known_roles
+from nornir_stack.inventory.roles import ExtraSettings, InstalledRoles, Roles, add_hostnames
 from nornir_stack.inventory.routes import add_routes
 from nornir_stack.inventory.yaml_source import Problem
 
@@ -68,9 +69,9 @@ def _paused_garbage_collector() -> Iterator[None]:
 
 def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
     place = Path(path).expanduser()
-    known, broken = known_roles(roles)
-    errors = [Problem(str(place), 0, text) for text in broken]
-    keys = OWN_KEYS | {cls.key for classes in known.values() for cls in classes}
+    known = InstalledRoles(roles)
+    errors: list[Problem] = []
+    keys = cache(lambda: data_keys(known))
     empty = Inventory(Hosts(), Groups(), Defaults())
     try:
         config_file = ConfigFile(place) if place.is_file() else None
@@ -83,13 +84,13 @@ def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
             problems = ProblemList(sources, _build(sources, keys, config_file))
             networks = _check(problems, known)
     except ConfigError as error:
-        return LoadedInventory(str(path), empty, (*errors, *error.found), (), {}, known)
+        return LoadedInventory(str(path), empty, (*_import_problems(place, known), *error.found), (), {}, known)
     errors += [problem for source in files for problem in source.problems]
     warnings = [warning for source in files for warning in source.warnings]
     return LoadedInventory(
         path=str(path),
         inventory=problems.inventory,
-        problems=merge_duplicates([*errors, *problems.problems]),
+        problems=merge_duplicates([*_import_problems(place, known), *errors, *problems.problems]),
         warnings=merge_duplicates([*warnings, *problems.warnings]),
         networks=networks,
         roles=known,
@@ -98,7 +99,11 @@ def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
     )
 
 
-def _build(sources: Sources, keys: set[str], config_file: ConfigFile | None) -> Inventory:
+def _import_problems(place: Path, roles: InstalledRoles) -> list[Problem]:
+    return [Problem(str(place), 0, text) for text in roles.broken]
+
+
+def _build(sources: Sources, keys: DataKeys, config_file: ConfigFile | None) -> Inventory:
     hosts, groups = read_entries(sources.hosts, keys), read_entries(sources.groups, keys)
     defaults = read_entry(sources.defaults, (), DefaultsEntry, sources.defaults.data, keys)
     inventory = build(sources, hosts, groups, defaults)
@@ -186,6 +191,8 @@ class LoadedInventory:
         return Nornir(self.inventory, config, GlobalState(), runner=self._runner(config.runner))
 
     def _runner(self, runner: RunnerConfig) -> RunnerPlugin:
+        from nornir_stack.execution.runner import StackRunner  # noqa: PLC0415  `inventory check` does not need the engine
+
         if self.config_file and runner.plugin != "threaded":
             return self.config_file.create_runner(runner.options)
         workers = runner.options["num_workers"]

@@ -18,12 +18,12 @@ from nornir.core.plugins.runners import RUNNERS_PLUGIN_PATH, RunnersPluginRegist
 from nornir_stack.connections.passwords import hide_inventory_passwords, hide_passwords, reveal_secrets
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import InventoryError
-from nornir_stack.inventory.hosts_and_groups import FILE_NAMES, Sources, read_sources
+from nornir_stack.inventory.hosts_and_groups import FILE_NAMES, DataKeys, Sources, read_sources
 from nornir_stack.inventory.yaml_source import Problem, Source, read_source
 from nornir_stack.redaction import redact
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
     from nornir.core.inventory import Defaults, Host, Inventory
     from nornir.core.plugins.register import PluginRegister
@@ -59,7 +59,7 @@ class ConfigFile:
         if not isinstance(workers, int) or workers < 1:
             raise self._error(("runner", "options", "num_workers"), f"num_workers: expected 1 or more, found {workers!r}")
 
-    def read_sources(self, own_keys: Collection[str]) -> Sources:
+    def read_sources(self, own_keys: DataKeys) -> Sources:
         """Read the hosts, groups and defaults. Files are read by our reader, which knows their lines and `!secret`."""
         plugin, options = self.config.inventory.plugin, self.config.inventory.options
         if plugin == "StackInventory":

@@ -20,39 +20,85 @@ from nornir_stack.settings import AddressClaim, Settings, raw_settings, settings
 from nornir_stack.validation import validate
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from importlib.metadata import EntryPoint
+
     from nornir.core.inventory import Host, Inventory
 
 EVERYONE = "everyone"
 ExtraSettings = Mapping[str, Union[type[Settings], Sequence[type[Settings]]]]  # noqa: UP007  evaluated, on Python 3.10 too
-Roles = dict[str, tuple[type[Settings], ...]]
+Roles = Mapping[str, tuple[type[Settings], ...]]
+_OWN_MODULES = "nornir_stack.tasks."
 
 
-def known_roles(given: ExtraSettings | None = None) -> tuple[Roles, list[str]]:
-    """List the settings classes of each role, and errors of entry points that cannot be imported."""
-    roles: Roles = {}
-    broken: list[str] = []
-    for entry in sorted(entry_points(group=ROLE_ENTRY_POINTS)):
-        try:
-            _add(roles, entry.name.partition(".")[0], entry.load())
-        except Exception as error:  # noqa: BLE001  a broken package must not break the other roles
-            broken.append(f"cannot import the settings of role {entry.name!r} ({entry.value}): {error}")
-    for role, classes in (given or {}).items():
-        for cls in classes if isinstance(classes, Sequence) else (classes,):
-            _add(roles, role, cls)
-    return roles, broken
+class InstalledRoles(Roles):
+    """The settings classes of each role. Those of this library are imported on first use, since most inventories have few roles.
+
+    Those of other packages are imported immediately. So a broken package is an error of every inventory.
+
+    Attributes:
+        broken: The errors of the entry points that could not be imported so far.
+    """
+
+    def __init__(self, given: ExtraSettings | None = None) -> None:
+        self.broken: list[str] = []
+        self._entries: dict[str, list[EntryPoint]] = {}
+        self._imported: dict[str, tuple[type[Settings], ...]] = {}
+        for entry in sorted(entry_points(group=ROLE_ENTRY_POINTS)):
+            self._entries.setdefault(entry.name.partition(".")[0], []).append(entry)
+        for role, entries in self._entries.items():
+            if not all(entry.value.startswith(_OWN_MODULES) for entry in entries):
+                self._import(role)
+        for role, classes in (given or {}).items():
+            self._entries.setdefault(role, [])
+            more = classes if isinstance(classes, Sequence) else (classes,)
+            self._imported[role] = tuple(dict.fromkeys([*self[role], *map(_with_key, more)]))
+
+    def __getitem__(self, role: str) -> tuple[type[Settings], ...]:
+        if role not in self._imported:
+            self._import(role)
+        return self._imported[role]
+
+    def __contains__(self, role: object) -> bool:
+        return role in self._entries
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._entries)
+
+    def __len__(self) -> int:
+        return len(self._entries)
+
+    def _import(self, role: str) -> None:
+        classes = []
+        for entry in self._entries[role]:
+            try:
+                classes.append(_with_key(entry.load()))
+            except Exception as error:  # noqa: BLE001  a broken package must not break the other roles
+                self.broken.append(f"cannot import the settings of role {entry.name!r} ({entry.value}): {error}")
+        self._imported[role] = tuple(dict.fromkeys(classes))
 
 
-def _add(roles: Roles, role: str, cls: type[Settings]) -> None:
+def _with_key(cls: type[Settings]) -> type[Settings]:
     if not isinstance(getattr(cls, "key", None), str):
         raise TypeError(f"{cls!r} has no `key`, the name of its settings in the inventory")
-    if cls not in roles.get(role, ()):
-        roles[role] = (*roles.get(role, ()), cls)
+    return cls
+
+
+def known_roles() -> tuple[Roles, list[str]]:
+    """Import the settings classes of all roles. Also list the errors of entry points that cannot be imported."""
+    roles = InstalledRoles()
+    return dict(roles), roles.broken
+
+
+def settings_keys(roles: Roles) -> set[str]:
+    """List the keys under `data:` that any role reads. This imports the settings of all roles."""
+    return {cls.key for classes in roles.values() for cls in classes}
 
 
 def classes_of(host: Host, roles: Roles) -> list[tuple[str, type[Settings]]]:
     """List the settings classes of a host, with the role that needs them."""
     mine = {EVERYONE, *(group.name for group in host.extended_groups())}
-    return [(role, cls) for role, classes in roles.items() if role in mine for cls in classes]
+    return [(role, cls) for role in roles if role in mine for cls in roles[role]]
 
 
 def has_role(host: Host, roles: Roles) -> bool:
@@ -112,7 +158,7 @@ def declared_names(inventory: Inventory) -> dict[str, str]:
 @cache
 def _installed_roles() -> Roles:
     """List the settings classes only once, since each host needs them."""
-    return known_roles()[0]
+    return InstalledRoles()
 
 
 def _claims(host: Host, *, everyone: bool) -> list[AddressClaim]:

@@ -175,6 +175,23 @@ def test_package_that_cannot_be_imported(tmp_path: Path, monkeypatch: pytest.Mon
     assert len(fleet.inventory.hosts) == 4
 
 
+def test_keys_of_a_role_that_no_host_has_are_known(tmp_path: Path) -> None:
+    """The settings of such a role are imported only for these messages."""
+    (tmp_path / "hosts.yaml").write_text("a: {hostname: 10.0.0.1, data: {vm: {}}}\nb: {hostname: 10.0.0.2, ceph: {}}\n")
+    fleet = load(tmp_path)
+    assert [problem.text for problem in fleet.problems] == ["'ceph' belongs under 'data:'"]
+    assert [warning.text for warning in fleet.warnings] == ["vm: has no effect: the host does not have the role 'vm'"]
+
+
+def test_own_role_that_cannot_be_imported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The error appears although the settings are imported only when a host needs them."""
+    monkeypatch.setitem(sys.modules, "nornir_stack.tasks.web.settings", None)
+    (tmp_path / "hosts.yaml").write_text("a: {hostname: 10.0.0.1, groups: [web]}\n")
+    (tmp_path / "groups.yaml").write_text("web: {}\n")
+    [problem] = load(tmp_path).problems
+    assert problem.text.startswith("cannot import the settings of role 'web'")
+
+
 # the output of `inventory show`
 
 
