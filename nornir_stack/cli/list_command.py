@@ -6,7 +6,6 @@ import json
 from textwrap import fill
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.cli.arguments import parameters
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.registry import entries, summary
 from nornir_stack.errors import UsageError
@@ -90,10 +89,10 @@ def command(args: Namespace) -> int:
 
 
 def _overview() -> str:
-    """List the common commands and the domains. This imports only the modules of these commands."""
+    """List the common commands and the domains. This imports neither them nor the engine."""
     by_name = {entry.name: entry for entry in entries()}
     width = max(map(len, COMMON)) + 2
-    lines = [f"  {name:{width}}{describe(by_name[name])['summary']}" for name in COMMON if name in by_name]
+    lines = [f"  {name:{width}}{by_name[name].read_summary()}" for name in COMMON if name in by_name]
     installed = [name.partition(".")[0] for name in by_name]
     domains = [name for name in dict.fromkeys([*GROUPS, *installed]) if name in installed]
     return "\n".join(
@@ -114,6 +113,8 @@ def _words() -> list[str]:
 
 def describe(entry: Entry) -> dict[str, Any]:
     """Describe a chain or task as plain data."""
+    from nornir_stack.cli.arguments import parameters  # noqa: PLC0415  it imports the engine
+
     about: dict[str, Any] = {"name": entry.name, "kind": entry.declared_kind or "chain", "target": entry.target}
     try:
         function = entry.load()

@@ -53,6 +53,15 @@ class Entry:
         """
         return _imported(self.target)
 
+    def read_summary(self) -> str:
+        """Read the summary of one of the library's own commands from its source. An import would take ten times as long."""
+        module, _, name = self.target.removeprefix(f"{tasks.__name__}.").partition(":")
+        source = Path(tasks.__file__).parent.joinpath(*module.split(".")).with_suffix(".py")
+        for statement in ast.parse(source.read_text("utf-8")).body:
+            if isinstance(statement, ast.FunctionDef) and statement.name == name:
+                return (ast.get_docstring(statement) or "").partition("\n")[0]
+        return summary(self.load())
+
 
 def entries() -> list[Entry]:
     """List all installed chains and tasks by name, without importing them."""

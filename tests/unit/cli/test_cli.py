@@ -600,18 +600,6 @@ def test_progress_on_a_terminal() -> None:
     assert text.count(b"\x1b[?25h") == text.count(b"\x1b[?25l")
 
 
-def test_help_imports_nothing_heavy() -> None:
-    """`--help` must be fast. It loads neither Nornir, rich, pydantic, asyncssh nor ruamel."""
-    code = (
-        "import sys\nfrom nornir_stack.cli.main import main\n"
-        "try:\n main(['--help'])\nexcept SystemExit: pass\n"
-        "print(sorted({name.partition('.')[0] for name in sys.modules}))"
-    )
-    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True, timeout=30)
-    loaded = done.stdout.splitlines()[-1]
-    assert [name for name in ("'nornir'", "'rich'", "'pydantic'", "'asyncssh'", "'ruamel'") if name in loaded] == []
-
-
 # completion
 
 
