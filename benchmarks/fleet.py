@@ -22,28 +22,16 @@ import subprocess
 import sys
 import tempfile
 import time
-import venv
 from collections import defaultdict
 from itertools import product
 from pathlib import Path
 from typing import Any
 
+from environments import PEERS, python_of
 from sshd import loopback_addresses, sshd
 
 HERE = Path(__file__).resolve().parent
-CACHE = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache").expanduser() / "nornir-stack-benchmarks"
 COMMAND = "id -u"
-PEERS = {  # the packages of each program in peers/
-    "nornir_stack": "",  # the environment that runs this file
-    "ssh2": "ssh2-python==1.2.0.post1",
-    "paramiko": "paramiko==5.1.0",
-    "pssh": "parallel-ssh==2.16.0.post1",
-    "netmiko": "nornir==3.6.0 nornir-netmiko==1.0.1 netmiko==4.8.0",
-    "pyinfra": "pyinfra==3.10.0",
-    "ansible": "ansible-core==2.19.15",
-    "clustershell": "ClusterShell==1.10.1",
-    "openssh": "",
-}
 JOBS: dict[str, tuple[str, dict[str, int]]] = {  # the title and the work
     "3": ("3 commands, s", {"cold": 3}),
     "20": ("20 commands, s", {"cold": 20}),
@@ -85,19 +73,6 @@ def main() -> None:
             if max(figures[peer][title], default=0.0) < SLOW_SECONDS and (peer in MANAGERS or "facts" not in job):
                 measure(peer, pythons[peer], title, {**login, **work, **job}, figures[peer])
     print(table(figures))
-
-
-def python_of(peer: str) -> str:
-    """Return the Python of a peer. Create its environment first."""
-    if not PEERS[peer]:
-        return sys.executable
-    folder = CACHE / PEERS[peer].replace(" ", "_")
-    if not (folder / "complete").exists():
-        venv.create(folder, with_pip=True, clear=True)
-        install = [str(folder / "bin/python"), "-I", "-m", "pip", "install", "--quiet", *PEERS[peer].split()]
-        subprocess.run(install, check=True)
-        (folder / "complete").touch()
-    return str(folder / "bin/python")
 
 
 def measure(peer: str, python: str, title: str, job: dict[str, Any], row: dict[str, list[float]]) -> None:

@@ -3,7 +3,7 @@
     sudo .venv/bin/python -m benchmarks.life [ROUNDS]
 
 All run in turn on the same lab hosts: three members behind a load balancer. The scripts and playbooks are in `benchmarks/cluster/`.
-The output has the seconds of each run, and then the medians with their ratios.
+The output has the seconds of each run, and then the medians with their ratios. The benchmark installs Ansible below ~/.cache.
 
 Clients write through the load balancer, except while the cluster forms. Their longest gap is the longest time without an acknowledged
 commit. The benchmark ends with an error if such a commit is missing afterwards.
@@ -42,8 +42,8 @@ INSTALL_PYTHON = "apt-get update -q && apt-get install -y -q --no-install-recomm
 class Benchmark:
     """The hosts, and the seconds of each round by operation and tool."""
 
-    def __init__(self, lab: Lab, folder: Path) -> None:
-        self.lab, self.folder = lab, folder
+    def __init__(self, lab: Lab, folder: Path, playbook: Path) -> None:
+        self.lab, self.folder, self.playbook = lab, folder, playbook
         self.cluster = Served(lab, folder / "inventory")
         self.cluster.write(galera="      tls: false\n")  # the scripts and playbooks create no certificates
         self.seconds: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
@@ -89,7 +89,7 @@ class Benchmark:
             run("sh", f"{STEPS}/{operation}.sh", config, str(self.folder), *DB)
         else:
             run(
-                f"{sys.prefix}/bin/ansible-playbook",
+                str(self.playbook),
                 f"--inventory={','.join(DB)}",
                 f"--extra-vars=folder={self.folder} datadir={DATADIR} ansible_python_interpreter=/usr/bin/python3",
                 f"{STEPS}/{operation}.yml",
@@ -112,23 +112,31 @@ class Benchmark:
             print(f"| {row} | {ours:.1f} | {hand:.1f} | {ansible:.1f} | {ours / hand:.2f} | {ours / ansible:.2f} |")
 
 
-def run(*argv: str, **environment: str) -> None:
-    """Run a program. Exit with its output if it fails."""
+def run(*argv: str, **environment: str) -> str:
+    """Run a program, and return its stdout. Exit with its output if it fails."""
     done = subprocess.run(
         argv, env=os.environ | environment, input="", capture_output=True, text=True, check=False, timeout=900
     )
     if done.returncode:
         sys.exit(done.stdout + done.stderr)
+    return done.stdout
+
+
+def install_ansible() -> Path:
+    """Install the release of Ansible that fleet.py uses, unless it is there. Return the path of ansible-playbook."""
+    python = run(sys.executable, str(Path(__file__).with_name("environments.py")), "ansible")
+    return Path(python.strip()).with_name("ansible-playbook")
 
 
 def main(rounds: int) -> None:
+    playbook = install_ansible()
     hosts = tuple(HostSpec(name, f"{NETWORK[11 + i]}/24", image="db") for i, name in enumerate((*DB, "lb1")))
     with tempfile.TemporaryDirectory(dir="/var/tmp") as scratch:
         os.environ["XDG_STATE_HOME"] = scratch
         lab = Lab(LabSpec("life", NETWORK, hosts, Path(scratch) / "lab"), print)
         lab.up()
         try:
-            benchmark = Benchmark(lab, Path(scratch))
+            benchmark = Benchmark(lab, Path(scratch), playbook)
             for _ in range(rounds):
                 benchmark.run_round()
             benchmark.print_table()
