@@ -47,6 +47,7 @@ not_run:
     - scripts/proofs
     - python benchmarks/fleet.py
     - python benchmarks/scale.py
+    - python benchmarks/start.py
     - sudo .venv/bin/python benchmarks/round_trips.py
     - sudo .venv/bin/python -m benchmarks.life
     - PYTHONPATH=. python benchmarks/far_site.py
