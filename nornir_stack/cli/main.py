@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import atexit
 import gc
 import importlib
 import os
@@ -19,7 +18,6 @@ from typing import TYPE_CHECKING
 from nornir_stack.cli.output import (
     escape_unencodable,
     exit_code,
-    flush_open_files,
     ignore_broken_pipe,
     ignore_zero_width,
     print_error,
@@ -57,7 +55,6 @@ def main(argv: Sequence[str] | None = None) -> int:
     """
     if argv is None:  # the process is ours
         gc.set_threshold(_NEW_OBJECTS)
-        atexit.register(_skip_last_collection)
         replace_closed_streams()
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if the parent ignores it, every program seems to end with 0
     parser = build()
@@ -88,12 +85,6 @@ def main(argv: Sequence[str] | None = None) -> int:
         parser.print_help()
         return 2
     return run_command(args)
-
-
-def _skip_last_collection() -> None:
-    """Leave the memory to the kernel. Python would spend a sixth of a short command on freeing all classes and functions."""
-    flush_open_files()  # the collection would close a file that a user's module has left open
-    gc.freeze()
 
 
 def _inventory_before_host(words: list[str]) -> list[str]:

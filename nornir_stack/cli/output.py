@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import io
 import os
 import sys
@@ -66,16 +65,6 @@ def wait_for_readers() -> None:
 def ignore_broken_pipe() -> None:
     """Discard what is left in stdout's buffer after its reader has ended (`| head`). Otherwise Python reports it at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-
-
-def flush_open_files() -> None:
-    """Write the buffers of all files that this process has open for writing. Leave out pipes and sockets, which could block."""
-    kinds = {io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom}
-    for file in gc.get_objects():
-        if type(file) in kinds:
-            with suppress(OSError, ValueError):  # closed, or the disk is full
-                if file.seekable() and file.writable():
-                    file.flush()
 
 
 def print_result(run: str, show: Callable[[], object]) -> bool:

@@ -150,7 +150,8 @@ def test_a_name_with_dots_is_the_dns_name(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("error", "questions"), [(None, ["Name", "GiB", "Place"]), (ConnectError("No route"), ["Name", "NIC", "Host", "Memory", "GiB", "Place"])]
+    ("error", "questions"),
+    [(None, ["Name", "GiB", "Place"]), (ConnectError("No route"), ["Name", "NIC", "Host", "Memory", "GiB", "Place"])],
 )
 def test_questions_in_a_terminal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, machine: Mock, error: Exception | None, questions: list[str]

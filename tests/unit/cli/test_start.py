@@ -53,11 +53,3 @@ def test_the_source_has_the_summary_of_the_function() -> None:
     """`list` reads the source, and `list --all` imports it."""
     own = [entry for entry in entries() if entry.domain]
     assert [entry.read_summary() for entry in own] == [summary(entry.load()) for entry in own]
-
-
-@pytest.mark.parametrize(("mode", "content"), [("w", "'kept'"), ("wb", "b'kept'"), ("w+b", "b'kept'")])
-def test_a_file_that_a_user_leaves_open_is_written(tmp_path: Path, mode: str, content: str) -> None:
-    """The process ends without the garbage collection that would close the file."""
-    (tmp_path / "mine.py").write_text(f"LOG = open('log', '{mode}')\nLOG.write({content})\ndef form(): ...\n")
-    assert run_main("run", "mine:form", "--help", folder=tmp_path).returncode == 0
-    assert (tmp_path / "log").read_text() == "kept"
