@@ -286,6 +286,7 @@ class Chain:
         job: str = "",
         listeners: Sequence[Listener] = (),
         command: str = "",
+        ask: Callable[[str], bool] | None = None,
     ) -> Report:
         """Run the chain on an inventory. A notebook shows the progress, and at the end the report.
 
@@ -298,6 +299,7 @@ class Chain:
             job: The scheduled job that runs the chain. Each job has its own history.
             listeners: Called for every event of the run.
             command: The command line that runs this again. The report of a failed run shows it.
+            ask: Shows a question of the chain (`Run.ask`), and returns whether the operator agrees. By default the answer is no.
 
         Returns:
             The report, even if hosts failed.
@@ -313,7 +315,16 @@ class Chain:
         def run(*more: Listener) -> Report:
             everyone = (*listeners, *more)
             return execute(
-                self, nr, dry_run=dry_run, limit=limit, wait=wait, timeout=timeout, job=job, listeners=everyone, command=command
+                self,
+                nr,
+                dry_run=dry_run,
+                limit=limit,
+                wait=wait,
+                timeout=timeout,
+                job=job,
+                listeners=everyone,
+                command=command,
+                ask=ask,
             )
 
         if not notebook_shell():

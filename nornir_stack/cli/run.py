@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import sys
 from contextlib import nullcontext, redirect_stdout
 from textwrap import fill
@@ -114,6 +115,7 @@ def _run(chain: Chain, args: Namespace, nr: Nornir, *, dry_run: bool) -> Report:
             timeout=args.timeout,
             listeners=[listener],
             command=args.command_line,
+            ask=_agrees if _has_terminal() else None,
         )
 
 
@@ -129,10 +131,29 @@ def check_limit(chain: Chain, limit: str | None, nr: Nornir) -> None:
             raise UsageError(f"--limit {limit} leaves no host.{hint}")
 
 
+def _has_terminal() -> bool:
+    return all(stream and stream.isatty() for stream in (sys.stdin, sys.stderr))
+
+
+def _agrees(question: str) -> bool:
+    """Ask on the terminal. Ctrl-C ends the wait, and then has its usual effect."""
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # that of a run would continue to wait
+    try:
+        sys.stderr.write(f"\n{question} Type 'yes': ")
+        sys.stderr.flush()
+        return sys.stdin.readline().strip().lower() in {"y", "yes"}
+    except KeyboardInterrupt:
+        signal.signal(signal.SIGINT, handler)
+        signal.raise_signal(signal.SIGINT)
+        return False
+    finally:
+        signal.signal(signal.SIGINT, handler)
+
+
 def _check_can_ask(args: Namespace) -> None:
     if args.dry_run:
         raise UsageError("--ask and --dry-run exclude each other. A dry run changes nothing, so it has no question.")
-    if not (sys.stdin.isatty() and sys.stderr.isatty()):
+    if not _has_terminal():
         raise UsageError(
             "--ask needs a terminal for its question. Without one, look at the changes with --dry-run, and run without --ask."
         )
@@ -153,9 +174,7 @@ def _ask(chain: Chain, args: Namespace, nr: Nornir) -> int | None:
     if not report.changed and Status.UNKNOWN not in report.hosts.values():
         print_error("There is nothing to change.")
         return report.exit_code
-    sys.stderr.write("\nMake these changes? Type 'yes': ")
-    sys.stderr.flush()
-    if sys.stdin.readline().strip().lower() in {"y", "yes"}:
+    if _agrees("Make these changes?"):
         return None
     print_error("Nothing was changed.")
     return report.exit_code

@@ -32,7 +32,7 @@ from nornir_stack.redaction import escape_controls
 from nornir_stack.results import HostReport, StageReport, Status, worst_status
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from nornir.core import Nornir
 
@@ -156,6 +156,7 @@ class ChainRun:
         hosts_to_change: Hosts that the dry run did not change, so later results may differ.
         lock_attempts: Hosts that may have our lock, in order.
         background: The background stages of the running chains.
+        ask: Asks the operator. None if the run has no terminal.
     """
 
     runner: HostRunner
@@ -173,6 +174,7 @@ class ChainRun:
     takes_locks: bool = True
     lock_timeout: float = 0.0
     background: list[_Background] = field(default_factory=list)
+    ask: Callable[[str], bool] | None = None
     answer: str = ""
     is_outage: bool = False
     down: tuple[str, ...] = ()

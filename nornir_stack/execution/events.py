@@ -30,6 +30,7 @@ class Event:
     | `waiting` | a check does not pass yet, or a host is locked. Repeated if the problems differ | problems |
     | `check` | a check ended | ok, problems |
     | `decided` | a chain decided on its next steps | reasons |
+    | `question`, `answer` | the run begins and ends to wait for the operator | none |
     | `part-end` | a stage or plan ended | status, problems, hosts (host to status) |
     | `interrupt` | the run is stopping (first signal) or aborting (second) | aborted |
     | `run-end` | the run ended | exit_code, changed |

@@ -26,7 +26,7 @@ from nornir_stack.selection import Selector, parse_selection
 from nornir_stack.unfiltered import filter_of, unfiltered
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from nornir.core import Nornir
 
@@ -44,6 +44,7 @@ def execute(
     job: str = "",
     listeners: Sequence[Listener] = (),
     command: str = "",
+    ask: Callable[[str], bool] | None = None,
 ) -> Report:
     """Run a chain, as `Chain.run` describes."""
     require_no_outer_run()
@@ -59,7 +60,9 @@ def execute(
     state.run, state.answers = record.run, Answers()
     emit = Emitter((record.listener, *listeners))
     owner = locks.lock_owner(record.run, chain.name)
-    run = ChainRun(HostRunner(nr, state), emit, only, owner, takes_locks=chain.locks and not dry_run, lock_timeout=wait)
+    run = ChainRun(
+        HostRunner(nr, state), emit, only, owner, takes_locks=chain.locks and not dry_run, lock_timeout=wait, ask=ask
+    )
     started, clock = time.time(), time.monotonic()
     acting = tuple(name for name in wanted if not run.skip_reason(name))
     emit("run", chain=chain.name, run=record.run, dry_run=dry_run, hosts=acting)

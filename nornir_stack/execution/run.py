@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from nornir_stack.chain import Chain, Stage, to_bound_task
 from nornir_stack.errors import StoppedError, UsageError, refuse
 from nornir_stack.execution.requirements import require_installed
+from nornir_stack.redaction import redact
 from nornir_stack.selection import require_selector
 
 if TYPE_CHECKING:
@@ -81,6 +82,24 @@ class Run:
             run: The command that solves them, as for RefusedError.
         """
         refuse(blockers, run=run)
+
+    def ask(self, question: str) -> bool:
+        """Ask the operator, and return whether the answer is yes. Without a terminal, and in a dry run, it is no.
+
+        So a chain that asks also needs a parameter that gives the answer.
+        """
+        self._end_decision()
+        if self._engine.ask is None or self.dry_run or self._engine.state.stop.is_set():
+            return False
+        self._engine.emit("question")
+        try:
+            return self._engine.ask(redact(question))
+        finally:
+            self._engine.emit("answer")
+
+    def left_out(self, hosts: Selector) -> list[str]:
+        """List those of these hosts that stages do not change, because of the run's limit or `skip` in the inventory."""
+        return [name for name in hosts.resolve(self.inventory) if self._engine.skip_reason(name)]
 
     def explain(self, reasons: Sequence[str]) -> None:
         """Add sentences to the report that explain why the chain takes the next steps, or none."""

@@ -203,6 +203,10 @@ class LiveProgress:
             self._show(path, "waiting", f"  waiting: {problems}", style=_WAITING, restart=False)
         elif event.kind == "check":
             self._remove(path, "waiting")
+        elif event.kind == "question":  # the display would overwrite it
+            self._display.stop()
+        elif event.kind == "answer":
+            self._display.start()
         elif event.kind == "part-end":
             for row in [row for row in self._rows if row[0] == path]:
                 self._remove(*row)

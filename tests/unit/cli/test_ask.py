@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import os
 import pty
+import signal
 import subprocess
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
+from nornir_stack import Run, all_hosts, bind, chain, hosts
 from nornir_stack.cli.main import main
 from nornir_stack.node import Node
 from tests import ROOT
@@ -54,6 +57,44 @@ def asked(place: Path, answer: str) -> tuple[int, str]:
     out = process.communicate(timeout=30)[0]
     os.close(controller)
     return process.returncode, out
+
+
+@chain(hosts=all_hosts)
+def asking(run: Run, *, folder: str) -> None:
+    """Write a note if the operator agrees."""
+    if run.ask("Write a note?"):
+        run.stage("note", [bind(write_note, folder=folder)], hosts("db1"))
+
+
+def answer_chain(place: Path, answer: bytes | signal.Signals) -> int:
+    """Run `asking` on a terminal, and answer its question. Return the exit code."""
+    controller, worker = pty.openpty()
+    words = program("run", f"{HERE}:asking", f"folder={place}")
+    with subprocess.Popen(
+        words, cwd=ROOT, stdin=worker, stdout=worker, stderr=worker, env={**os.environ, "TERM": "xterm"}
+    ) as process:
+        os.close(worker)
+        shown = b""
+        while b"Write a note? Type 'yes': " not in shown:
+            shown += os.read(controller, 65536)
+        if isinstance(answer, bytes):
+            os.write(controller, answer)
+        else:
+            process.send_signal(answer)
+        with suppress(OSError):  # the last writer is gone
+            while os.read(controller, 65536):
+                pass
+    os.close(controller)
+    return process.returncode
+
+
+def test_a_chain_asks_only_on_a_terminal(place: Path) -> None:
+    """Without one the answer is no. Ctrl-C at the question interrupts the run."""
+    assert main(["run", f"{HERE}:asking", f"folder={place}"]) == 0
+    assert (answer_chain(place, b"\n"), answer_chain(place, signal.SIGINT)) == (0, 130)
+    assert not (place / "db1.conf").exists()
+    assert answer_chain(place, b"yes\n") == 0
+    assert (place / "db1.conf").exists()
 
 
 def test_ask_changes_only_after_a_yes(place: Path) -> None:
