@@ -30,6 +30,7 @@ from nornir_stack.tasks.maintenance.service_state import (
     read_service_state,
     service_state,
 )
+from nornir_stack.tasks.openstack.cloud import INSTANCES
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import join_words
 
@@ -58,22 +59,33 @@ def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
     services = run.read(service_state, shell_hosts, name="check hosts")
     check_reachable(services, lost=lost, off=off)
     run.explain(describe_running(services))
-    targets = run.read(observe_target, _DATABASE_HOSTS, name="check database")
-    run.explain(check_database(targets, lost=lost))
+    require_database_can_stop(run, lost=lost)
 
-    for group in GROUPS:
-        if group != "balancer":
-            run.stage(f"stop {group}", [bind(stop_group, group=group)], remaining)
-    run.include(_stop_database(lost=lost))
-    run.stage("stop balancer", [bind(stop_group, group="balancer")], remaining)
+    stop_services(run, remaining, database=True, lost=lost)
     if off:
         run.stage("power off", [power_off], remaining - HYPERVISORS)
         run.stage("power off hypervisors", [wait_for_vms, power_off], remaining & HYPERVISORS)
 
 
+def require_database_can_stop(run: Run, *, lost: Sequence[str] = ()) -> None:
+    """Refuse before the services stop, if their database could not."""
+    targets = run.read(observe_target, _DATABASE_HOSTS, name="check database")
+    run.explain(check_database(targets, lost=lost))
+
+
+def stop_services(run: Run, where: Selector, *, database: bool, lost: Sequence[str] = ()) -> None:
+    """Stop the services of hosts, each before those that it needs. With `database`, the whole cluster stops too."""
+    run.stage("stop services", [bind(stop_group, group="services")], where)
+    run.stage("stop web", [bind(stop_group, group="web")], where)
+    run.stage("stop messages", [bind(stop_group, group="messages")], where, serial=1)  # RabbitMQ remembers its last node
+    if database:
+        run.include(stop_database(lost=lost))
+    run.stage("stop balancer", [bind(stop_group, group="balancer")], where)
+
+
 # This is a separate chain, because a dry run stops no member. So it cannot find the last one, and must still continue.
 @chain("database", hosts=_DATABASE_HOSTS)
-def _stop_database(run: Run, *, lost: Sequence[str]) -> None:
+def stop_database(run: Run, *, lost: Sequence[str] = ()) -> None:
     """Stop the running members one after the other, and find the one that stopped last."""
     targets = run.read(observe_target, _DATABASE_HOSTS, name="members")
     order = stop_order(targets, lost=lost)
@@ -99,7 +111,15 @@ def startup(run: Run) -> None:
     stopped services. Then only the database is recovered. Run maintenance.check_health to find other problems.
     """
     services = run.read(service_state, shell_hosts, name="start")
-    run.refuse(startup_blockers(services))
+    # An instance cannot be switched on before its cloud runs.
+    instances = [host for host in (INSTANCES - DB).resolve(run.inventory) if host in services.unreachable]
+    run.refuse(startup_blockers(services, instances))
+    run.warn([f"{host} does not answer. When this instance runs, run maintenance.startup again." for host in instances])
+    start_services(run, services)
+
+
+def start_services(run: Run, services: Survey[ServiceState]) -> None:
+    """Start what `stop_services` has stopped on these hosts."""
     members = [host for host, state in services.items() if state.is_member]
     stopped_hosts = [host for host, state in services.items() if any(state.stopped.values())]
     if members:
@@ -140,6 +160,7 @@ def check_reachable(services: Survey[ServiceState], *, lost: Sequence[str] = (),
     if answering:
         raise RefusedError(
             f"Nothing was stopped. lost= is only for hosts that are off, but these answer: {join_words(answering)}."
+            " Remove them from lost=."
         )
 
 
@@ -189,17 +210,17 @@ def stop_blockers(targets: Survey[RollingTarget], lost: Sequence[str] = ()) -> l
     blockers = []
     for host, why in targets.missing.items():
         if host not in lost:
-            blockers.append(f"No answer from {host}: {why}.")
+            blockers.append(f"No answer from {host}: {why}. If it is off, run maintenance.shutdown lost={host}.")
     for host, target in targets.items():
         if target.maintenance and target.maintenance.backups:
-            blockers.append(f"{host}: a backup is running ({join_words(target.maintenance.backups)}).")
+            blockers.append(f"{host}: a backup is running ({join_words(target.maintenance.backups)}). Wait until it ends.")
 
     members = member_survey(targets)
     cluster_uuids = set()
     for host in _running_members(members):
         member = members[host]
         if not member.synced:
-            blockers.append(f"{describe_state(host, member)}.")
+            blockers.append(f"{describe_state(host, member)}. Wait until it is Synced, or run galera.recover.")
         if member.wsrep:
             cluster_uuids.add(member.wsrep.position.uuid)
     if len(cluster_uuids) > 1:
@@ -215,7 +236,7 @@ def still_running_problems(members: Survey[Member], *, name: str) -> list[str]:
     if name not in members:
         return members.missing_problems()
     if members[name].running:
-        return [f"{name} is still running."]
+        return [f"{name} is still running. Stop what starts its server, then run the command again."]
     return []
 
 
@@ -228,7 +249,7 @@ def check_last_member(members: Survey[Member], *, lost: Sequence[str] = ()) -> l
     if not members.hosts:
         return []
     if running := _running_members(members):
-        raise RefusedError(f"These members are still running: {join_words(running)}.")
+        raise RefusedError(f"These members are still running: {join_words(running)}. Run the command again.")
     marked = [host for host, member in members.items() if member.grastate and member.grastate.safe_to_bootstrap]
     lost_members = [host for host in members.missing if host in lost]
     if lost_members and not marked:
@@ -246,12 +267,13 @@ def _running_members(members: Survey[Member]) -> list[str]:
     return [host for host, member in members.items() if member.running]
 
 
-def startup_blockers(services: Survey[ServiceState]) -> list[str]:
-    """Name the hosts that do not answer. Their services would stay down unnoticed."""
-    if not services.unreachable:
+def startup_blockers(services: Survey[ServiceState], later: Sequence[str] = ()) -> list[str]:
+    """Name the hosts that do not answer, except those that start `later`. Their services would stay down unnoticed."""
+    silent = {host: why for host, why in services.unreachable.items() if host not in later}
+    if not silent:
         return []
     remedy = "Switch them on first. To leave a host out, set 'skip: REASON' in the inventory."
-    return [f"These hosts do not answer: {describe_unreachable(services.unreachable)}. {remedy}"]
+    return [f"These hosts do not answer: {describe_unreachable(silent)}. {remedy}"]
 
 
 def describe_unreachable(missing: Mapping[str, str]) -> str:
@@ -270,8 +292,14 @@ def stop_group(task: Task, *, group: Group) -> Result[tuple[str, ...]]:
     if state.running[group]:
         node.make_directory(posixpath.dirname(STATE_FILE))
         node.write_file(STATE_FILE, format_stopped_services(saved))
+    # `system.service` would ask the guards, which never let the last load balancer or compute node stop.
     for unit in state.running[group]:
-        node.run_task(service, unit=unit, state="stopped")
+        node.change("systemctl", "stop", "--", unit, idempotent=True)
+    if not node.dry_run and (running := read_service_state(node).running[group]):
+        raise RefusedError(
+            f"These services run again after their stop: {join_words(running)}. Stop the socket or timer that starts them,"
+            " then run the command again."
+        )
     return node.result(tuple(saved[group]))
 
 

@@ -143,6 +143,7 @@ def choose_purge_hosts(survey: Survey[DeletedRows], services: Sequence[str]) -> 
         if not able:
             raise RefusedError(
                 f"{name}: {total} deleted rows remain, but no controller that answers has the command {program}."
+                " Start the controller that has it, or name only other services with services=."
             )
         purge_hosts[name] = able[0]
     return purge_hosts
@@ -154,7 +155,7 @@ def find_counts(seen: Survey[DeletedRows]) -> DeletedRows:
         if one.counted:
             return one
     why = "; ".join(f"{host}: {text}" for host, text in seen.missing.items())
-    raise RefusedError(f"No database server answers: {why or 'the inventory has none'}.")
+    raise RefusedError(f"No database server answers: {why or 'the inventory has none'}. Run maintenance.check_health.")
 
 
 def describe_rows(name: str, now: DeletedRows) -> str:

@@ -181,7 +181,7 @@ def truncate_log(task: Task, *, path: str, keep: Size | str = "16M") -> Result[L
 def _read_log(node: Node, path: str) -> LogFile:
     _, found = parse_log_files(node.read(sh(_LIST_LOGS, path, label=f"read the size of {path}")).stdout)
     if [log.path for log in found] != [path]:
-        raise RefusedError(f"The log {path} does not exist.")
+        raise RefusedError(f"The log {path} does not exist. Name one file by its full path.")
     return found[0]
 
 
@@ -249,7 +249,9 @@ def _validate_config(node: Node, previous: Mapping[str, str | None]) -> None:
     if errors or not output.ok:
         for path, text in previous.items():
             node.remove_file(path) if text is None else node.write_file(path, text)
-        raise RefusedError(f"logrotate rejects {CONFIG}: {'; '.join(errors) or output.summary()}")
+        raise RefusedError(
+            f"logrotate rejects {CONFIG}: {'; '.join(errors) or output.summary()}. Correct the rotations in 'maintenance: logs'."
+        )
 
 
 def _verify_probe(node: Node, paths: tuple[str, ...]) -> tuple[str, ...]:
@@ -265,5 +267,7 @@ def _verify_probe(node: Node, paths: tuple[str, ...]) -> tuple[str, ...]:
 def _verify_rotated(node: Node, paths: Sequence[str], large: Sequence[LogFile]) -> tuple[LogFile, ...]:
     after = parse_log_files(node.read(sh(_LIST_LOGS, *paths, label="list the logs")).stdout)[1]
     if problems := unrotated_problems(large, after):
-        raise RefusedError(f"logrotate reported no error, but did not rotate these logs: {'; '.join(problems)}")
+        raise RefusedError(
+            f"logrotate reported no error, but did not rotate these logs: {'; '.join(problems)}. Empty them with maintenance.truncate_log path=..."
+        )
     return after

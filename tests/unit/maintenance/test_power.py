@@ -183,4 +183,4 @@ def test_last_member_has_the_mark() -> None:
         with pytest.raises(RefusedError, match=words):
             check_last_member(cluster(rows))
     assert still_running_problems(cluster(down), name="db1") == []
-    assert still_running_problems(cluster({"db1": "synced A 9"}), name="db1") == ["db1 is still running."]
+    assert "db1 is still running." in still_running_problems(cluster({"db1": "synced A 9"}), name="db1")[0]

@@ -13,6 +13,7 @@ from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState, backend_status
 from nornir_stack.tasks.maintenance.power import delete_state_file, shutdown, startup, stop_member
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
+from nornir_stack.tasks.openstack.nova import capacity
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, note_task, plain_changes, stand_in
@@ -201,6 +202,37 @@ def test_exactly_the_stopped_services_start_again(cloud: Cloud) -> None:
     starts = [change.replace("stop", "start") for change in (BALANCER, *reversed(SERVICES))]
     assert cloud.site.changes[:-2] == ["db1: recover", *starts]
     assert sorted(plain_changes(cloud.site)[-2:]) == [f"{name}: remove {STATE_FILE}" for name in ("ctl", "lb1")]
+
+
+def test_the_last_compute_node_stops_too(scripted: Script) -> None:
+    """The guard that keeps other compute nodes up does not apply when all of them stop."""
+    site = scripted(fleet({"compute": ["n1", "n2"]}))
+    nodes = {name: Systemd(site[name], "nova-compute.service") for name in ("n1", "n2")}
+    for name, node in nodes.items():
+        site[name].answer(
+            capacity._STATE,
+            lambda _, up=node.running: "enabled\ninstances" + ("\nrunning" if up else ""),  # type: ignore[misc]
+        )
+    assert reasons(site.run(shutdown())) == ""
+    assert [node.running for node in nodes.values()] == [{}, {}]
+
+
+def test_a_service_that_starts_again_ends_the_shutdown(cloud: Cloud) -> None:
+    """It would lose its database."""
+    cloud.site["ctl"].answer("systemctl stop -- keystone.service")
+    assert "run again after their stop: keystone.service" in reasons(cloud.site.run(shutdown()))
+    assert cloud.sent("mariadb") == []
+
+
+def test_the_cloud_starts_without_its_instances(scripted: Script) -> None:
+    """They cannot be switched on before."""
+    site = scripted(fleet({"controller": ["ctl"], "instance": ["web1"]}))
+    controller, _ = Systemd(site["ctl"], *UNITS), Systemd(site["web1"])
+    site.run(shutdown())
+    site["web1"].reachable = False
+    report = site.run(startup())
+    assert (report.exit_code, len(controller.running)) == (3, len(UNITS))
+    assert "run maintenance.startup again" in report.stage("start").warnings[0]
 
 
 def test_site_without_a_database(scripted: Script) -> None:
