@@ -176,6 +176,10 @@ class LiveProgress:
             # A signal handler calls this. Its thread may have a lock of the display, so only set a value.
             self._display.notice = ABORTING if event.data["aborted"] else STOPPING
             return
+        if event.kind == "question":  # the display would overwrite it
+            self._display.stop()
+        elif event.kind == "answer":
+            self._display.start()
         with self._lock:
             lines = self._history.lines(event, self._console.encoding)
             self._update(event)
@@ -203,10 +207,6 @@ class LiveProgress:
             self._show(path, "waiting", f"  waiting: {problems}", style=_WAITING, restart=False)
         elif event.kind == "check":
             self._remove(path, "waiting")
-        elif event.kind == "question":  # the display would overwrite it
-            self._display.stop()
-        elif event.kind == "answer":
-            self._display.start()
         elif event.kind == "part-end":
             for row in [row for row in self._rows if row[0] == path]:
                 self._remove(*row)

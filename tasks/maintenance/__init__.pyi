@@ -12,6 +12,7 @@ from .patch import refresh_lists as refresh_lists
 from .power import shutdown as shutdown
 from .power import startup as startup
 from .purge import purge as purge
+from .resume import resume as resume
 from .rotate_logs import LogFile as LogFile
 from .rotate_logs import logrotate_rule as logrotate_rule
 from .rotate_logs import rotate_logs as rotate_logs

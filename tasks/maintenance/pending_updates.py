@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from nornir.core.task import Task
 
@@ -14,11 +15,13 @@ from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.packages import find_package_error
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_sections
+from nornir_stack.tasks.openstack.topology import CONTROLLER
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")
 _PROBE = PRELUDE + "section kernel\n" + KERNEL.script + read_script("pending_updates.sh")
 _PROBE_SECONDS = 180.0
+_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 @dataclass(frozen=True)
@@ -39,6 +42,8 @@ class PendingUpdates:
         virtual_ip: The virtual IP of a load balancer.
         is_only_member: The host is the whole database cluster, so its clients wait while it restarts.
         is_this_machine: The command runs on this host, so its reboot would end the run.
+        is_only_controller: The APIs of the cloud stop with this host.
+        has_ceph: The host is a member of Ceph.
     """
 
     packages: tuple[str, ...] = ()
@@ -55,11 +60,21 @@ class PendingUpdates:
     virtual_ip: VirtualIpStatus | None = None
     is_only_member: bool = False
     is_this_machine: bool = False
+    is_only_controller: bool = False
+    has_ceph: bool = False
 
     @property
     def may_reboot(self) -> bool:
-        """False if a reboot would end the run, or interrupt VMs."""
-        return not (self.is_this_machine or self.is_hypervisor)
+        """False if a reboot would end the run, or needs an outage."""
+        return not (self.is_this_machine or self.needs_outage)
+
+    @property
+    def needs_outage(self) -> bool:
+        """True if a reboot interrupts VMs or the cloud. Such a host reboots only if the operator agrees."""
+        if self.is_hypervisor or (self.is_compute and self.is_this_machine):
+            return True
+        takes_turns = (self.role == "db" and not self.is_only_member) or self.shares_virtual_ip
+        return self.is_only_controller and not takes_turns
 
     @property
     def shares_virtual_ip(self) -> bool:
@@ -97,9 +112,16 @@ def pending_updates(task: Task) -> Result[PendingUpdates]:
             is_compute=task.host.has_parent_group("compute"),
             is_hypervisor=task.host.has_parent_group("hypervisor"),
             is_only_member="db" in roles and has_one_vote(task.nornir.inventory),
-            is_this_machine=task.host.get("connection") == "local",
+            is_this_machine=task.host.get("connection") == "local" or found.boot_id == own_boot_id(),
+            is_only_controller=CONTROLLER.resolve(task.nornir.inventory) == (node.name,),
+            has_ceph=task.host.has_parent_group("ceph"),
         )
     )
+
+
+def own_boot_id() -> str | None:
+    """Return the boot ID of this machine, by which a run recognizes it behind SSH too. None if it is not Linux."""
+    return _BOOT_ID.read_text().strip() if _BOOT_ID.exists() else None
 
 
 def parse_pending_updates(text: str) -> PendingUpdates:
@@ -110,7 +132,7 @@ def parse_pending_updates(text: str) -> PendingUpdates:
     """
     sections = parse_sections(text)
     if problem := find_package_error(sections["updates"]):
-        raise RefusedError(f"The package manager cannot list updates: {problem}.")
+        raise RefusedError(f"The package manager cannot list updates: {problem}. Repair it on the host.")
     # dnf indents packages that another one replaces.
     rows = [line.split() for line in sections["updates"].splitlines() if not line.startswith("newer  ")]
     packages = [

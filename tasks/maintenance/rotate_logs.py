@@ -268,6 +268,7 @@ def _verify_rotated(node: Node, paths: Sequence[str], large: Sequence[LogFile]) 
     after = parse_log_files(node.read(sh(_LIST_LOGS, *paths, label="list the logs")).stdout)[1]
     if problems := unrotated_problems(large, after):
         raise RefusedError(
-            f"logrotate reported no error, but did not rotate these logs: {'; '.join(problems)}. Empty them with maintenance.truncate_log path=..."
+            f"logrotate reported no error, but did not rotate these logs: {'; '.join(problems)}."
+            " Empty them with maintenance.truncate_log path=..."
         )
     return after

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from typing import Any
 
@@ -53,6 +54,19 @@ def reboot_host(task: Task) -> Result[PendingUpdates]:
     reboot = ("systemd-run", "--quiet", "--on-active=2", "systemctl", "reboot")
     node.change(*reboot, description="reboot", diff=f"+{node.name} reboots")
     return node.result(lambda: _wait_for_reboot(task, now.boot_id))
+
+
+def reboot_after_exit(task: Task) -> Result[None]:
+    """Reboot this machine when this process has written its report and ended, but in two minutes at the latest."""
+    node = Node(task)
+    script = f"timeout 120 tail --pid={os.getpid()} -f /dev/null; sleep 3; systemctl reboot"
+    node.change("systemd-run", "--quiet", "sh", "-c", script, description="reboot", diff=f"+{node.name} reboots")
+    return node.result()
+
+
+def wait_for_boot(task: Task) -> Result[PendingUpdates]:
+    """Wait until the host answers and its boot has ended, at most ten minutes."""
+    return Node(task).result(_wait_for_reboot(task, boot_id=""))
 
 
 def _wait_for_reboot(task: Task, boot_id: str) -> PendingUpdates:

@@ -5,14 +5,56 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
+      - tests/unit/maintenance/test_outage.py
       - tests/unit/test_cluster.py
+  tasks/maintenance/patch_plan.py:
+    danger: Decides which hosts are patched, and in which order.
+    tests:
+      - tests/unit/maintenance/test_patch_guards.py
+      - tests/unit/maintenance/test_patch.py
+      - tests/unit/maintenance/test_outage.py
+  tasks/maintenance/patch_steps.py:
+    danger: Takes members and load balancers out of service.
+    tests:
+      - tests/unit/maintenance/test_patch_guards.py
+      - tests/unit/maintenance/test_patch.py
+  tasks/maintenance/resume.py:
+    danger: Starts a cloud after a reboot, and deletes the note of what was stopped.
+    tests:
+      - tests/unit/maintenance/test_outage.py
+  tasks/maintenance/outage/reboot.py:
+    danger: Stops a whole machine, and reboots it.
+    tests:
+      - tests/unit/maintenance/test_outage.py
+  tasks/maintenance/outage/plan.py:
+    danger: Decides whether a machine may reboot.
+    tests:
+      - tests/unit/maintenance/test_outage.py
+  tasks/maintenance/outage/note.py:
+    danger: Remembers what was stopped, and installs a unit that runs at boot.
+    tests:
+      - tests/unit/maintenance/test_outage.py
+  tasks/maintenance/outage/instances.py:
+    danger: Stops instances.
+    tests:
+      - tests/unit/maintenance/test_outage.py
+  tasks/maintenance/outage/vms.py:
+    danger: Shuts down VMs.
+    tests:
+      - tests/unit/maintenance/test_outage.py
+  tasks/maintenance/outage/ceph_flag.py:
+    danger: Keeps Ceph from replacing a lost OSD.
+    tests:
+      - tests/unit/maintenance/test_outage.py
   tasks/maintenance/upgrade_host.py:
     danger: Upgrades packages, reboots a host, restarts a member, and stops keepalived.
     tests:
+      - tests/unit/maintenance/test_outage.py
       - tests/unit/maintenance/test_patch_guards.py
   tasks/maintenance/pending_updates.py:
     danger: Reads the role and the state that decide how a host is patched.
     tests:
+      - tests/unit/maintenance/test_outage.py
       - tests/unit/maintenance/test_patch_guards.py
   tasks/maintenance/power.py:
     danger: Stops all services and the database cluster, and switches hosts off.

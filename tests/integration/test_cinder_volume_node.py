@@ -244,7 +244,7 @@ def kept_from_booting(nr: Nornir) -> None:
     before = on_v1(nr, BOOT)
     report = well(patch(nodes=["v1"]).run(nr))
     assert "+iputils-ping" in report.to_json()
-    assert "it has instances (boots). Run nova.drain_node node=v1" in " ".join(
+    assert "instances: boots. To reboot v1, run maintenance.patch nodes=v1 reboot=yes" in " ".join(
         one for stage in report.stages for one in stage.warnings
     )
     assert on_v1(nr, BOOT) == before

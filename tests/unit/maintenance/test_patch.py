@@ -13,16 +13,14 @@ from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
 from nornir_stack.tasks.maintenance import upgrade_host
-from nornir_stack.tasks.maintenance.patch import (
+from nornir_stack.tasks.maintenance.patch_plan import (
     manual_work_warnings,
     patch_blockers,
-    patch_host,
     patch_order,
-    rejoin_problems,
     select_pending,
-    service_problems,
     virtual_ip_blockers,
 )
+from nornir_stack.tasks.maintenance.patch_steps import patch_host, rejoin_problems, service_problems
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, parse_pending_updates
 from tests.unit.waiting import waiting_node
 
@@ -137,8 +135,6 @@ def test_order_of_hosts() -> None:
     )
     assert order(seen) == ["any", "db1", "lb1", "ctl1", "hv1"]
     assert all(patch_host(host, seen[host], reboot=True).uninterruptible for host in order(seen))
-    (warning,) = manual_work_warnings(seen, reboot=True)
-    assert warning.startswith("hv1: reboot required (libc6). That interrupts its VMs")
     assert order(seen, reboot=False) == ["any", "lb1", "ctl1", "hv1"]
     assert order(seen, "ctl1") == ["ctl1"]
 
@@ -160,10 +156,9 @@ def test_a_drained_member_returns_to_service() -> None:
     ],
 )
 def test_nothing_is_patched(seen: Survey[PendingUpdates], words: str) -> None:
-    """An unreachable host, a failed unit, a new release of the database and an unknown host name are refused."""
+    """An unreachable host, a failed unit and a new release of the database are refused."""
     (blocker,) = patch_blockers(seen, ())
     assert words in blocker
-    assert patch_blockers(Survey({"a": PendingUpdates()}), ["z"]) == ["unknown host 'z'"]
 
 
 def held(*peers: str, **words: bool) -> VirtualIpStatus:
@@ -219,8 +214,7 @@ def test_this_machine_is_not_rebooted() -> None:
     here = PendingUpdates(NEWER, "libc6", is_this_machine=True)
     seen = Survey({"here": here, "a": PendingUpdates(reboot_reason="libc6")})
     assert order(seen) == ["here", "a"]
-    assert manual_work_warnings(seen, reboot=True) == ["here: reboot by hand, because this command runs there (libc6)."]
-    assert manual_work_warnings(seen, reboot=False) == []
+    assert manual_work_warnings(seen) == ["here: reboot by hand, because this command runs there (libc6)."]
     (upgrade,) = patch_host("here", here, reboot=True).parts
     assert isinstance(upgrade, Stage)
     assert [bound.name for bound in upgrade.bound] == ["upgrade_packages"]

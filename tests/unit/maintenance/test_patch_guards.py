@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Node, Secret
+from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.maintenance.patch import patch, refresh_lists
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
@@ -41,6 +42,7 @@ class Updates:
         host.answer("age of the package lists", "fresh")
         host.answer("look for old libraries", "")
         host.answer("look for new configuration files", "")
+        host.answer("list the VMs that are on", "")
         host.answer("list updates", self._probe)
         host.answer("apt-get upgrade", lambda _: self.sections.update(self.after_upgrade))
         host.answer("systemctl reboot", lambda _: self.sections.update({"boot-id": "2", "reboot-packages": ""}))
@@ -95,6 +97,7 @@ def test_old_package_lists_are_refreshed_and_a_pending_reboot_needs_no_upgrade(s
     site, first, _ = two_hosts(scripted)
     first.sections |= first.after_upgrade
     site["web1"].answer("age of the package lists", "")
+    site["web2"].answer("age of the package lists", "")
     report = site.run(patch(nodes=["web1"]))
     assert (report.ok, report.stage("updates").decided) == (True, ("web1: reboot required (requested by openssl).",))
     assert site.changes == on("web1", "refresh the package lists", REBOOT)
@@ -142,13 +145,45 @@ def test_a_host_that_does_not_come_back_stops_the_run(scripted: Script) -> None:
     assert site.changes == on("web1", UPGRADE, REBOOT)
 
 
+def test_an_unknown_host_is_refused(scripted: Script) -> None:
+    site, *_ = two_hosts(scripted)
+    assert "unknown host 'web3'. Did you mean" in site.refusal(patch(nodes=["web3"]))
+
+
+def test_a_silent_host_can_be_accepted(scripted: Script) -> None:
+    """The refusal names the parameter. Another cause is not accepted with it."""
+    site, *_ = two_hosts(scripted)
+    site["web2"].reachable = False
+    assert "add accept=web2" in site.refusal(patch(accept=["web1"]))
+    assert site.run(patch(accept=["web2"])).ok
+    assert site.changes == on("web1", UPGRADE, REBOOT)
+
+
+def test_a_failed_unit_can_be_accepted(scripted: Script) -> None:
+    """It does not fail the check after the upgrade either."""
+    site, first, _ = two_hosts(scripted)
+    first.sections["failed"] = "old.service"
+    assert "add accept=web1:old.service" in site.refusal(patch(accept=["web1", "web2:old.service"]))
+    assert site.run(patch(nodes=["web1"], accept=["web1:old.service"])).ok
+
+
+def test_a_host_of_ceph_reboots_only_if_the_others_have_its_data(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An upgrade alone stops nothing."""
+    site = scripted(fleet({"ceph": ["s1", "s2"]}))
+    Updates(site["s1"])
+    Updates(site["s2"])
+    stand_in(monkeypatch, cluster_state, lambda task: Node(task).result(CephState(health="HEALTH_WARN", total=1)))
+    assert "Ceph is still copying data" in site.refusal(patch())
+    assert site.run(patch(reboot=False)).ok
+
+
 # Compute nodes
 
 EMPTY_NODE = ComputeNode("n1", "s", enabled=False)
 
 
 def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, *nodes: ComputeNode) -> tuple[Site, dict[str, Updates]]:
-    roles = {"controller": ["ctl"], "compute": ["n1", "n2"], "cloud": ["cloud1"]}
+    roles = {"network": ["ctl"], "compute": ["n1", "n2"], "cloud": ["cloud1"]}
     site = scripted(fleet(roles, {"cloud1": {"connection": "openstack"}}))
     stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes(nodes)))
     return site, {name: Updates(site[name]) for name in ("ctl", "n1", "n2")}
@@ -197,7 +232,8 @@ def test_a_compute_node_in_use_is_not_rebooted(
 @pytest.mark.parametrize("needs_reboot", [True, False])
 def test_no_compute_node_reboots_without_an_answer_of_nova(scripted: Script, needs_reboot: bool) -> None:
     """The warning says why Nova did not answer, but only if a reboot depends on that."""
-    site = scripted(fleet({"compute": ["n1"]}))
+    site = scripted(fleet({"compute": ["n1", "n2"]}))
+    Updates(site["n2"], updates="")
     Updates(site["n1"]).after_upgrade["reboot-packages"] = "openssl" if needs_reboot else ""
     warnings = site.run(patch()).stage("reboots").warnings
     assert site.changes == on("n1", UPGRADE)
@@ -287,6 +323,13 @@ def test_the_run_waits_for_the_sst_of_a_rebooted_member(scripted: Script, monkey
     assert site.changes == on("db1", DRAIN, STOP, UPGRADE, REBOOT, UNDRAIN)
 
 
+def test_accept_does_not_override_the_quorum(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """No member stops while another one is silent."""
+    site, *_ = database(scripted, monkeypatch)
+    site["db3"].reachable = False
+    assert "db3" in site.refusal(patch(accept=["db3"]))
+
+
 # Load balancers
 
 LEAVE, RETURN = "systemctl stop -- keepalived.service", "systemctl start -- keepalived.service"
@@ -335,6 +378,15 @@ def test_the_only_serving_load_balancer_is_not_patched(scripted: Script) -> None
     balancers = Balancers(scripted)
     del balancers.systemd["lb2"].running["haproxy.service"]
     assert "no load balancer would take the virtual IP" in balancers.site.refusal(patch())
+
+
+def test_an_interruption_of_the_virtual_ip_can_be_accepted(scripted: Script) -> None:
+    """keepalived then keeps running, because no other load balancer would take the address."""
+    balancers = Balancers(scripted)
+    del balancers.systemd["lb2"].running["haproxy.service"]
+    assert "add accept=lb1:virtual-ip" in balancers.site.refusal(patch(nodes=["lb1"]))
+    assert balancers.site.run(patch(nodes=["lb1"], accept=["lb1:virtual-ip"])).ok
+    assert balancers.site.changes == on("lb1", UPGRADE, REBOOT)
 
 
 def test_the_virtual_ip_stays_if_the_other_load_balancer_fails(scripted: Script) -> None:

@@ -1,0 +1,106 @@
+"""`maintenance.resume`: start what `maintenance.patch` stopped for the reboot of a machine."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from functools import partial
+
+from nornir_stack import Check, OpenStackClient, Run, Survey, bind, chain, hosts, shell_hosts
+from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_problems
+from nornir_stack.tasks.ceph.parts.state import cluster_state
+from nornir_stack.tasks.ceph.settings import CEPH
+from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.galera.recover import recover
+from nornir_stack.tasks.maintenance.outage.ceph_flag import set_noout
+from nornir_stack.tasks.maintenance.outage.instances import compute_problems, instance_problems, start_instances
+from nornir_stack.tasks.maintenance.outage.note import delete_note, read_note
+from nornir_stack.tasks.maintenance.outage.plan import Outage
+from nornir_stack.tasks.maintenance.outage.vms import start_vms
+from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
+from nornir_stack.tasks.maintenance.power import start_services
+from nornir_stack.tasks.maintenance.service_state import service_state
+from nornir_stack.tasks.maintenance.upgrade_host import wait_for_boot
+from nornir_stack.tasks.openstack.cloud import CLOUD, INSTANCES
+from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
+
+_MACHINES = shell_hosts - INSTANCES
+_RETURN_SECONDS = 900.0  # for Ceph, and for the APIs
+_SETTLE_SECONDS = 120.0
+
+
+@chain("maintenance.resume", hosts=_MACHINES, needs=[OpenStackClient])
+def resume(run: Run) -> None:
+    """Start the VMs, services and instances that maintenance.patch stopped for a reboot, and check them.
+
+    maintenance.patch does this itself. You need this command only if that run failed or was interrupted, before or after the
+    reboot. It installs nothing and reboots nothing.
+    """
+    notes = run.read(read_note, _MACHINES, name="interrupted reboots")
+    outages = [outage for outage in notes.values() if outage]
+    for outage in outages:
+        run.include(end_outage(outage=outage))
+    if outages:
+        run.conclude(" ".join(f"These run again: {outage}." for outage in outages))
+        return
+    silent = notes.unreachable.items()
+    run.refuse([f"No answer from {host}: {why}. When it has booted, run maintenance.resume again." for host, why in silent])
+    run.conclude("Nothing is stopped for a reboot.")
+
+
+def left_out_blockers(run: Run, outage: Outage) -> list[str]:
+    """Name the hosts that the outage needs, but on which the run skips all stages."""
+    needed = hosts(*outage.hosts) | (hosts(*outage.instance_hosts) & DB)
+    if outage.instances:
+        needed |= CLOUD
+    return [f"The run leaves out {host}. Remove its 'skip', or do not use --limit." for host in run.left_out(needed)]
+
+
+@chain("resume", hosts=hosts())
+def end_outage(run: Run, *, outage: Outage) -> None:
+    """Start everything in the reverse order of its stop. What systemd and libvirt have started at boot stays as it is."""
+    machine, stopped = hosts(outage.machine), hosts(*outage.hosts)
+    run.refuse(left_out_blockers(run, outage))
+    if outage.vms:
+        run.stage("start VMs", [bind(start_vms, vms=outage.vms)], machine)
+    if run.dry_run:
+        run.warn([f"These would start, and a dry run cannot read them before: {outage}. Run maintenance.resume."])
+        run.stage("delete note", [delete_note], machine)
+        return
+    run.stage("wait for hosts", [wait_for_boot], stopped)
+    if (stopped & CEPH).resolve(run.inventory):
+        run.stage("wait for Ceph", [], machine, after=Check(cluster_state, ceph_problems, CEPH, timeout=_RETURN_SECONDS))
+    if outage.ceph_host:
+        run.stage("unset noout", [bind(set_noout, wanted=False)], hosts(outage.ceph_host))
+    services = run.read(service_state, stopped, name="start")
+    services.require_all()
+    start_services(run, services)
+    _start_instances(run, outage)
+
+    # The note goes before the last checks. Otherwise one instance that cannot start would block all later patching.
+    run.stage("delete note", [delete_note], machine)
+    if outage.instances:
+        run_again = Check(list_compute_nodes, partial(instance_problems, ids=outage.instances), CLOUD, timeout=_SETTLE_SECONDS)
+        run.stage("check instances", [], CLOUD, after=run_again)
+    no_failures = Check(pending_updates, partial(unit_problems, known=outage.failed_units), stopped, timeout=_SETTLE_SECONDS)
+    run.stage("check services", [wait_for_boot], hosts(outage.machine, *outage.instance_hosts), after=no_failures)
+
+
+def _start_instances(run: Run, outage: Outage) -> None:
+    """Wait for the cloud, start the instances, and then a database cluster that consists of them."""
+    if outage.compute_nodes:
+        is_up = Check(list_compute_nodes, partial(compute_problems, names=outage.compute_nodes), CLOUD, timeout=_RETURN_SECONDS)
+        run.stage("wait for the cloud", [], CLOUD, after=is_up)
+    if outage.instances:
+        run.stage("start instances", [bind(start_instances, ids=outage.instances)], CLOUD, retries=2)
+    if members := (hosts(*outage.instance_hosts) & DB).resolve(run.inventory):
+        run.stage("wait for members", [wait_for_boot], hosts(*members))
+        run.include(recover())
+
+
+def unit_problems(survey: Survey[PendingUpdates], *, known: Collection[str]) -> list[str]:
+    """List the units that have failed, except the `known` ones (`HOST:UNIT`)."""
+    problems = survey.missing_problems()
+    for host, updates in survey.items():
+        failed = [unit for unit in updates.failed_units if f"{host}:{unit}" not in known]
+        problems += [f"{host}: {unit} failed. Read its log: journalctl -u {unit}." for unit in failed]
+    return problems
