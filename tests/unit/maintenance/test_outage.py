@@ -5,6 +5,8 @@ from __future__ import annotations
 import inspect
 import json
 import os
+import signal
+import time
 from dataclasses import replace
 from importlib import import_module
 from types import SimpleNamespace
@@ -12,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Cluster, Node, OpenStackClient, hosts
-from nornir_stack.errors import ConnectError
+from nornir_stack import Cluster, Node, OpenStackClient, Status, hosts
+from nornir_stack.errors import ConnectError, Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.maintenance.outage import note
@@ -22,12 +24,13 @@ from nornir_stack.tasks.maintenance.outage.plan import quorum_blockers
 from nornir_stack.tasks.maintenance.outage.vms import LIST_VMS
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.resume import resume
+from nornir_stack.tasks.maintenance.service_state import STATE_FILE
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, note_task, run_script, stand_in
-from tests.unit.maintenance.test_patch_guards import Updates
-from tests.unit.scripted import reasons
+from tests.unit.maintenance.test_patch_guards import OPENSSL, Updates
+from tests.unit.scripted import Reply, reasons
 from tests.unit.test_cluster import KV
 
 if TYPE_CHECKING:
@@ -145,6 +148,7 @@ def test_all_stops_and_starts_in_order(machine: Machine) -> None:
     report = machine.site.run(patch(reboot=True))
     assert (report.exit_code, report.answer, machine.steps) == (0, "Patched hv1, ctl.", DOWN + UP)
     assert machine.site.changes.index(f"hv1: write {NOTE_FILE}") < machine.site.changes.index(DOWN[0])
+    assert not machine.site["hv1"].commands("systemctl disable")
     machine.updates["ctl"].sections["reboot-packages"] = ""
     assert (machine.site.run(patch(reboot=True)).changed, machine.site.run(resume()).changed) == ((), ())
 
@@ -176,6 +180,15 @@ def test_without_an_answer_the_reboot_is_pending(machine: Machine) -> None:
 def test_a_dry_run_shows_the_shutdown(machine: Machine) -> None:
     report = machine.site.run(patch(reboot=True), dry_run=True)
     assert (report.exit_code, report.stages[-1].name, machine.site.changes) == (3, "hv1/reboot/reboot", [])
+    assert report.stage("hv1/reboot/stop VMs").status is Status.CHANGED
+    assert report.stage("hv1/reboot/stop VMs").host("hv1").tasks[0].reason == ""
+
+
+def test_an_update_that_needs_no_reboot_stops_nothing(machine: Machine) -> None:
+    machine.updates["hv1"].sections |= {"updates": OPENSSL, "reboot-packages": ""}
+    machine.updates["hv1"].after_upgrade = {"updates": ""}
+    assert machine.site.run(patch(reboot=True)).exit_code == 0
+    assert machine.steps == ["hv1: upgrade 1 packages"]
 
 
 def test_the_only_controller_asks_too(machine: Machine) -> None:
@@ -240,7 +253,8 @@ def test_a_unit_continues_after_the_boot(scripted: Script, monkeypatch: pytest.M
     assert host.commands(f"--pid={os.getpid()}")
     assert "ExecStart=/opt/100%%/nornir-stack run maintenance.resume --inventory '/srv/my cloud'" in host.files[UNIT_FILE]
 
-    assert machine.site.run(resume()).exit_code == 0
+    assert machine.site.run(resume(), dry_run=True).stages[-1].name == "resume/delete note"
+    assert machine.site.run(resume()).answer.startswith("These run again: all services of hv1;")
     assert (machine.steps, machine.has_note, UNIT_FILE in host.files) == (DOWN + UP, False, False)
     assert host.commands(f"systemctl disable -- {UNIT}")
 
@@ -310,7 +324,61 @@ def test_nothing_stops_during_a_backup(machine: Machine) -> None:
     assert "a backup is running" in machine.site.refusal(patch(reboot=True))
 
 
+@pytest.mark.parametrize("read", [LIST_VMS, "osd dump"], ids=["libvirt", "Ceph"])
+def test_nothing_stops_after_a_failed_read(machine: Machine, read: str) -> None:
+    machine.site["hv1"].answer(read, Reply(exit_code=1, err="broken"))
+    assert "broken" in machine.pending()
+
+
 # Failures on the way
+
+
+def test_a_machine_that_is_lost_before_the_question(machine: Machine) -> None:
+    """The run does not end as if no reboot were required."""
+    machine.updates["hv1"].sections["updates"] = OPENSSL
+    machine.site["hv1"].answer("look for new configuration files", lambda _: setattr(machine.site["hv1"], "reachable", False))
+    assert "No answer from hv1" in reasons(machine.site.run(patch(reboot=True)))
+
+
+def test_ctrl_c_does_not_leave_the_cloud_stopped(machine: Machine) -> None:
+    machine.site["hv1"].answer("osd set", lambda _: _interrupt(machine))
+    with pytest.raises(Interrupted):
+        machine.site.run(patch(reboot=True))
+    assert machine.steps == DOWN + UP
+
+
+def _interrupt(machine: Machine) -> None:
+    machine.flags.add("noout")
+    os.kill(os.getpid(), signal.SIGINT)
+    time.sleep(0.5)  # the main thread handles it
+
+
+def test_a_vm_that_started_meanwhile_prevents_the_reboot(machine: Machine) -> None:
+    """It is not shut down either, because the note does not have it."""
+    machine.site["hv1"].answer("osd set", lambda _: machine.vms.update(late="running"))
+    assert "still on: late" in reasons(machine.site.run(patch(reboot=True)))
+
+
+@pytest.mark.parametrize("host", ["ctl", "db1"])
+def test_the_run_waits_for_vms_and_instances(scripted: Script, monkeypatch: pytest.MonkeyPatch, host: str) -> None:
+    """The database in the instances is not recovered without one of its members."""
+    machine = Machine(scripted, monkeypatch, local="hv1", instance=MEMBERS)
+    machine.vms = {"ctl": "running"}
+    machine.instances = {name: NodeInstance(name, name, "ACTIVE") for name in MEMBERS}
+    machine.site.run(patch(reboot=True))
+    machine.site[host].reachable = False
+    assert f"{host}: no answer 10 minutes" in reasons(machine.site.run(resume()))
+    assert ("db1: recover" in machine.steps, machine.has_note) == (False, True)
+
+
+def test_the_note_stays_if_services_are_unknown(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The flag of Ceph is removed only once."""
+    machine = Machine(scripted, monkeypatch, local="hv1")
+    machine.site.run(patch(reboot=True))
+    machine.site["ctl"].files[STATE_FILE] = "{"
+    for _ in range(2):
+        assert "is damaged" in reasons(machine.site.run(resume()))
+    assert (machine.has_note, machine.steps.count("hv1: unset Ceph's flag noout")) == (True, 1)
 
 
 def test_an_instance_that_does_not_stop_prevents_the_reboot(machine: Machine) -> None:
