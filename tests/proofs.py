@@ -228,9 +228,8 @@ PROOFS = (
         labs=1,
         data=("tests/integration/cloud_database",),
     ),
-    Proof(
-        "cloud-one-machine", (*CLOUD, *CLUSTER, "ceph", "vm", "maintenance"), on_hosts("site_deploy_cloud_one_machine"), labs=1
-    ),
+    Proof("cloud-one-machine", (*CLOUD, *CLUSTER, "ceph", "vm"), on_hosts("site_deploy_cloud_one_machine"), labs=1),
+    Proof("cloud-life", (*CLOUD, *CLUSTER, "ceph", "vm", "maintenance"), on_hosts("site_restore_one_machine"), labs=1),
     Proof(
         "cloud-notebook",
         (*CLOUD, "vm", "storage"),

@@ -15,14 +15,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.cloud_inventory import IMAGE_URL
-from nornir_stack.lab.host_system import run
+from nornir_stack.lab.host_system import run, wait_for
 from nornir_stack.lab.images import MIRROR_URL, bootstrap, cached_build
 from nornir_stack.results import Report
 from nornir_stack.tasks.vm.images import BASE_PACKAGES
 from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.vm_image import apt_sources
 from tests import ROOT
-from tests.integration.cloud_lab import enter
+from tests.integration.cloud_lab import address, enter
 from tests.integration.test_site_deploy_cloud_real_instance import CLOUD_INIT, TAPS
 from tests.vm.image import write_disk
 from tests.vm.qemu import EMULATION_PARAMETERS, KERNEL_PARAMETERS
@@ -34,12 +34,17 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
 
 FOLDER = "root/my-cloud"
+NICS = {
+    "host1": {"to-control": "control", "to-data": "data", "to-public": "public"},
+    "control1": {"eth0": "control", "eth1": "data", "eth2": "public", "eth3": "public"},
+}
+VIRTUAL_IP, FLOATING_IP = 2, 14  # of the public addresses
 IMAGE, IMAGE_SOURCE = "/srv/image", "http://127.0.0.1:8000/disk.qcow2"
 # Open vSwitch in userspace does not complete checksums, so the instance must.
 NO_OFFLOAD = "virtio_net.csum=0 virtio_net.gso=0"
 _INSTALL = f"""
 set -e
-PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels /root/checkout/scripts/install libvirt openstack
+PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels /root/checkout/scripts/install libvirt openstack tempest
 systemd-run --quiet python3 -m http.server --bind 127.0.0.1 --directory {IMAGE}
 """
 _MIRROR = MIRROR_URL.removeprefix("http://")
@@ -77,6 +82,21 @@ for nic in $(seq 0 "$1"); do sed -i "s/^PermanentMAC.*/Name=eth$nic/" /etc/syste
 sed -i /^Gateway/d /etc/systemd/network/10-host0.network
 ip route del default
 systemctl restart systemd-networkd ssh
+"""
+# Open vSwitch in userspace sends the packets of a tunnel only from one of its own bridges, and leaves its NICs to the kernel too.
+TUNNEL_END = r"""
+set -e
+systemctl enable --now openvswitch-switch
+ovs-vsctl add-br br-data -- set bridge br-data datapath_type=netdev -- add-port br-data eth1
+cd /etc/systemd/network
+sed -i 's/^Name=eth1/Name=br-data/' 10-nic1.network
+printf '[Match]\nName=eth1 eth2\n[Link]\nARP=no\n[Network]\nLinkLocalAddressing=no\n' >05-ports.network
+networkctl reload
+networkctl reconfigure eth1 eth2 br-data
+"""
+OPENSTACK = f"""
+export OS_CLIENT_CONFIG_FILE=/{FOLDER}/inventory/access/clouds.yaml
+exec openstack --os-cloud my-cloud --os-project-name main --os-password "$(cat /{FOLDER}/secrets/admin)" "$@"
 """
 
 
@@ -179,7 +199,14 @@ def prepare_machine(lab: Lab) -> None:
     shutil.copytree(instance_image(), root / IMAGE[1:])
     shutil.copytree(ROOT, root / "root/checkout", symlinks=True, ignore=shutil.ignore_patterns(".*", "__pycache__", "tests"))
     download = (sys.executable, "-m", "pip", "download", "--quiet", "--dest", str(root / "root/wheels"))
-    run(*download, "--python-version=3.13", "--only-binary=:all:", f"{root}/root/checkout[openstack]", "setuptools", "wheel")
+    run(
+        *download,
+        "--python-version=3.13",
+        "--only-binary=:all:",
+        f"{root}/root/checkout[openstack,tempest]",
+        "setuptools",
+        "wheel",
+    )
     run(*download, "--no-deps", "--no-binary=libvirt-python", "libvirt-python")
     enter(lab, "host1", _INSTALL)
 
@@ -197,3 +224,52 @@ def replace_vm(lab: Lab, name: str, networks: Sequence[str]) -> None:
 def connect_containers(lab: Lab) -> None:
     """Connect the containers to the bridges of the machine, until its next boot."""
     enter(lab, "host1", _CONNECT)
+
+
+@contextmanager
+def new_user(lab: Lab, *options: str) -> Iterator[User]:
+    """Install nornir-stack on the machine, run `init --cloud` there, and add the lab's image to the inventory."""
+    user = User(lab)
+    answers = (f"--public-addresses {user.public(0)}/28 --uplink proxy_arp --memory 16 --disk 30", *options)
+    with debian_mirror(lab):
+        prepare_machine(lab)
+        assert user.type(f"nornir-stack init /{FOLDER} --cloud {' '.join(answers)}") == 0
+        user.fit_to_lab()
+        # Unlike the VM, its container has a NIC in the lab's network. It would answer ARP there, and users would bypass the machine.
+        run("ip", "route", "add", user.public(VIRTUAL_IP), "via", address(lab, "host1"))
+        yield user
+
+
+def replace_control_vm(user: User) -> None:
+    """Let the container take the place of the running control VM."""
+    replace_vm(user.lab, "control1", ("control", "data", "public", "users"))
+    enter(user.lab, "control1", TUNNEL_END)
+    # `vm.deploy` would not find the NIC of a container. Neutron's step creates this bridge too.
+    defaults = user.folder / "inventory/defaults.yaml"
+    defaults.write_text(defaults.read_text().replace("      bridge: br-ex\n", ""))
+    connect_containers(user.lab)
+
+
+def openstack(user: User, line: str) -> str:
+    """Run the command `openstack` on the machine, with the file that the deployment wrote for users."""
+    return enter(user.lab, "host1", OPENSTACK, *line.split())
+
+
+def in_instance(user: User, script: str) -> str:
+    return user.ssh(f"debian@{user.public(FLOATING_IP)}", script)
+
+
+def install_client(user: User) -> None:
+    enter(user.lab, "host1", "apt-get install -y --no-install-recommends python3-openstackclient")
+
+
+def write_known_data(user: User) -> None:
+    """Attach a new volume to the instance, and write a line to it and to the instance's disk."""
+    install_client(user)
+    openstack(user, "volume create --size 1 data")
+    wait_for(lambda: openstack(user, "volume show data -f value -c status") == "available\n", 300, "the volume")
+    openstack(user, "server add volume instance1 data")
+    write = (
+        "test -b /dev/vdb && echo on the volume | sudo dd of=/dev/vdb conv=fsync && echo on the disk >kept && sync && echo done"
+    )
+    wait_for(lambda: in_instance(user, write) == "done\n", 300, "a write to the volume")

@@ -13,19 +13,22 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.lab.host_system import run, wait_for
-from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, UNIT, UNIT_FILE
-from tests.integration import security_updates
+from nornir_stack.lab.host_system import wait_for
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.one_host import (
+    FLOATING_IP,
     FOLDER,
+    NICS,
+    VIRTUAL_IP,
     User,
     answers_ping,
     connect_containers,
-    debian_mirror,
-    prepare_machine,
-    replace_vm,
+    in_instance,
+    new_user,
+    openstack,
+    replace_control_vm,
+    write_known_data,
 )
 from tests.integration.scans import SCANNER, neighbour
 from tests.unit.reports.browser import DESKTOP, open_browser
@@ -38,52 +41,15 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
 
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
-NICS = {
-    "host1": {"to-control": "control", "to-data": "data", "to-public": "public"},
-    "control1": {"eth0": "control", "eth1": "data", "eth2": "public", "eth3": "public"},
-}
 NAME = "my-cloud.internal"
-VIRTUAL_IP, FLOATING_IP = 2, 14  # of the public addresses
 PRIVATE_ADDRESSES = ("192.168.10.1", "192.168.10.11", "172.16.99.1", "172.16.99.10", "172.16.99.11")
-# Open vSwitch in userspace sends the packets of a tunnel only from one of its own bridges, and leaves its NICs to the kernel too.
-TUNNEL_END = r"""
-set -e
-systemctl enable --now openvswitch-switch
-ovs-vsctl add-br br-data -- set bridge br-data datapath_type=netdev -- add-port br-data eth1
-cd /etc/systemd/network
-sed -i 's/^Name=eth1/Name=br-data/' 10-nic1.network
-printf '[Match]\nName=eth1 eth2\n[Link]\nARP=no\n[Network]\nLinkLocalAddressing=no\n' >05-ports.network
-networkctl reload
-networkctl reconfigure eth1 eth2 br-data
-"""
-OPENSTACK = f"""
-export OS_CLIENT_CONFIG_FILE=/{FOLDER}/inventory/access/clouds.yaml
-exec openstack --os-cloud my-cloud --os-project-name main --os-password "$(cat /{FOLDER}/secrets/admin)" "$@"
-"""
 
 
 @pytest.fixture(scope="module")
 def user(boot: Callable[..., Lab]) -> Iterator[User]:
     """Install nornir-stack on the machine, run `init --cloud` there, and add the lab's image to the inventory."""
-    lab = boot(*NICS, image={"control1": "cloud"}, nics=NICS)
-    user = User(lab)
-    with debian_mirror(lab):
-        prepare_machine(lab)
-        options = f"--public-addresses {user.public(0)}/28 --uplink proxy_arp --memory 16 --disk 30"
-        assert user.type(f"nornir-stack init /{FOLDER} --cloud {options}") == 0
-        user.fit_to_lab()
-        # Unlike the VM, its container has a NIC in the lab's network. It would answer ARP there, and users would bypass the machine.
-        run("ip", "route", "add", user.public(VIRTUAL_IP), "via", address(lab, "host1"))
+    with new_user(boot(*NICS, image={"control1": "cloud"}, nics=NICS)) as user:
         yield user
-
-
-def openstack(user: User, line: str) -> str:
-    """Run the command `openstack` on the machine, with the file that the deployment wrote for users."""
-    return enter(user.lab, "host1", OPENSTACK, *line.split())
-
-
-def in_instance(user: User, script: str) -> str:
-    return user.ssh(f"debian@{user.public(FLOATING_IP)}", script)
 
 
 def test_a_machine_without_kvm_is_refused(user: User) -> None:
@@ -105,11 +71,7 @@ def test_the_control_vm_answers(user: User) -> None:
 
 def test_an_instance_boots_from_ceph(user: User) -> None:
     """It answers at its floating IP, and its host key is known before the first login. Nova keeps the memory of the VM free."""
-    replace_vm(user.lab, "control1", ("control", "data", "public", "users"))
-    enter(user.lab, "control1", TUNNEL_END)
-    # `vm.deploy` would not find the NIC of a container. Neutron's step creates this bridge too.
-    user.edit("defaults", {"      bridge: br-ex\n": ""})
-    connect_containers(user.lab)
+    replace_control_vm(user)
     report = well(user.run("site.deploy_cloud"))
     measured(f"site.deploy_cloud: {report.duration:.0f} s")
     assert f"{NAME}. IN A {user.public(VIRTUAL_IP)}" in report.answer
@@ -124,14 +86,7 @@ def test_the_second_run_changes_nothing(user: User) -> None:
 
 
 def test_the_instance_writes_to_a_volume(user: User) -> None:
-    enter(user.lab, "host1", "apt-get install -y --no-install-recommends python3-openstackclient")
-    openstack(user, "volume create --size 1 data")
-    wait_for(lambda: openstack(user, "volume show data -f value -c status") == "available\n", 300, "the volume")
-    openstack(user, "server add volume instance1 data")
-    write = (
-        "test -b /dev/vdb && echo on the volume | sudo dd of=/dev/vdb conv=fsync && echo on the disk >kept && sync && echo done"
-    )
-    wait_for(lambda: in_instance(user, write) == "done\n", 300, "a write to the volume")
+    write_known_data(user)
 
 
 def test_users_need_no_tunnel(user: User, tmp_path: Path) -> None:
@@ -223,38 +178,3 @@ def test_all_returns_after_a_silent_power_cut(user: User) -> None:
     assert enter(user.lab, "host1", "virsh domstate control1").strip() == "running"
     assert well(user.run("site.deploy_cloud")).changed == ()
     assert scan(user, all_ports=False) == only_https(user)
-
-
-def test_the_machine_patches_and_reboots_itself(user: User) -> None:
-    """It reboots only with reboot=yes. The instance shuts down cleanly and runs again, and a unit finishes the work."""
-    lab = user.lab
-    enter(lab, "host1", f"{security_updates.ASKS_FOR_A_BOOT}; systemctl reset-failed")
-    enter(lab, "control1", "systemctl reset-failed")
-    pending = well(user.run("maintenance.patch nodes=host1"))
-    assert "VMs: control1; instances: instance1. To reboot host1" in pending.to_json()
-    assert openstack(user, "server list -f value -c Status") == "ACTIVE\n"
-
-    # Only a clean shutdown runs this command.
-    at_shutdown = "sudo systemd-run -q -p RemainAfterExit=yes -p ExecStop='/bin/touch /var/lib/stopped' true && echo done"
-    assert in_instance(user, at_shutdown) == "done\n"
-    began = time.monotonic()
-    assert f"journalctl -u {UNIT}" in well(user.run("maintenance.patch nodes=host1 reboot=yes")).to_json()
-    # A container ends when it reboots. That of the control VM did not get the request to shut down.
-    wait_for(lambda: not lab.container("host1").running, 600, "the reboot")
-    lab.stop("control1")
-    lab.start(*NICS)
-    connect_containers(lab)
-
-    def journal() -> str:
-        return lab.enter("host1", "journalctl", "-u", UNIT, "--no-pager").stdout
-
-    wait_for(lambda: "Deactivated successfully" in journal() or "Failed with result" in journal(), 2400, "the end of the unit")
-    assert "Deactivated successfully" in journal(), journal()
-    measured(f"from the command to the end of maintenance.resume: {time.monotonic() - began:.0f} s")
-    read = "cat kept; sudo head -n 1 /dev/vdb; ls /var/lib/stopped"
-    assert in_instance(user, read) == "on the disk\non the volume\n/var/lib/stopped\n"
-    assert "noout" not in enter(lab, "host1", "ceph osd dump")
-    enter(lab, "host1", f"test ! -e {NOTE_FILE} && test ! -e {UNIT_FILE}")
-    assert well(user.run("maintenance.resume")).changed == ()
-    assert well(user.run("maintenance.patch nodes=host1 reboot=yes")).changed == ()
-    assert well(user.run("site.deploy_cloud")).changed == ()
