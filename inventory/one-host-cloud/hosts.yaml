@@ -55,8 +55,7 @@ cloud1: # the API of the cloud
         password: !secret file:~/.config/one-host-cloud/admin
   data:
     connection: openstack
-    site:
-      backup: {folder: /var/backups/cloud} # on the machine. Better: also a `host` of this inventory, or a `bucket`
+    site_backup: {folder: /var/backups/cloud} # on the machine. Better: also a `host` of this inventory, or a `bucket`
     neutron:
       provider_networks:
         public:

@@ -44,5 +44,5 @@ def describe_backup_place(place: BackupPlace) -> str:
         return f"The backups go to {place.address}, where nornir-stack must be able to log in as root."
     return (
         f"Warning: the backups go to {place.folder}, and are lost with the machine unless that is a network share.\n"
-        "Name another place under 'site: backup' in inventory/hosts.yaml."
+        "Name another place under 'site_backup' in inventory/hosts.yaml."
     )

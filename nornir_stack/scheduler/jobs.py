@@ -107,7 +107,7 @@ JOBS = (
             Step("run", "galera.backup", role="db", unless=_PERCONA, solution="galera.backup"),
             Step("check", "galera.list_backups", ("max_age=26h",), role="db", unless=_PERCONA, solution="galera.backup"),
             Step("run", "maintenance.backup", key="maintenance.archive", solution="maintenance.backup"),
-            Step("run", "site.backup", role="cloud", key="site.backup", solution="site.backup"),
+            Step("run", "site.backup", role="cloud", key="site_backup", solution="site.backup"),
         ),
         calendar="01:30",
         cron="30 1 * * *",
@@ -119,7 +119,7 @@ JOBS = (
         summary="test that the newest backup can be restored",
         steps=(
             Step("run", "galera.test_restore", role="db", unless=_PERCONA, solution="galera.backup"),
-            Step("run", "site.verify_backups", role="cloud", key="site.backup"),
+            Step("run", "site.verify_backups", role="cloud", key="site_backup"),
         ),
         calendar="Sun 14:00",  # the time limit of the backup has passed, and this job ends before the next one
         cron="0 14 * * 0",

@@ -5,3 +5,4 @@ from .database import deploy_database as deploy_database
 from .list_backups import list_backups as list_backups
 from .list_backups import verify_backups as verify_backups
 from .restore import restore as restore
+from .settings import BackupSettings as BackupSettings

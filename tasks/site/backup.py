@@ -24,9 +24,10 @@ from nornir_stack.tasks.site.backups.host_state import HostState, host_state
 from nornir_stack.tasks.site.backups.resources import Resource, cloud_contents, project_warnings, select_resources
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, get_store, read_backups, run_restic, store_contents
 from nornir_stack.tasks.site.backups.store_access import open_store
-from nornir_stack.tasks.site.settings import SiteSettings
+from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.settings import VmSettings
+from nornir_stack.text import shorten_list
 
 _NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them
 _SAVE_MANIFEST = 'printf %s "$2" | restic backup --tag "$1" --stdin --stdin-filename manifest.json'
@@ -37,7 +38,7 @@ _EXPIRE = 'restic forget --tag "$1" --group-by "" --keep-within "$2" --keep-week
 def backup(run: Run) -> None:
     """Back up the whole cloud while it runs: databases, keys, configuration, images, objects, volumes and instances.
 
-    The inventory names the store (`site: backup`): a folder, another host, or a bucket. restic encrypts the data with a password that
+    The inventory names the store (`site_backup`): a folder, another host, or a bucket. restic encrypts the data with a password that
     is derived from the secret of the cloud, and sends only what the store does not have yet. A disk is saved from a snapshot, so it
     looks as after a power cut. Users cannot delete it until it is saved. At the end, expired backups are deleted.
     """
@@ -54,11 +55,11 @@ def backup(run: Run) -> None:
         run.stage("new store", [create_store], hosts(store.manager))
     run.include(_save_cloud(states))
 
+    backups = run.read(store_contents, hosts(store.manager), name="result").get(store.manager)
     is_elsewhere = _is_elsewhere(run, store)
     run.stage("record", [bind(record_backup, is_elsewhere=is_elsewhere)], CONTROLLER)
     if not is_elsewhere:
-        run.warn([f"{store} is lost with the machine. Set 'host' or 'bucket' under 'site: backup' in the inventory."])
-    backups = run.read(store_contents, hosts(store.manager), name="result").get(store.manager)
+        run.warn([f"{store} is lost with the machine. Set 'host' or 'bucket' under 'site_backup' in the inventory."])
     if backups:
         run.conclude(f"The cloud is saved in {store} as {describe_backup(backups[-1])}.")
 
@@ -109,7 +110,7 @@ def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
 
 def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
     """Return all resources, and the disks to save, each with its owner in words."""
-    projects = cloud_settings(run.inventory, SiteSettings).backup.projects
+    projects = cloud_settings(run.inventory, BackupSettings).projects
     manager = get_store(run.inventory).manager
     listed = run.read(list_disks, hosts(manager), name="Ceph")
     listed.require_all()
@@ -118,8 +119,8 @@ def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
     (contents,) = controllers.values()
     selected = select_resources(contents, projects)
     run.warn(project_warnings(contents, projects))
-    if left_out := len(contents.resources) - len(selected):
-        run.explain([f"'site: backup: projects' leaves out {left_out} volumes and instances."])
+    if left_out := [str(resource) for resource in contents.resources if resource not in selected]:
+        run.explain([f"'site_backup: projects' leaves out: {shorten_list(left_out)}."])
     disks = {disk: str(resource) for resource in selected for disk in resource.disks(listed[manager])}
     return contents.resources, disks
 
@@ -190,7 +191,7 @@ def save_manifest(task: Task, *, identity: Identity, manifest: Manifest) -> Resu
 def delete_expired(task: Task, *, newest: Identity) -> Result[None]:
     """Delete the expired backups of this cloud, and what failed runs have left. restic chooses them by their manifests."""
     node = Node(task)
-    settings = cloud_settings(task.nornir.inventory, SiteSettings).backup
+    settings = cloud_settings(task.nornir.inventory, BackupSettings)
     rules = (f"part={MANIFEST},origin={newest.origin}", f"{settings.keep_days}d", str(settings.keep_weeks))
     # A killed run leaves its lock. `unlock` removes only locks whose process has ended.
     run_restic(node, f"restic unlock && {_EXPIRE}", *rules, description="let old backups expire")

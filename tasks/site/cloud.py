@@ -65,9 +65,9 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     Args:
         confirm: The token that a refusal printed. Necessary if a new disk of Ceph is not empty: all its data are deleted.
     """
+    untried_kvm = check_site(run, confirm)
     nova = cloud_settings(run.inventory, NovaSettings)
     instances = declared_instances(run.inventory)
-    untried_kvm = check_site(run, confirm)
     run.refuse(image_file_blockers(nova))
 
     downloads = [bind(download_image, image=name) for name, image in nova.images.items() if image.source]

@@ -77,9 +77,8 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     deploy_storage(run, confirm)
     _restore_data(run, states, chosen, manifest)
     deploy_services(run)
-    run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
-
     _report_losses(run, manifest)
+    run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
     run.conclude(f"The cloud is restored from the backup {chosen.label}. Run site.backup when you have checked it.")
 
 

@@ -1,7 +1,7 @@
-"""Settings of the whole cloud: the key `site` of the host with the role `cloud`."""
+"""Settings of the cloud's backups: the key `site_backup` of the host with the role `cloud`."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import ClassVar, Literal
 
 from nornir.core.inventory import Inventory
@@ -17,6 +17,8 @@ DEFAULT_FOLDER = "/var/backups/cloud"
 class BackupSettings:
     """Where `site.backup` stores the cloud, which disks it saves, and how long it keeps them."""
 
+    key: ClassVar[str] = "site_backup"  # not `site`, which many inventories of Nornir have for their own use
+
     host: Text | None = None  # a host of the inventory that stores the backups. By default, the first machine of the cloud
     folder: AbsolutePath = DEFAULT_FOLDER  # on that host. The cloud gets a subfolder with its name
     bucket: BackupBucket | None = None  # S3-compatible storage, instead of a host
@@ -28,23 +30,14 @@ class BackupSettings:
         if self.bucket and (self.host or self.folder != DEFAULT_FOLDER):
             raise ValueError("the backups have one store. Set either 'bucket', or 'host' and 'folder'")
 
-
-@dataclass(frozen=True, kw_only=True)
-class SiteSettings:
-    """Settings of the whole cloud."""
-
-    key: ClassVar[str] = "site"
-
-    backup: BackupSettings = field(default_factory=BackupSettings)
-
     @staticmethod
-    def check(mine: Mapping[str, "SiteSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, "BackupSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Check that the host for backups exists, and is not lost with the cloud that it protects."""
-        for name, site in mine.items():
-            host = site.backup.host
+        for name, settings in mine.items():
+            host = settings.host
             if host is None:
                 continue
             if host not in inventory.hosts:
-                yield SettingsProblem(name, "backup.host", f"unknown host {host!r}{did_you_mean(host, inventory.hosts)}")
+                yield SettingsProblem(name, "host", f"unknown host {host!r}{did_you_mean(host, inventory.hosts)}")
             elif any(inventory.hosts[host].has_parent_group(role) for role in ("instance", "cloud")):
-                yield SettingsProblem(name, "backup.host", f"{host} is a part of the cloud that it would save. Name a machine")
+                yield SettingsProblem(name, "host", f"{host} is a part of the cloud that it would save. Name a machine")

@@ -125,7 +125,7 @@ def test_a_bucket(cloud: Cloud) -> None:
     (cloud.folder / "s3").touch(0o600)
     (cloud.folder / "s3").write_text(S3_KEY)
     bucket = f"{{url: '{url}', name: backups, access_key: backups, secret_key: !secret 'file:{cloud.folder}/s3'}}"
-    setting = f"    site:\n      backup: {{bucket: {bucket}}}\n"
+    setting = f"    site_backup: {{bucket: {bucket}}}\n"
     cloud.edit("hosts", "    neutron:", f"{setting}    neutron:")
     report = cloud.run(site.backup())
     assert (report.exit_code, S3_KEY in report.to_json()) == (0, False)
@@ -136,7 +136,7 @@ def test_a_bucket(cloud: Cloud) -> None:
 
 def test_a_backup_on_another_host(cloud: Cloud) -> None:
     """It is encrypted, the second one is small, and the key of the cloud opens nothing else there."""
-    cloud.edit("hosts", "    neutron:", f"    site:\n      backup: {IN_VAULT}\n    neutron:")
+    cloud.edit("hosts", "    neutron:", f"    site_backup: {IN_VAULT}\n    neutron:")
     sizes = []
     for _ in range(2):
         report = cloud.run(site.backup())
@@ -145,9 +145,8 @@ def test_a_backup_on_another_host(cloud: Cloud) -> None:
         measured(f"site.backup: {report.duration:.0f} s, {sizes[-1]} KiB in the store. {report.answer}")
     assert sizes[1] - sizes[0] < sizes[0] / 3
     assert enter(cloud.lab, "vault", f"grep -rla -e 'dear diary' -e {MASTER} -e keystone {STORE} || :") == ""
-    assert "root:" not in enter(
-        cloud.lab, "host2", "ssh -F /etc/nornir-stack/backup/ssh_config store cat /etc/passwd </dev/null || :"
-    )
+    read_a_file = "ssh -F /etc/nornir-stack/backup/ssh_config store cat /etc/passwd </dev/null | grep -ac root: || :"
+    assert enter(cloud.lab, "host2", read_a_file) == "0\n"
     assert "nornir-stack-backup" not in enter(cloud.lab, "host1", "rbd ls -l vms; rbd ls -l volumes; rbd ls -l images")
     assert "site.backup" not in health(cloud)
     assert well(cloud.run(site.list_backups())).changed == ()

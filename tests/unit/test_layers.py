@@ -89,7 +89,7 @@ OPENSTACK = (
         "neutron",
         "swift",
     ),
-    *("keystone", "service_probe", "http_probe", "config", "certificates", "permissions", "secret_record"),
+    *("keystone", "service_probe", "http_probe", "config", "certificates", "permissions", "secret_record", "ssh_keys"),
     *("systems", "topology", "services", "cloud", "settings"),
 )
 # Modules that tasks may import, in addition to the names of the package itself.

@@ -81,7 +81,7 @@ def remove_work_folder(task: Task) -> Result[None]:
     """Delete the local copies that a backup has made."""
     node = Node(task)
     if node.file_state(WORK, ignore_pending=True):
-        node.change("rm", "-rf", "--", WORK, description="delete the local copies", idempotent=True)
+        node.change("rm", "-rf", "--", WORK, description="clean up the local copies", idempotent=True)
     return node.result()
 
 

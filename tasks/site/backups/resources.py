@@ -97,7 +97,7 @@ def project_warnings(contents: CloudContents, projects: Literal["all"] | Sequenc
     """Name the selected projects that do not exist. The project that was meant is not saved."""
     unknown = [] if projects == "all" else [name for name in projects if name not in contents.projects]
     return [
-        f"site.backup.projects: the cloud has no project {name!r}{did_you_mean(name, contents.projects)}" for name in unknown
+        f"site_backup.projects: the cloud has no project {name!r}{did_you_mean(name, contents.projects)}" for name in unknown
     ]
 
 

@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, get_topology
 from nornir_stack.tasks.site.backups.catalog import Backup, Manifest, parse_backups, parse_manifest
-from nornir_stack.tasks.site.settings import SiteSettings
+from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
 from nornir_stack.tasks.vm.deploy import VMS
@@ -25,6 +25,7 @@ SSH_CONFIG = f"{SSH_FOLDER}/ssh_config"
 _RESTIC = read_script("restic.sh")
 _READ = "restic --no-lock --no-cache"  # it writes nothing, so a dry run may use it
 _NO_REPOSITORY, _WRONG_PASSWORD = 10, 12  # restic's manual, "Exit codes"
+_NO_COMMAND = 127  # of the shell, in a dry run
 _READ_SECONDS = 120.0  # restic itself would try again for 15 minutes
 
 
@@ -59,7 +60,7 @@ def get_store(inventory: Inventory) -> Store:
     Raises:
         UsageError: The cloud does not have its data in Galera and Ceph.
     """
-    settings = cloud_settings(inventory, SiteSettings).backup
+    settings = cloud_settings(inventory, BackupSettings)
     topology = get_topology(inventory)
     if not (topology.database_members and topology.ceph):
         raise UsageError(
@@ -102,7 +103,7 @@ def read_backups(node: Node) -> tuple[Backup, ...] | None:
     try:
         output = node.read(listing, exit_codes=None, timeout=_READ_SECONDS)
     except TimedOutError:
-        raise RefusedError(f"{node.name}: {store} does not answer. Check it, and 'site: backup' in the inventory.") from None
+        raise RefusedError(f"{node.name}: {store} does not answer. Check it, and 'site_backup' in the inventory.") from None
     if output.exit_code == _NO_REPOSITORY:
         return None
     if not output.ok:
@@ -111,15 +112,17 @@ def read_backups(node: Node) -> tuple[Backup, ...] | None:
 
 
 def _describe_failure(store: Store, output: Output) -> str:
+    if output.exit_code == _NO_COMMAND:
+        return "restic is not installed yet."
     if output.exit_code == _WRONG_PASSWORD:
         return (
             f"the backups in {store} are from a cloud with another secret. To restore them, set openstack.secret to any secret that"
-            " their cloud has had. For the backups of a new cloud, name another place under 'site: backup'."
+            " their cloud has had. For the backups of a new cloud, name another place under 'site_backup'."
         )
     reason = (output.stderr.strip() or "no answer").splitlines()[0]
     if reason.startswith("{"):  # otherwise it is from ssh
         reason = json.loads(reason)["message"].splitlines()[0]
-    remedy = "Check 'site: backup: bucket'" if store.bucket else f"The SSH server of {store.host} must accept this host"
+    remedy = "Check 'site_backup: bucket'" if store.bucket else f"The SSH server of {store.host} must accept this host"
     return f"cannot read {store}: {reason.removesuffix('.')}. {remedy}."
 
 

@@ -89,7 +89,7 @@ def serve_store(task: Task) -> Result[None]:
     if not node.read("runuser", "-u", USER, "--", "test", "-w", folder, exit_codes=None, ignore_pending=True).ok:
         node.change("chown", "-R", "--", f"{USER}:", folder, idempotent=True)  # it may be a copy from another host
         if not node.dry_run and not node.read("runuser", "-u", USER, "--", "test", "-w", folder, exit_codes=None).ok:
-            raise RefusedError(f"{node.name}: the user {USER} cannot enter {folder}. Choose another 'site: backup: folder'.")
+            raise RefusedError(f"{node.name}: the user {USER} cannot enter {folder}. Choose another 'site_backup: folder'.")
     return node.result()
 
 

@@ -100,6 +100,7 @@ class Machine:
         connection = SimpleNamespace(change=lambda change, **_: change(SimpleNamespace(compute=compute)))
         monkeypatch.setattr(OpenStackClient, "_connect", lambda *_: connection)
         monkeypatch.setattr(note, "find_program", lambda: "/opt/100%/nornir-stack")
+        self.site.nr.config.inventory.plugin = "of the test"  # a real one would load that path
         self.site.nr.config.inventory.options = {"path": "/srv/my cloud"}
         stand_in(monkeypatch, list_compute_nodes, self._list)
         stand_in(monkeypatch, cluster_state, lambda task: Node(task).result(self.ceph))

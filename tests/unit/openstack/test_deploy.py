@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 steps = import_module(deploy.__module__)
 
-TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq
+TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq rebuild_ovn
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
 READS = "node_packages record_secret protect_files agent_status cinder_status"
 CHECKS = "agent_problems volume_service_problems"
@@ -42,6 +42,7 @@ STEPS = [
     "ctl: ovn_databases",
     "ctl: rabbitmq",
     *(f"ctl: deploy_service {name}" for name in ("glance", "placement", "nova", "neutron", "cinder", "gnocchi")),
+    "ctl: rebuild_ovn",
     "st1: prepare_storage",
     *(f"st1: the ring of {server}" for server in SERVERS),
     "st1: storage_node",

@@ -64,7 +64,7 @@ class SavedCloud:
         with (folder / "inventory/hosts.yaml").open("a") as file:
             file.write("vault: {hostname: vault.example.net}\n" if settings.get("host") == "vault" else "")
         nr = nornir_stack.open(folder / "inventory")
-        nr.inventory.hosts["shop"].data["site"] = {"backup": settings}
+        nr.inventory.hosts["shop"].data["site_backup"] = settings
         self.site = scripted(nr)
         self.stored: list[dict[str, Any]] | None = complete(OLD)
         self.disks = list(DISKS)

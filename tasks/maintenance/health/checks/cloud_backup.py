@@ -47,7 +47,7 @@ def cloud_backup_problems(backup: LastBackup | None, context: Context) -> Iterat
     elif age > _MAX_DAYS:
         yield HealthProblem("warning", "backup", f"The last backup of the cloud is {format_days(age)} old. Run site.backup.")
     elif not backup.is_elsewhere:
-        text = f"{backup.store} is lost with the machine. Set 'host' or 'bucket' under 'site: backup'. Run site.backup."
+        text = f"{backup.store} is lost with the machine. Set 'host' or 'bucket' under 'site_backup'. Run site.backup."
         yield HealthProblem("warning", "backup", text)
 
 
