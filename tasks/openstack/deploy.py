@@ -32,6 +32,7 @@ from nornir_stack.tasks.openstack.deployment.https import (
     require_internal_client,
 )
 from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
+from nornir_stack.tasks.openstack.deployment.ovn_sync import rebuild_ovn
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, prepare_rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import register_services
@@ -45,7 +46,6 @@ from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_st
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
-from nornir_stack.tasks.openstack.neutron.ovn_sync import rebuild_ovn
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.permissions import protect_files

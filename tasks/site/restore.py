@@ -11,8 +11,8 @@ from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
 from nornir_stack.tasks.galera.restore import restore_cluster
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
+from nornir_stack.tasks.openstack.deployment.ovn_sync import forget_old_databases
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
-from nornir_stack.tasks.openstack.neutron.ovn_sync import forget_old_databases
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology
 from nornir_stack.tasks.site.backups.catalog import DATABASES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks

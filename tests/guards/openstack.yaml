@@ -21,9 +21,9 @@ dangerous:
   tasks/site/backups/store_access.py:
     danger: Gives the cloud a login on another host.
     tests: [tests/unit/site/test_backup.py]
-  tasks/openstack/neutron/ovn_sync.py:
+  tasks/openstack/deployment/ovn_sync.py:
     danger: Lets Neutron overwrite the databases of OVN.
-    tests: [tests/unit/openstack/neutron/test_ovn_sync.py]
+    tests: [tests/unit/openstack/test_ovn_sync.py]
   tasks/site/change_secret.py:
     danger: Replaces the secret from which all keys are derived.
     tests: [tests/unit/openstack/test_secret.py]

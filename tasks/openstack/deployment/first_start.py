@@ -18,7 +18,7 @@ from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
-_CREDENTIAL_KEYS = "/etc/keystone/credential-keys"
+_TOKEN_KEYS, _CREDENTIAL_KEYS = "/etc/keystone/fernet-keys", "/etc/keystone/credential-keys"
 _BOOTSTRAP = read_script("bootstrap_keystone.sh")
 # The bootstrap creates these last. A second bootstrap would overwrite them, and create the user admin again if it was renamed.
 _KEYSTONE_ENDPOINTS = "SELECT 1 FROM endpoint JOIN service ON service.id = endpoint.service_id WHERE service.type = 'identity'"
@@ -40,8 +40,12 @@ def _prepare_keystone(node: Node, topology: Topology) -> None:
         node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
     else:
         node.run_task(service, unit="memcached.service", state="started", enabled=True)
-    if node.file_state("/etc/keystone/fernet-keys/0", ignore_pending=True) is None:
-        node.change("keystone-manage", "fernet_setup", "--keystone-user=keystone", "--keystone-group=keystone")
+    if node.file_state(f"{_TOKEN_KEYS}/0", ignore_pending=True) is None:
+        node.make_directory(_TOKEN_KEYS, mode="0700", owner="keystone:keystone")
+        # As root, the command would create a log file that the service cannot open.
+        node.change(
+            "runuser", "-u", "keystone", "--", "keystone-manage", "fernet_setup", description="keystone-manage fernet_setup"
+        )
     if node.file_state(f"{_CREDENTIAL_KEYS}/0", ignore_pending=True) is None:
         _write_credential_keys(node, topology)
     if not query_as_service(node, topology, "keystone", _KEYSTONE_ENDPOINTS):

@@ -17,7 +17,12 @@ _SYNC = (
     f"--config-file={ML2_CONF}",
     "--ovn-neutron_sync_mode=repair",
 )
-_SYNC_BALANCERS = ("octavia-ovn-db-sync-util", "--config-file=/etc/octavia/octavia.conf")
+_BALANCERS = "SELECT id FROM load_balancer WHERE provisioning_status <> 'DELETED'"
+# The program of release 8.0.0 crashes after each load balancer that it creates (driver.py, `_ensure_loadbalancer`). Its next run
+# completes that one, and continues.
+_SYNC_BALANCERS = """
+for _ in $(seq 0 "$1"); do runuser -u octavia -- octavia-ovn-db-sync-util --config-file=/etc/octavia/octavia.conf && exit; done
+"""
 _SYNC_SECONDS = 3600.0
 
 
@@ -33,9 +38,9 @@ def rebuild_ovn(task: Task) -> Result[None]:
     description = "create Neutron's networks in OVN"
     node.change("runuser", "-u", "neutron", "--", *_SYNC, description=description, timeout=_SYNC_SECONDS, idempotent=True)
     if topology.balancer_driver == "ovn":
-        description = "create Octavia's load balancers in OVN"
-        command = ("runuser", "-u", "octavia", "--", *_SYNC_BALANCERS)
-        node.change(*command, description=description, timeout=_SYNC_SECONDS, idempotent=True)
+        balancers = query_as_service(node, topology, "octavia", _BALANCERS)
+        script = sh(_SYNC_BALANCERS, str(len(balancers)))
+        node.change(script, description="create Octavia's load balancers in OVN", timeout=_SYNC_SECONDS, idempotent=True)
     node.remove_file(_UNFINISHED)
     return node.result()
 
