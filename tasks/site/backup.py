@@ -10,7 +10,6 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, bind, chain, hosts, settings_of
 from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
-from nornir_stack.tasks.galera.backups.observe import product_blockers
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import ELSEWHERE, LAST_BACKUP, ON_THE_MACHINE
@@ -22,7 +21,15 @@ from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, 
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files, service_paths
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
 from nornir_stack.tasks.site.backups.resources import Resource, cloud_contents, project_warnings, select_resources
-from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, get_store, read_backups, run_restic, store_contents
+from nornir_stack.tasks.site.backups.store import (
+    SAVED_HOSTS,
+    Store,
+    get_store,
+    read_backups,
+    read_from,
+    run_restic,
+    store_contents,
+)
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
@@ -43,7 +50,6 @@ def backup(run: Run) -> None:
     looks as after a power cut. Users cannot delete it until it is saved. At the end, expired backups are deleted.
     """
     store = get_store(run.inventory)
-    run.refuse(product_blockers(run.inventory))
     run.read(check_secret, CONTROLLER, name="secret").require_all()
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
     states.require_all()
@@ -98,7 +104,7 @@ def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
         resources, disks = _choose_disks(run)
         run.stage("snapshots", [remove_snapshots, bind(snapshot_disks, disks=tuple(disks))], manager)
         run.stage("files", [bind(save_files, identity=identity)], SAVED_HOSTS)
-        run.stage("databases", [bind(save_databases, identity=identity)], hosts(plan.member))
+        run.stage("send databases", [bind(save_databases, identity=identity)], hosts(plan.member))
         run.stage("disks", [bind(save_disks, disks=disks, identity=identity)], manager)
     finally:
         run.stage("remove snapshots", [remove_snapshots], manager, always=True)
@@ -111,17 +117,13 @@ def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
 def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
     """Return all resources, and the disks to save, each with its owner in words."""
     projects = cloud_settings(run.inventory, BackupSettings).projects
-    manager = get_store(run.inventory).manager
-    listed = run.read(list_disks, hosts(manager), name="Ceph")
-    listed.require_all()
-    controllers = run.read(cloud_contents, CONTROLLER, name="resources")
-    controllers.require_all()
-    (contents,) = controllers.values()
+    existing = read_from(run, get_store(run.inventory).manager, list_disks, name="Ceph")
+    contents = read_from(run, get_topology(run.inventory).controller, cloud_contents, name="resources")
     selected = select_resources(contents, projects)
     run.warn(project_warnings(contents, projects))
     if left_out := [str(resource) for resource in contents.resources if resource not in selected]:
         run.explain([f"'site_backup: projects' leaves out: {shorten_list(left_out)}."])
-    disks = {disk: str(resource) for resource in selected for disk in resource.disks(listed[manager])}
+    disks = {disk: str(resource) for resource in selected for disk in resource.disks(existing)}
     return contents.resources, disks
 
 
@@ -150,7 +152,7 @@ def _is_elsewhere(run: Run, store: Store) -> bool:
     machines = {_machine_of(inventory, host) for host in SAVED_HOSTS.resolve(inventory)}
     if _machine_of(inventory, store.host) not in machines:
         return True
-    return run.read(store_file_system, hosts(store.host), name="file system").get(store.host) in _NETWORK_FILE_SYSTEMS
+    return read_from(run, store.host, store_file_system, name="file system") in _NETWORK_FILE_SYSTEMS
 
 
 def _machine_of(inventory: Inventory, name: str) -> str:

@@ -6,7 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Run, bind, chain, hosts
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, describe_backup
-from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, run_restic
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, read_from, run_restic
 from nornir_stack.tasks.site.backups.store_access import open_store
 
 
@@ -46,11 +46,10 @@ def read_complete_backups(run: Run) -> list[Backup]:
 def read_manifest(run: Run, backup: Backup) -> Manifest:
     """Return the manifest of a backup. Refuse if the store has lost one of its parts."""
     manager = get_store(run.inventory).manager
-    manifests = run.read(bind(backup_manifest, snapshot=backup.parts[MANIFEST]), hosts(manager), name="manifest")
-    manifests.require_all()
-    if missing := [part for part in manifests[manager].parts if part not in backup.parts]:
+    manifest = read_from(run, manager, bind(backup_manifest, snapshot=backup.parts[MANIFEST]), name="manifest")
+    if missing := [part for part in manifest.parts if part not in backup.parts]:
         raise RefusedError(f"The backup {backup.label} has lost {', '.join(missing)}. Use an earlier one, or take a new one.")
-    return manifests[manager]
+    return manifest
 
 
 def check_store(task: Task) -> Result[None]:

@@ -36,7 +36,7 @@ from nornir_stack.tasks.site.backups.restore_plan import (
     mixed_backup_blockers,
     stopped_warnings,
 )
-from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, get_store
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, get_store, read_from
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.cloud import check_site, deploy_machines, deploy_services, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_complete_backups, read_manifest
@@ -121,12 +121,8 @@ def _restore_databases(run: Run, label: str) -> None:
 def _report_losses(run: Run, manifest: Manifest) -> None:
     """Compare the restored databases with Ceph and with the compute nodes."""
     inventory = run.inventory
-    controllers = run.read(cloud_contents, CONTROLLER, name="resources")
-    controllers.require_all()
-    (contents,) = controllers.values()
-    listed = run.read(list_disks, hosts(get_store(inventory).manager), name="Ceph")
-    listed.require_all()
-    (disks,) = listed.values()
+    contents = read_from(run, get_topology(inventory).controller, cloud_contents, name="resources")
+    disks = read_from(run, get_store(inventory).manager, list_disks, name="Ceph")
     run.warn(missing_host_warnings(manifest, SAVED_HOSTS.resolve(inventory)))
     run.warn(loss_warnings(contents.resources, disks))
 

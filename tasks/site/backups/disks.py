@@ -38,8 +38,7 @@ def remove_snapshots(task: Task) -> Result[None]:
 def snapshot_disks(task: Task, *, disks: Sequence[str]) -> Result[None]:
     """Take the snapshots of all disks first, so that they show nearly the same moment as the databases."""
     node = Node(task)
-    if disks:
-        node.change(sh(_SNAPSHOT, SNAPSHOT, *disks), description="take a snapshot of each disk")
+    node.change(sh(_SNAPSHOT, SNAPSHOT, *disks), description="take a snapshot of each disk")
     return node.result()
 
 

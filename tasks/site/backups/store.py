@@ -3,12 +3,28 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TypeVar
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Command, Node, Output, RefusedError, Result, Secret, TimedOutError, UsageError, read_script, sh
+from nornir_stack import (
+    BoundTask,
+    Command,
+    Node,
+    Output,
+    RefusedError,
+    Result,
+    Run,
+    Secret,
+    TimedOutError,
+    UsageError,
+    hosts,
+    read_script,
+    sh,
+)
 from nornir_stack.tasks.galera.settings import BackupBucket
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
@@ -19,6 +35,7 @@ from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
 from nornir_stack.tasks.vm.deploy import VMS
 
+T = TypeVar("T")
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB
 SSH_FOLDER = "/etc/nornir-stack/backup"
 SSH_CONFIG = f"{SSH_FOLDER}/ssh_config"
@@ -124,6 +141,13 @@ def _describe_failure(store: Store, output: Output) -> str:
         reason = json.loads(reason)["message"].splitlines()[0]
     remedy = "Check 'site_backup: bucket'" if store.bucket else f"The SSH server of {store.host} must accept this host"
     return f"cannot read {store}: {reason.removesuffix('.')}. {remedy}."
+
+
+def read_from(run: Run, host: str, task: Callable[..., Result[T]] | BoundTask[T], *, name: str) -> T:
+    """Run a read-only task on one host, and return its value. End the chain if it fails."""
+    answers = run.read(task, hosts(host), name=name)
+    answers.require_all()
+    return answers[host]
 
 
 def store_contents(task: Task) -> Result[tuple[Backup, ...] | None]:

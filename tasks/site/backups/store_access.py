@@ -12,11 +12,12 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Secret, Selector, bind, hosts, sh
+from nornir_stack.tasks.galera.backups.observe import product_blockers
 from nornir_stack.tasks.openstack.ssh_keys import derive_public_key, write_private_key
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import Backup
-from nornir_stack.tasks.site.backups.store import SSH_CONFIG, SSH_FOLDER, get_store, store_contents
+from nornir_stack.tasks.site.backups.store import SSH_CONFIG, SSH_FOLDER, get_store, read_from, store_contents
 from nornir_stack.tasks.system.packages import packages
 
 USER = "cloud-backup"
@@ -41,11 +42,10 @@ Host store
 def open_store(run: Run, clients: Selector) -> tuple[Backup, ...] | None:
     """Let hosts reach the store, and return its backups. None: the store does not exist yet."""
     store = get_store(run.inventory)
+    run.refuse(product_blockers(run.inventory))
     host_keys: tuple[str, ...] = ()
     if store.host:
-        servers = run.read(read_host_keys, hosts(store.host), name="storage host")
-        servers.require_all()
-        host_keys = servers[store.host]
+        host_keys = read_from(run, store.host, read_host_keys, name="host keys")
         run.stage("storage host", [serve_store], hosts(store.host))
     run.stage("restic", [bind(install_client, host_keys=host_keys)], clients)
     contents = run.read(store_contents, clients, name="store")

@@ -51,3 +51,9 @@ def test_only_running_clients_forget_their_databases(
     site["ctl"].answer("is-active", Reply(exit_code=exit_code))
     site.run(ovn_sync.forget_old_databases, on=hosts("ctl"))
     assert len(site.changes) == changes
+
+
+def test_a_cloud_without_octavia_rebuilds_only_networks(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = new_site(scripted, monkeypatch, networks=1, switches="")
+    site.run(ovn_sync.rebuild_ovn, on=hosts("ctl"))
+    assert [change for change in site.changes if "in OVN" in change] == ["ctl: create Neutron's networks in OVN"]

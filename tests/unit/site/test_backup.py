@@ -19,6 +19,8 @@ from nornir_stack.tasks import site
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
 from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
+from nornir_stack.tasks.site.backups.files import WORK
+from nornir_stack.tasks.site.backups.store import SSH_CONFIG
 from nornir_stack.tasks.site.backups.store_access import with_login
 from nornir_stack.tasks.system.master_secret import next_secret
 from tests import ROOT
@@ -114,8 +116,10 @@ def test_a_failed_part_leaves_no_backup_and_no_snapshot(new_cloud: NewCloud) -> 
         return Reply(exit_code=1, err="no space left on device")
 
     machine.answer("save the volume data", fail)
+    cloud.site["control1"].folders.add(WORK)
     assert cloud.site.run(site.backup()).exit_code == 1
     assert cloud.changes("manifest", "expire", "remove vms") == ["host1: remove vms/s1_disk@nornir-stack-backup"]
+    assert len(cloud.changes("clean up the local copies")) == 2  # those of a killed run, and its own
     assert LAST_BACKUP not in cloud.site["control1"].files
 
 
@@ -134,6 +138,24 @@ def test_a_failed_read_ends_the_backup(new_cloud: NewCloud, host: str, reading: 
     cloud.site[host].answer(reading, Reply(exit_code=1, err="timed out"))
     assert "timed out" in reasons(cloud.site.run(site.backup()))
     assert cloud.changes("save ") == []
+    assert bool(cloud.site.changes) == (reading != READ_HOST)
+
+
+def test_percona_is_refused(new_cloud: NewCloud) -> None:
+    cloud = new_cloud()
+    cloud.site.nr.inventory.defaults.data["galera"] |= {"product": "percona", "sst_method": "xtrabackup-v2"}
+    assert "xtrabackup" in cloud.site.refusal(site.backup())
+
+
+def test_the_second_run_only_saves(new_cloud: NewCloud) -> None:
+    """The hosts have their access to the store by then. The health check reads the time of the record."""
+    cloud = new_cloud(host="vault")
+    cloud.site["vault"].folders.add("/var/backups/cloud/shop")
+    cloud.site.run(site.backup())
+    assert ("User cloud-backup" in cloud.site["control1"].files[SSH_CONFIG], cloud.changes("note the time")) == (True, [])
+    cloud.site.changes.clear()
+    cloud.site.run(site.backup())
+    assert cloud.changes("vault:", "/backup/", "note the time") == ["control1: note the time of the backup"]
 
 
 def test_only_abandoned_parts_of_this_cloud_are_deleted(new_cloud: NewCloud) -> None:

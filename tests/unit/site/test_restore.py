@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from nornir_stack import Command, Run
     from tests.unit.scripted import Script
 
-STEPS = ("deploy_", "restore ", "fetch", "restore_cluster", "forget_old")
+STEPS = ("deploy_", "ceph_access", "restore ", "fetch", "restore_cluster", "forget_old")
 DATA = ("restore ", "unpack", "fetch", "restore_cluster")
 
 
@@ -62,6 +62,7 @@ def test_all_data_are_in_place_before_a_service_starts(cloud: SavedCloud) -> Non
     expected = [
         "deploy_machines",
         "deploy_storage",
+        "ceph_access",
         "restore",
         "forget_old_databases",
         "fetch",
@@ -143,6 +144,12 @@ def test_a_failed_restore_keeps_its_marker(cloud: SavedCloud) -> None:
     cloud.site["control1"].answer("restore the files", Reply(exit_code=1))
     assert cloud.site.run(site.restore()).exit_code == 1
     assert (cloud.site["control1"].files[RESTORE_MARKER], cloud.changes("deploy_services")) == (f"{OLD.label} begun\n", [])
+
+
+def test_the_databases_are_marked_before_a_service_starts(cloud: SavedCloud) -> None:
+    cloud.site["host1"].answer("list the disks", lambda _: Reply(exit_code=1 if cloud.changes("deploy_services") else 0))
+    assert cloud.site.run(site.restore()).exit_code == 1
+    assert cloud.site["control1"].files[RESTORE_MARKER] == f"{OLD.label} databases\n"
 
 
 def test_losses_are_listed(cloud: SavedCloud) -> None:
