@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts
+from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts, role
 from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
 from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket, provide_rclone
@@ -95,7 +95,9 @@ def local_backups(task: Task) -> Result[BackupStore]:
     inventory = task.nornir.inventory
     schedule = inventory.defaults.data.get("schedule") or {}
     stream = read_stream(node)
-    if get_bucket(inventory) or schedule.get("backup_host"):
+    # `site.backup` saves the databases too, and has its own warning about its place.
+    has_site_backup = any(inventory.hosts[name].get("site_backup") for name in role("cloud").resolve(inventory))
+    if get_bucket(inventory) or schedule.get("backup_host") or has_site_backup:
         return node.result(stream)
     store = read_store(node, schedule.get("backup_folder") or FOLDER)
     return node.result(replace(store, streamed={**store.streamed, **stream.streamed}))

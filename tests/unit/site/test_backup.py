@@ -16,6 +16,7 @@ import nornir_stack
 from nornir_stack import Chain, Secret, Stage, UsageError, hosts
 from nornir_stack.secret import reveal
 from nornir_stack.tasks import site
+from nornir_stack.tasks.galera.list_backups import local_backups
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
 from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
@@ -292,3 +293,11 @@ def test_the_password_survives_a_new_secret_and_is_in_no_command_line(new_cloud:
     )
     assert (password, key) == (digest.stdout.split()[0].decode(), "of the bucket")
     assert [word for word in listing.argv if password in word or key in word] == []
+
+
+def test_galera_leaves_the_warning_about_the_place_to_the_site(new_cloud: NewCloud) -> None:
+    """The schedule also keeps backups of the databases on their member. `galera.status` would warn every five minutes."""
+    cloud = new_cloud(host="vault")
+    cloud.site["control1"].answer("read how far the binary logs", "1000")
+    assert cloud.site.run(local_backups, on=hosts("control1")).ok
+    assert cloud.site["control1"].commands(LIST_BACKUPS) == []
