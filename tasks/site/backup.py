@@ -20,13 +20,20 @@ from nornir_stack.tasks.site.backups.catalog import MANIFEST, Identity, Manifest
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, save_disks, snapshot_disks
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files, service_paths
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
-from nornir_stack.tasks.site.backups.resources import Resource, cloud_contents, project_warnings, select_resources
+from nornir_stack.tasks.site.backups.resources import (
+    Resource,
+    cloud_contents,
+    project_warnings,
+    select_resources,
+    unknown_disks,
+)
 from nornir_stack.tasks.site.backups.store import (
     SAVED_HOSTS,
     Store,
     get_store,
     read_backups,
     read_from,
+    require_whole_cloud,
     run_restic,
     store_contents,
 )
@@ -47,9 +54,10 @@ def backup(run: Run) -> None:
 
     The inventory names the store (`site_backup`): a folder, another host, or a bucket. restic encrypts the data with a password that
     is derived from the secret of the cloud, and sends only what the store does not have yet. A disk is saved from a snapshot, so it
-    looks as after a power cut. Users cannot delete it until it is saved. At the end, expired backups are deleted.
+    looks as after a power cut. Expired backups are deleted first.
     """
     store = get_store(run.inventory)
+    require_whole_cloud(run, SAVED_HOSTS)
     run.read(check_secret, CONTROLLER, name="secret").require_all()
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
     states.require_all()
@@ -98,6 +106,8 @@ def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
     plan = choose_source(members)
     timeline = member_survey(rolling_targets(members))[plan.member].position.uuid
     identity = Identity(label=plan.label.partition("-")[0], origin=plan.origin, timeline=timeline)
+    # This comes first, because a full store and the lock of a killed run would stop each backup before its end.
+    run.stage("expire", [bind(delete_expired, origin=identity.origin)], manager)
     try:
         run.include(backup_chain(members, plan, folder=DATABASE_FOLDER))
         # Disks are chosen afterwards, so that the backup has the disk of each resource in its databases.
@@ -111,7 +121,6 @@ def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
         run.stage("clean up", [remove_work_folder], SAVED_HOSTS, always=True)
     manifest = build_manifest(inventory, states, resources, database_backup=plan.label)
     run.stage("manifest", [bind(save_manifest, identity=identity, manifest=manifest)], manager)
-    run.stage("expire", [bind(delete_expired, newest=identity)], manager)
 
 
 def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
@@ -121,6 +130,8 @@ def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
     contents = read_from(run, get_topology(run.inventory).controller, cloud_contents, name="resources")
     selected = select_resources(contents, projects)
     run.warn(project_warnings(contents, projects))
+    if unknown := unknown_disks(contents.resources, existing):
+        run.warn([f"Not saved, because the cloud does not know them: {', '.join(unknown)}. Remove them with `rbd remove`."])
     if left_out := [str(resource) for resource in contents.resources if resource not in selected]:
         run.explain([f"'site_backup: projects' leaves out: {shorten_list(left_out)}."])
     disks = {disk: str(resource) for resource in selected for disk in resource.disks(existing)}
@@ -190,14 +201,14 @@ def save_manifest(task: Task, *, identity: Identity, manifest: Manifest) -> Resu
     return node.result()
 
 
-def delete_expired(task: Task, *, newest: Identity) -> Result[None]:
+def delete_expired(task: Task, *, origin: str) -> Result[None]:
     """Delete the expired backups of this cloud, and what failed runs have left. restic chooses them by their manifests."""
     node = Node(task)
     settings = cloud_settings(task.nornir.inventory, BackupSettings)
-    rules = (f"part={MANIFEST},origin={newest.origin}", f"{settings.keep_days}d", str(settings.keep_weeks))
+    rules = (f"part={MANIFEST},origin={origin}", f"{settings.keep_days}d", str(settings.keep_weeks))
     # A killed run leaves its lock. `unlock` removes only locks whose process has ended.
     run_restic(node, f"restic unlock && {_EXPIRE}", *rules, description="let old backups expire")
-    if not node.dry_run and (parts := abandoned_parts(read_backups(node) or (), newest)):
+    if not node.dry_run and (parts := abandoned_parts(read_backups(node) or (), origin)):
         run_restic(node, 'restic forget --prune -- "$@"', *parts, description="free the space of expired backups")
     return node.result()
 

@@ -36,7 +36,7 @@ from nornir_stack.tasks.site.backups.restore_plan import (
     mixed_backup_blockers,
     stopped_warnings,
 )
-from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, get_store, read_from
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, get_store, read_from, require_whole_cloud
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.cloud import check_site, deploy_machines, deploy_services, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_complete_backups, read_manifest
@@ -61,6 +61,7 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     """
     inventory = run.inventory
     store = get_store(inventory)
+    require_whole_cloud(run, SAVED_HOSTS | CLOUD)
     # The VMs may not exist yet, so the hosts are checked twice.
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
     run.refuse(alive_blockers(states, _CORE.resolve(inventory)))
@@ -94,17 +95,13 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     if states[get_topology(inventory).controller].restore_phase == HAS_DATABASES:
         return
     open_store(run, SAVED_HOSTS)
+    empty = [host for host, state in states.items() if not state.has_survived and state.restore_phase in {"", BEGUN}]
+    # Before the first disk, so that a later run cannot add the disks of another backup.
+    run.stage("mark as begun", [bind(mark_restore, label=backup.label, phase=BEGUN)], hosts(*empty))
     run.stage("pools", [ceph_access], hosts(CLOUD_CEPH.resolve(inventory)[0]))
     run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
-
-    empty = [host for host, state in states.items() if not state.has_survived and state.restore_phase in {"", BEGUN}]
-    if empty:
-        steps = [
-            bind(mark_restore, label=backup.label, phase=BEGUN),
-            bind(restore_files, parts=backup.parts),
-            bind(mark_restore, label=backup.label, phase=HAS_FILES),
-        ]
-        run.stage("files", steps, hosts(*empty))
+    has_files = bind(mark_restore, label=backup.label, phase=HAS_FILES)
+    run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty))
     run.stage("OVN's clients", [forget_old_databases], NETWORK | COMPUTE)
 
     member = CLOUD_DB.resolve(inventory)[0]

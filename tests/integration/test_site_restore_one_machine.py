@@ -41,7 +41,8 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 PASSWORD = "the-old-password-7"
 AS_ERIKA = f"--os-username erika --os-password {PASSWORD}"
-LISTS = ("user list", "project list", "image list", "network list", "volume list", "server list", "floating ip list")
+AS_ADMIN = "--os-project-name admin"  # in the project main, the user admin is only a member
+LISTS = (f"{AS_ADMIN} user", f"{AS_ADMIN} project", "image", "network", "volume", "server", "floating ip")
 
 
 @pytest.fixture(scope="module")
@@ -75,7 +76,7 @@ def declare_tiny_guest(user: User) -> None:
 
 
 def list_ids(user: User) -> list[str]:
-    return sorted(line for words in LISTS for line in openstack(user, f"{words} -f value -c ID").split())
+    return sorted(line for words in LISTS for line in openstack(user, f"{words} list -f value -c ID").split())
 
 
 def list_labels(user: User) -> list[str]:
@@ -90,8 +91,8 @@ def test_the_cloud_is_deployed(user: User) -> None:
 
 def test_people_use_it(user: User, ids: list[str]) -> None:
     write_known_data(user)
-    openstack(user, f"user create --password {PASSWORD} erika")
-    openstack(user, "role add --user erika --project main member")
+    openstack(user, f"{AS_ADMIN} user create --password {PASSWORD} erika")
+    openstack(user, f"{AS_ADMIN} role add --user erika --project main member")
     enter(user.lab, "host1", "echo dear diary >/root/letter")
     for line in ("network create own", "image create --file /root/letter own", "container create letters"):
         openstack(user, f"{AS_ERIKA} {line}")

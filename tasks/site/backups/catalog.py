@@ -139,10 +139,15 @@ def choose_backup(backups: Sequence[Backup], label: str) -> Backup:
     return complete[-1]
 
 
-def abandoned_parts(backups: Sequence[Backup], newest: Identity) -> list[str]:
-    """List the snapshots of this cloud that belong to no complete backup: the run failed, or the backup has expired."""
-    earlier = [backup for backup in backups if backup.origin == newest.origin and backup.label < newest.label]
-    return [snapshot for backup in earlier if not backup.is_complete for snapshot in backup.parts.values()]
+def abandoned_parts(backups: Sequence[Backup], origin: str) -> list[str]:
+    """List the snapshots of a cloud that belong to no complete backup: the run failed, or the backup has expired.
+
+    Those after the newest complete backup stay, so that the next run does not send their data again.
+    """
+    own = [backup for backup in backups if backup.origin == origin]
+    newest = max((backup.label for backup in own if backup.is_complete), default="")
+    abandoned = [backup for backup in own if not backup.is_complete and backup.label < newest]
+    return [snapshot for backup in abandoned for snapshot in backup.parts.values()]
 
 
 def describe_backup(backup: Backup) -> str:

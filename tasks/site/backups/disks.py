@@ -27,7 +27,7 @@ def list_disks(task: Task) -> Result[tuple[str, ...]]:
 
 
 def remove_snapshots(task: Task) -> Result[None]:
-    """Remove the snapshots that a backup has left. Users cannot delete a disk that has one."""
+    """Remove the snapshots that a backup has left. A disk that has one cannot be deleted cleanly."""
     node = Node(task)
     find = sh(_FIND_SNAPSHOTS, SNAPSHOT, *POOLS, label="find the snapshots of a backup")
     for snapshot in node.read(find, timeout=_LIST_SECONDS, ignore_pending=True).lines:
@@ -63,5 +63,5 @@ def restore_disks(task: Task, *, disks: Mapping[str, str]) -> Result[None]:
     for number, disk in enumerate(missing, 1):
         run_restic(node, _RESTORE, disk, SNAPSHOT, disks[disk], description=f"restore {disk} ({number} of {len(missing)})")
     if len(missing) < len(disks):
-        node.explain([f"Ceph still has {len(disks) - len(missing)} of the {len(disks)} disks. They keep their newer data."])
+        node.explain([f"Ceph already has {len(disks) - len(missing)} of the {len(disks)} disks. They stay as they are."])
     return node.result()

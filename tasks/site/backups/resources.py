@@ -18,7 +18,7 @@ POOLS = (glance.POOL, cinder.POOL, nova.POOL)
 _PROJECTS = "SELECT id, name FROM project WHERE is_domain = 0"
 _IMAGES = "SELECT id, name, owner FROM images WHERE deleted = 0 AND status IN ('active', 'deactivated') AND size > 0"
 _VOLUMES = """SELECT COALESCE(_name_id, id), display_name, project_id FROM volumes
-WHERE deleted = 0 AND host IS NOT NULL AND status NOT IN ('error', 'creating')"""
+WHERE deleted = 0 AND host IS NOT NULL AND status <> 'creating'"""
 # An instance that boots from a volume has no image, and a shelved one has no host.
 _INSTANCES = """SELECT uuid, display_name, project_id, host, vm_state = 'active', image_ref <> '' FROM instances
 WHERE deleted = 0 AND host IS NOT NULL"""

@@ -19,6 +19,7 @@ from nornir_stack import (
     Result,
     Run,
     Secret,
+    Selector,
     TimedOutError,
     UsageError,
     hosts,
@@ -141,6 +142,11 @@ def _describe_failure(store: Store, output: Output) -> str:
         reason = json.loads(reason)["message"].splitlines()[0]
     remedy = "Check 'site_backup: bucket'" if store.bucket else f"The SSH server of {store.host} must accept this host"
     return f"cannot read {store}: {reason.removesuffix('.')}. {remedy}."
+
+
+def require_whole_cloud(run: Run, needed: Selector) -> None:
+    """Refuse a run that skips some of these hosts. It would save or restore only a part, and call that complete."""
+    run.refuse([f"The run leaves out {host}. Remove its 'skip', or do not use --limit." for host in run.left_out(needed)])
 
 
 def read_from(run: Run, host: str, task: Callable[..., Result[T]] | BoundTask[T], *, name: str) -> T:

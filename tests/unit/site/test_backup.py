@@ -79,7 +79,7 @@ def saved_manifest(cloud: SavedCloud) -> Any:
 
 
 def test_the_manifest_comes_last_and_names_all_parts(new_cloud: NewCloud) -> None:
-    """The snapshots follow the databases directly. Nothing expires before the backup is complete."""
+    """The snapshots follow the databases directly. Old backups expire first, so that a full store can recover."""
     cloud = new_cloud(host="vault")
     cloud.site["host1"].answer(READ_HOST, "deployed yes\ncompute c1\n")
     cloud.site["control1"].answer(READ_HOST, "deployed yes\nmount /\nmount /srv/node/d1\nmount /srv/nodes\n")
@@ -89,11 +89,11 @@ def test_the_manifest_comes_last_and_names_all_parts(new_cloud: NewCloud) -> Non
         change.partition(": ")[2] for change in cloud.changes("mariadb", "snapshot", "the databases", "manifest", "expire")
     ]
     assert steps == [
+        "let old backups expire",
         "mariadb-backup",
         "take a snapshot of each disk",
         "save the databases",
         "save the manifest",
-        "let old backups expire",
     ]
     manifest = saved_manifest(cloud)
     assert sorted(manifest.parts) == sorted(PARTS)
@@ -119,7 +119,7 @@ def test_a_failed_part_leaves_no_backup_and_no_snapshot(new_cloud: NewCloud) -> 
     machine.answer("save the volume data", fail)
     cloud.site["control1"].folders.add(WORK)
     assert cloud.site.run(site.backup()).exit_code == 1
-    assert cloud.changes("manifest", "expire", "remove vms") == ["host1: remove vms/s1_disk@nornir-stack-backup"]
+    assert cloud.changes("manifest", "remove vms") == ["host1: remove vms/s1_disk@nornir-stack-backup"]
     assert len(cloud.changes("clean up the local copies")) == 2  # those of a killed run, and its own
     assert LAST_BACKUP not in cloud.site["control1"].files
 
@@ -140,6 +140,18 @@ def test_a_failed_read_ends_the_backup(new_cloud: NewCloud, host: str, reading: 
     assert "timed out" in reasons(cloud.site.run(site.backup()))
     assert cloud.changes("save ") == []
     assert bool(cloud.site.changes) == (reading != READ_HOST)
+
+
+@pytest.mark.parametrize("limit", ["host1", "control1"])
+def test_a_part_of_the_cloud_is_no_backup(new_cloud: NewCloud, limit: str) -> None:
+    assert "do not use --limit" in new_cloud().site.refusal(site.backup(), limit=limit)
+
+
+def test_a_disk_that_the_cloud_does_not_know_is_named(new_cloud: NewCloud) -> None:
+    cloud = new_cloud(host="vault")
+    cloud.disks.append("vms/younger_disk")
+    report = cloud.site.run(site.backup())
+    assert (report.exit_code, "does not know them: vms/younger_disk" in report.to_json()) == (3, True)
 
 
 def test_percona_is_refused(new_cloud: NewCloud) -> None:

@@ -152,6 +152,18 @@ def test_the_databases_are_marked_before_a_service_starts(cloud: SavedCloud) -> 
     assert cloud.site["control1"].files[RESTORE_MARKER] == f"{OLD.label} databases\n"
 
 
+def test_a_part_of_the_cloud_is_not_restored(cloud: SavedCloud) -> None:
+    assert "do not use --limit" in cloud.site.refusal(site.restore(), limit="host1")
+
+
+def test_disks_of_two_backups_are_not_mixed(cloud: SavedCloud) -> None:
+    """The first run ends during the disks."""
+    cloud.stored = [*complete(OLD), *complete(NEW)]
+    cloud.site["host1"].answer("restore vms/", Reply(exit_code=1))
+    assert cloud.site.run(site.restore()).exit_code == 1
+    assert f"Continue with backup={NEW.label}" in reasons(cloud.site.run(site.restore(backup=OLD.label)))
+
+
 def test_losses_are_listed(cloud: SavedCloud) -> None:
     """A volume and an instance were left out, a host is no longer declared, and an instance on a volume does not start."""
     parts = [part for part in MANIFEST.parts if "volume" not in part and "vms" not in part]
