@@ -40,12 +40,15 @@ NO_TURN = {
     "loadbalancer.virtual_ip._add_address": "As above.",
     "loadbalancer.virtual_ip._remove_address": "As above.",
     "maintenance.limit_logs.journal_limits": "journald has no clients on other hosts.",
+    "maintenance.outage.note.delete_note": "The unit is only disabled, and has no clients.",
+    "maintenance.power.stop_group": "The operator has agreed to the outage of these services.",
     "maintenance.power.stop_member": "The operator switches the whole site off.",
     "monitoring.exporters.install_program": "Prometheus repeats its requests.",
     "networking.links._removal_steps": "The task has the decorator interrupts_host.",
     "networking.services.commands_for": "As above.",
     "networking.services.restore_commands": "As above.",
     "openstack.ceilometer.mongodb_compact.stop_writers": "All writers must stop before the database is compacted.",
+    "openstack.deployment.ovn_sync.forget_old_databases": "The controller is lost, so the agent cannot answer anyway.",
     "vm.uplinks._apply": "The task has the decorator interrupts_host.",
 }
 
