@@ -190,11 +190,11 @@ class TimedOutError(NornirStackError, TimeoutError):
 
 
 class RolledBackError(NornirStackError):
-    """A network change was not confirmed, and the host restored its former network."""
+    """A change of the network or the mounts was not confirmed, and the host restored its former state."""
 
 
 class RollbackError(NornirStackError):
-    """A network change was not confirmed, and the host could not restore everything."""
+    """A change of the network or the mounts was not confirmed, and the host could not restore everything."""
 
 
 class CancelledError(NornirStackError):

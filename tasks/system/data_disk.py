@@ -10,6 +10,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Command, Node, RefusedError, Result, UsageError, read_script, sh
 from nornir_stack.tasks.system.disks import fstab
+from nornir_stack.tasks.system.disks.keep_mounts import keep_mounts
 from nornir_stack.tasks.system.disks.plan import MAX_LABEL_LENGTH, DesiredDisk, DiskStep, Filesystem, fstab_entry, plan_disk
 from nornir_stack.tasks.system.disks.state import partition_path, read_disk
 from nornir_stack.tasks.system.facts import get_family
@@ -57,8 +58,9 @@ def data_disk(
     disk, state = read_disk(node, device, desired.mount)
     steps = plan_disk(disk, state, desired, uuid=_DRY_RUN_UUID if node.dry_run else str(uuid4()), confirm=confirm)
     _install_tools(task, steps, state.tools)
-    for step in steps:
-        _run_step(node, disk.path, desired, step)
+    with keep_mounts(node, desired.mount):
+        for step in steps:
+            _run_step(node, disk.path, desired, step)
     return node.result(lambda: _read_uuid(node, desired))
 
 

@@ -11,6 +11,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, UsageError, command, read_script, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system.disks import fstab
+from nornir_stack.tasks.system.disks.keep_mounts import keep_mounts
 from nornir_stack.text import parse_pairs
 
 _PROBE = read_script("swap_probe.sh")
@@ -63,9 +64,11 @@ def swap_file(task: Task, *, size: Size | str, path: str = "/swapfile") -> Resul
         "chmod": (sh('chown root:root -- "$1" && chmod 0600 -- "$1"', path), f"allow only root to read {path}"),
         "swapon": (command("swapon", "--", path), f"swapon {path}"),
     }
-    for step in plan_swap(state, wanted, f"{node.name}: {path}"):
-        node.change(changes[step][0], description=changes[step][1])
-    node.edit_lines(fstab.PATH, partial(fstab.with_swap, path=path), ignore_pending=True)
+    steps = plan_swap(state, wanted, f"{node.name}: {path}")
+    with keep_mounts(node, path):
+        for step in steps:
+            node.change(changes[step][0], description=changes[step][1])
+        node.edit_lines(fstab.PATH, partial(fstab.with_swap, path=path), ignore_pending=True)
     return node.result(str(wanted))
 
 

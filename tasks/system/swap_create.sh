@@ -15,7 +15,11 @@ fallocate -l "$2" -- "$new" 2>/dev/null ||
     dd if=/dev/zero of="$new" bs=1M count="$(($2 / 1048576))" conv=fsync 2>/dev/null ||
     { echo "cannot write $2 bytes to $new" >&2; exit 1; }
 mkswap -- "$new" >/dev/null
+priority=
+while read -r file _ _ _ number; do # a negative one is the kernel's own choice
+    if [ "$file" = "$1" ] && [ "$number" -ge 0 ]; then priority=$number; fi
+done </proc/swaps
 if [ "$3" = active ]; then swapoff -- "$1"; fi
 mv -f -- "$new" "$1"
 if [ -e /sys/fs/selinux/enforce ] && command -v restorecon >/dev/null; then restorecon -- "$1"; fi
-if [ "$3" = active ]; then swapon -- "$1"; fi
+if [ "$3" = active ]; then swapon ${priority:+"--priority=$priority"} -- "$1"; fi

@@ -14,6 +14,9 @@ dangerous:
   tasks/system/disks/fstab.py:
     danger: Replaces lines of /etc/fstab.
     tests: [tests/unit/system/test_fstab.py]
+  tasks/system/disks/keep_mounts.py:
+    danger: Restores /etc/fstab, unmounts a disk, and switches swap off.
+    tests: [tests/unit/system/test_keep_mounts.py, tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_swap_guards.py]
   tasks/system/firewall.py:
     danger: Deletes rules, overwrites the files of the firewall, and reloads firewalld.
     tests: [tests/unit/system/test_firewall_guards.py]

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack.changes import RunState
-from nornir_stack.errors import CommandError, RefusedError
+from nornir_stack.errors import CommandError, RefusedError, RolledBackError
 from nornir_stack.node import Node
 from nornir_stack.tasks.system.data_disk import data_disk
 from nornir_stack.tasks.system.mounts import require_mount
@@ -142,6 +142,22 @@ def test_what_holds_something_is_not_formatted(lab: Lab, device: str, before: st
     assert inside(lab, f"cksum < {device}") == checksum
     one(lab, data_disk, **words, confirm=confirm)
     assert inside(lab, f"findmnt -n -o FSTYPE {MOUNT}") == "ext4"
+
+
+def test_a_change_that_loses_another_mount_is_rolled_back(lab: Lab, device: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The host has its mount and its /etc/fstab again. The next run adopts the new file system."""
+    inside(lab, "mkdir -p /srv/db-cache; echo 'cache /srv/db-cache tmpfs noexec 0 0' >>/etc/fstab; mount /srv/db-cache")
+    state = "cat /etc/fstab; findmnt -rn -o TARGET,SOURCE,OPTIONS | grep ^/srv/"
+    before = inside(lab, state)
+    disk_tasks = import_module(data_disk.__module__)
+    words: dict[str, Any] = {"device": device, "mount": MOUNT, "label": "dbdata"}
+    with monkeypatch.context() as patch:
+        patch.setattr(disk_tasks, "_MOUNT", f"{disk_tasks._MOUNT}\numount /srv/db-cache")
+        with pytest.raises(RolledBackError, match="the mount of cache on /srv/db-cache"):
+            one(lab, data_disk, **words)
+    assert inside(lab, state) == before
+    assert one(lab, data_disk, **words).changed
+    inside(lab, "umount /srv/db-cache")
 
 
 def tool(task: Task) -> Result[None]:

@@ -26,6 +26,11 @@ class Entry:
         return " ".join([_escape(self.source), _escape(self.mount), self.filesystem, self.options, self.dump, self.check])
 
     @property
+    def name(self) -> str:
+        """The mount point, or the source of swap."""
+        return self.source if self.filesystem == "swap" else self.mount
+
+    @property
     def at_boot(self) -> bool:
         return "noauto" not in self.options.split(",")
 
@@ -36,7 +41,7 @@ def parse_line(line: str) -> Entry | None:
     if len(words) < 3 or words[0].startswith("#"):  # noqa: PLR2004  the other fields are optional, fstab(5)
         return None
     more = [*words[3:6], *("defaults", "0", "0")[max(len(words) - 3, 0) :]]
-    return Entry(_unescape(words[0]), _unescape(words[1]).rstrip("/") or "/", words[2], *more[:3])
+    return Entry(unescape(words[0]), unescape(words[1]).rstrip("/") or "/", words[2], *more[:3])
 
 
 def parse_fstab(lines: list[str]) -> list[Entry]:
@@ -87,5 +92,6 @@ def _escape(word: str) -> str:
     return word.replace("\\", "\\134").replace(" ", "\\040").replace("\t", "\\011").replace("\n", "\\012")
 
 
-def _unescape(word: str) -> str:
+def unescape(word: str) -> str:
+    """Decode a field of /etc/fstab, or of the kernel's lists of mounts and swap."""
     return word.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\")

@@ -32,6 +32,7 @@ def site(scripted: Script) -> Site:
     site["db1"].files["/etc/fstab"] = ROOT_LINE
     site["db1"].answer("readlink -m", lambda command: command.argv[-1])
     site["db1"].answer("findmnt -n", "2222 ext4")
+    site["db1"].answer("list the mounts", "")
     set_disk(site, disk())
     return site
 
@@ -146,3 +147,9 @@ def test_a_missing_device_node_does_not_cause_a_new_partition_table(site: Site, 
     stubs = dict.fromkeys(["sfdisk", "partx", "udevadm", "rm", "mknod"], "")
     _, calls = run_with_stubs(site["db1"].commands("sfdisk -q")[0], tmp_path, stubs)
     assert calls[0] == "partx -u -- /dev/missing"
+
+
+def test_an_edit_of_fstab_that_loses_a_line_is_rolled_back(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("nornir_stack.tasks.system.disks.fstab.with_mount", lambda _, wanted: [wanted.line])
+    assert "was rolled back" in reasons(site.run(task()))
+    assert site["db1"].files["/etc/fstab"] == ROOT_LINE

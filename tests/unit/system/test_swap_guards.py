@@ -9,6 +9,7 @@ import pytest
 from nornir_stack import bind
 from nornir_stack.tasks.system.swap import swap_file
 from tests.unit.fleets import fleet
+from tests.unit.scripted import reasons
 from tests.unit.system.models import list_changes, run_with_stubs
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ ACTIVE = {
 def create_site(scripted: Script, **state: object) -> Site:
     site = scripted(fleet({"db": ["db1"]}))
     site["db1"].answer("read the state of", "".join(f"{key}={value}\n" for key, value in {**ACTIVE, **state}.items()))
+    site["db1"].answer("list the mounts", "")
     return site
 
 
@@ -79,3 +81,15 @@ def test_the_old_file_stays_after_a_failure(
     _, calls = run_with_stubs(site["db1"].commands("mkswap --")[0], tmp_path, stubs)
     assert [call.split()[0] for call in calls] == programs
     assert path.stat().st_size == size
+
+
+def test_swap_that_a_replacement_left_off_is_switched_on_again(scripted: Script) -> None:
+    site = create_site(scripted)
+    host = site["db1"]
+
+    def list_mounts(_: object) -> str:
+        is_off = host.commands("mkswap --") and not host.commands("swapon --priority=5 -- /swapfile")
+        return "1 1 0:1 / / rw - ext4 /dev/vda1 rw\nFilename\n" + ("" if is_off else "/swapfile file 9 0 5")
+
+    host.answer("list the mounts", list_mounts)
+    assert "was rolled back" in reasons(site.run(bind(swap_file, size="1M")))
