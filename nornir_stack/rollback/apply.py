@@ -91,7 +91,7 @@ def apply_with_rollback(
     the rollback starts immediately. If the host reboots before the confirmation, it rolls back while it boots.
 
     The change is also rolled back if the host loses something that neither the steps nor `why` name: an address, a route or its
-    place before another one, a policy rule, a port of a bridge, its MTU, or forwarding.
+    place before another one, a policy rule, a port of a bridge, its MTU, forwarding, proxy ARP, or a table of a packet filter.
 
     A dry run sends nothing. It reports the steps and the diffs of the files.
 

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from nornir_stack.rollback.snapshot import Address, Snapshot
 
 _WORD = re.compile(r"[\w.:/-]*\w")
+_IP_FORWARD = "/proc/sys/net/ipv4/ip_forward"
+_SYSCTL_OF_LINK = re.compile(r"/proc/sys/net/ipv./conf/(?!all/|default/)([^/]+)/")
 
 
 def find_losses(before: Snapshot, after: Snapshot, announcement: Iterable[str]) -> list[str]:
@@ -27,7 +29,7 @@ def find_losses(before: Snapshot, after: Snapshot, announcement: Iterable[str]) 
         before: The network before the change.
         after: The network after it.
         announcement: The lines of the dry run. What they name may be lost: an address, the network of a route, a port, the
-            priority of a rule or an MTU. A link that they name may go away or down, with all that it has.
+            priority of a rule, an MTU, a sysctl or a table. A link that they name may go away or down, with all that it has.
     """
     named = set(_WORD.findall("\n".join(announcement)))
     given_up = _find_given_up_links(before, after, named)
@@ -36,7 +38,9 @@ def find_losses(before: Snapshot, after: Snapshot, announcement: Iterable[str]) 
         *_lost_routes(before, after, named, given_up),
         *_lost_rules(before, after, named),
         *_lost_ports(before, after, named),
-        *(f"forwarding ({path})" for path in before.forwarding if path not in after.forwarding and not _names(named, path)),
+        *_lost_forwarding(before, after, named),
+        *_lost_proxies(before, after, named, given_up),
+        *_lost_filters(before, after, named),
     ]
     return list(dict.fromkeys(losses))
 
@@ -113,6 +117,35 @@ def _lost_ports(before: Snapshot, after: Snapshot, named: AbstractSet[str]) -> I
     for name, link in before.links.items():
         if link.master and name in after.links and not after.links[name].master and name not in named:
             yield f"the port {name} of {link.master}"
+
+
+def _lost_forwarding(before: Snapshot, after: Snapshot, named: AbstractSet[str]) -> Iterator[str]:
+    paths = [path for path in before.forwarding if path not in after.forwarding]
+    if _IP_FORWARD in paths:  # it switches all links
+        paths = [path for path in paths if not re.search(r"/ipv4/.*/forwarding$", path)]
+    routing_links = {address.link for address in after.addresses}
+    routing_links |= {hop.link for hops in after.routes.values() for hop in hops}
+    for path in paths:
+        link = _SYSCTL_OF_LINK.match(path)
+        if not _names(named, path) and (link is None or link[1] in routing_links):
+            yield f"forwarding ({path})"
+
+
+def _lost_proxies(before: Snapshot, after: Snapshot, named: AbstractSet[str], given_up: AbstractSet[str]) -> Iterator[str]:
+    for address, link in before.proxied.items():
+        if address not in after.proxied and address not in named and link not in given_up:
+            yield f"the proxy entry for {address} on {link}"
+
+
+def _lost_filters(before: Snapshot, after: Snapshot, named: AbstractSet[str]) -> Iterator[str]:
+    """Find the tables that are gone. Their rules are not compared, since Docker, libvirt and fail2ban change theirs all the time."""
+    words = {word.removesuffix(".service") for word in named}
+    for table in before.filters:
+        family, _, name = table.partition(" ")
+        # firewalld empties the tables of iptables when it starts or stops.
+        names = {family, "firewalld"} if family.endswith("tables") else {name}
+        if table not in after.filters and words.isdisjoint({*names, "ruleset"}):
+            yield f"the packet filter '{table}'"
 
 
 def _names(named: AbstractSet[str], sysctl: str) -> bool:

@@ -30,6 +30,15 @@ list_routes() {
 
 list_rules() { ip "$1" rule show | sed -E -e 's/:/ /' -e 's/[[:space:]]+/ /g' -e 's/ $//'; }
 
+list_forwarding() {
+    net=/proc/sys/net
+    grep -lsx 1 $net/ipv4/ip_forward $net/ipv6/conf/all/forwarding \
+        $net/ipv4/conf/*/forwarding $net/ipv4/conf/*/proxy_arp $net/ipv6/conf/*/proxy_ndp || :
+}
+
+# ADDRESS dev LINK: the host answers its neighbours for this address. A link that goes down loses these entries.
+list_proxies() { ip neighbour show proxy | cut -d ' ' -f 1-3; }
+
 # uses_iptables nf_tables: iptables runs on nftables.
 uses_iptables() { iptables -V 2>/dev/null | grep -q "$1"; }
 
@@ -95,10 +104,11 @@ dump_tables() {
 save_network() {
     mkdir -p "$1"
     list_links >"$1/links"
-    grep -lsx 1 /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding >"$1/forwarding" || :
+    list_forwarding >"$1/forwarding"
     if command -v ip >/dev/null; then
         list_devices >"$1/devices" 2>/dev/null
         list_addresses >"$1/addresses"
+        list_proxies >"$1/proxies"
         for version in -4 -6; do
             list_routes $version >"$1/routes$version" 2>/dev/null
             list_rules $version >"$1/rules$version" 2>/dev/null
@@ -216,21 +226,21 @@ restore_route_order() {
 }
 
 is_restored() {
-    for file in links addresses routes-4 routes-6 rules-4 rules-6 ruleset iptables ip6tables; do
+    for file in links addresses proxies routes-4 routes-6 rules-4 rules-6 ruleset iptables ip6tables; do
         ! [ -e "$1/$file" ] || cmp -s "$1/$file" "$1.now/$file" || return
     done
 }
 
 # Print what is missing, and what is new on devices that existed before: nothing removes other devices.
 list_differences() {
-    for file in links addresses routes-4 routes-6 rules-4 rules-6 filter; do
+    for file in links addresses proxies routes-4 routes-6 rules-4 rules-6 filter; do
         if ! [ -e "$1/$file" ] || ! [ -e "$1.now/$file" ] || cmp -s "$1/$file" "$1.now/$file"; then continue; fi
         lines_without "$1/$file" "$1.now/$file" | while read -r line; do echo "not restored, $file: $line"; done
         if [ $file = routes-4 ]; then
             list_reordered "$1/$file" "$1.now/$file" | sed 's/^/not restored, the order of the routes to /'
         fi
         now=$file
-        case $file in links) continue ;; addresses) now=permanent ;; esac
+        case $file in links | proxies) continue ;; addresses) now=permanent ;; esac
         lines_without "$1.now/$now" "$1/$file" | while read -r line; do
             case $file in
                 addresses) device=${line%% *} ;;
@@ -259,6 +269,7 @@ restore_network() {
                 restore_addresses "$1" "$1.now"
                 for version in -4 -6; do restore_routes "$1" "$1.now" $version; done
                 restore_route_order "$1" "$1.now"
+                while read -r entry; do ip neighbour replace proxy $entry; done <"$1/proxies"
             fi
         fi
         save_network "$1.now"

@@ -15,7 +15,7 @@ MAIN_TABLE = "254"
 # linux/rtnetlink.h. Routes of other protocols belong to programs that add and remove them, such as a routing daemon.
 _KERNEL, _BOOT, _STATIC, _RA, _DHCP = "2", "3", "4", "9", "16"
 _UNICAST, _REJECTING = "1", ("6", "7", "8", "9")
-_LINES = 6  # of snapshot.sh
+_LINES = 8  # of snapshot.sh
 
 
 @dataclass(frozen=True)
@@ -52,7 +52,9 @@ class Snapshot:
     Attributes:
         routes: For each table and network, its next hops. The kernel uses the first.
         rules: The policy rules, each with its conditions.
-        forwarding: The sysctls for forwarding that are on.
+        forwarding: The sysctls for forwarding and for proxy ARP that are on.
+        proxied: The single addresses of others for which the host answers its neighbours, each with its link.
+        filters: The tables of other programs, such as `inet filter` of nftables, or `iptables nat` if it has rules.
     """
 
     links: Mapping[str, Link] = field(default_factory=dict)
@@ -60,18 +62,22 @@ class Snapshot:
     routes: Mapping[tuple[str, str], Sequence[NextHop]] = field(default_factory=dict)
     rules: Sequence[Mapping[str, Any]] = ()
     forwarding: Sequence[str] = ()
+    proxied: Mapping[str, str] = field(default_factory=dict)
+    filters: Sequence[str] = ()
 
 
 def parse_snapshot(text: str) -> Snapshot:
     """Parse the output of snapshot.sh. The snapshot of a host without iproute2 is empty."""
-    *lines, forwarding = [*text.split("\n"), *[""] * _LINES][:_LINES]
-    links, routes4, routes6, rules4, rules6 = (list(filter(None, json.loads(line or "[]"))) for line in lines)
+    *lines, forwarding, filters = [*text.split("\n"), *[""] * _LINES][:_LINES]
+    links, routes4, routes6, rules4, rules6, proxied = (list(filter(None, json.loads(line or "[]"))) for line in lines)
     return Snapshot(
         links={link["ifname"]: Link("UP" in link["flags"], link["mtu"], link.get("master", "")) for link in links},
         addresses=[address for link in links for address in _parse_addresses(link)],
         routes=_parse_routes(routes4, "0.0.0.0/0") | _parse_routes(routes6, "::/0"),
         rules=[*rules4, *rules6],
         forwarding=forwarding.split(),
+        proxied={entry["dst"]: entry.get("dev", "") for entry in proxied},
+        filters=filters.split(",")[:-1],
     )
 
 

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from tests.unit.scripted import Script, Site
 
 LINK_DOWN = command("ip", "link", "set", "eth0", "down")
-FORWARDS = "\n" * 5 + "/proc/sys/net/ipv4/ip_forward"
+FORWARDS = "\n" * 6 + "/proc/sys/net/ipv4/ip_forward"
 
 
 @pytest.fixture

@@ -27,6 +27,12 @@ ip route prepend 198.51.100.0/26 via 198.51.100.1
 ip route add 192.0.2.77 dev tap0; ip route add 10.9.0.0/16 via 198.51.100.2 proto bird; ip route add blackhole 10.8.0.0/16 table 7
 ip rule add from 198.51.100.10 table 7 priority 700
 echo 1 >/proc/sys/net/ipv4/ip_forward
+for link in wan0 tap0; do echo 1 >/proc/sys/net/ipv4/conf/$link/proxy_arp; done
+echo 1 >/proc/sys/net/ipv6/conf/all/forwarding; echo 1 >/proc/sys/net/ipv6/conf/wan0/proxy_ndp
+ip neighbour add proxy 2001:db8::77 dev wan0
+nft 'add table inet guests; add table ip nornir_stack_external'
+iptables -t nat -A POSTROUTING -j MASQUERADE; iptables -t nat -A OUTPUT -j ACCEPT
+iptables -A FORWARD -m comment --comment nornir_stack_external -j ACCEPT
 """
 MOVE = """
 ip address flush dev wan0 scope global; ip -6 route flush dev wan0
@@ -50,10 +56,19 @@ LOSSES = {
     "ip link set tap0 nomaster": ["the port tap0 of br0"],
     "ip link set wan0 mtu 1400": ["the MTU 9000 of wan0"],
     "echo 0 >/proc/sys/net/ipv4/ip_forward": ["forwarding"],
+    "echo 0 >/proc/sys/net/ipv6/conf/all/forwarding": ["forwarding"],
+    "echo 0 >/proc/sys/net/ipv4/conf/wan0/forwarding": ["forwarding"],
+    "echo 0 >/proc/sys/net/ipv4/conf/wan0/proxy_arp": ["forwarding"],
+    "echo 0 >/proc/sys/net/ipv6/conf/wan0/proxy_ndp": ["forwarding"],
+    "ip neighbour delete proxy 2001:db8::77 dev wan0": ["the proxy entry for 2001:db8::77 on wan0"],
+    "nft delete table inet guests": ["the packet filter 'inet guests'"],
+    "iptables -t nat -F": ["the packet filter 'iptables nat'"],
 }
 NO_LOSSES = {
     "all moves to a bridge": MOVE + MOVE_IPV6,
     "a guest ends": "ip link delete tap0",
+    "a program deletes one of its rules": "iptables -t nat -F OUTPUT",
+    "the library deletes its own rules": "nft delete table ip nornir_stack_external; iptables -F FORWARD",
     "a virtual IP leaves": "ip address delete 198.51.100.20/32 dev wan0",
     "a daemon takes its route back": "ip route delete 10.9.0.0/16",
     "a new lease": "ip address flush dev cable; ip address add 10.1.0.8/24 dev cable valid_lft 600 preferred_lft 600",
@@ -98,6 +113,14 @@ def test_a_rollback_restores_forwarding_and_the_order_of_routes(tmp_path: Path) 
     trial = f"save_network {tmp_path}/saved; {SWAP}; echo 0 >{forwarding}; restore_network {tmp_path}/saved 2"
     output = in_namespace(f"{functions}\n{trial}; cat {forwarding}; ip route get 198.51.100.30")
     assert output.startswith("1\n198.51.100.30 via 198.51.100.1 ")
+
+
+@pytest.mark.heavy
+def test_a_rollback_restores_what_the_host_forwarded(tmp_path: Path) -> None:
+    functions = (ROOT / "nornir_stack/rollback/network_state.sh").read_text()
+    damage = "\n".join(change for change in LOSSES if "proxy" in change or "forwarding" in change)
+    trial = f"save_network {tmp_path}/saved; {damage}; nft flush ruleset; restore_network {tmp_path}/saved 2 >/dev/null"
+    assert find_losses(*take_snapshots(f"{functions}\n{trial}"), []) == []
 
 
 def test_a_host_without_iproute2_has_nothing_to_lose() -> None:
