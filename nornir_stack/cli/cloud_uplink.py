@@ -79,7 +79,7 @@ def choose_uplink(
 
     modes = []  # those that can work, the best first
     if len(public) == 1 and block.num_addresses >= _MIN_BLOCK and not any(one in block for one in taken):
-        modes += [] if has_dhcp else ["proxy_arp"]
+        modes += ["proxy_arp"]
         modes += ["nat", "routed"] if lan else ["routed", "nat"]  # a router asks for the addresses of its LAN by ARP
         if machine and lan and interface in machine.wired_links:
             # Providers and hypervisors drop the frames of unknown MAC addresses.

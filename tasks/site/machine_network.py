@@ -15,7 +15,6 @@ from nornir_stack.tasks.networking.uplink_settings import (
     Uplink,
     UplinkSettings,
     can_join_bridge,
-    dhcp_addresses,
     list_wireless_nics,
     with_uplink_bridges,
 )
@@ -67,11 +66,6 @@ def _uplink_problem(host: Host, uplink: Uplink, network: MachineNetwork) -> str:
     if uplink.mode == "bridged" and (name in network.wireless or not can_join_bridge(link)):
         return (
             f"{name} cannot be a port of a bridge. Name a wired NIC under 'uplinks', or let `init --cloud` choose the uplink."
-        )
-    if uplink.mode == "proxy_arp" and dhcp_addresses(link) and not declared.addresses:
-        return (
-            f"{name} has its address by DHCP, and proxy ARP needs a static one. Declare one under 'networking: links', or set"
-            " 'mode: routed' under 'uplinks' if a router sends the public addresses to this machine."
         )
     for address in uplink.addresses:
         if _links_with(address, state):

@@ -1,6 +1,6 @@
 """The nftables rules that protect the provider's network from a hypervisor with public networks.
 
-The host answers ARP only for its own ranges, and drops foreign ARP in both directions. It drops packets from instances with a
+The host answers ARP only for its own addresses and ranges. It drops packets from instances with a
 foreign source address. Guests of others stay reachable. Neither instances nor the uplink reach the private addresses of the host and
 of its VMs, and instances do not reach other private networks.
 """
@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from nornir_stack.tasks.networking.observe import NetworkState, RouteState
 from nornir_stack.tasks.networking.uplink_settings import UplinkMode
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, format_chain, format_names, format_set, format_tables
+from nornir_stack.tasks.vm.proxy_arp import MARK
 
 # Hosts have a table of this name. A new name would leave the old rules loaded.
 TABLE = "nornir_stack_external"
@@ -30,8 +31,8 @@ _ARP_PROBE = "0.0.0.0"  # noqa: S104  an address in a rule
 class PublicNetwork:
     """A public network behind a hypervisor.
 
-    `ranges` are its own addresses. `gateway` is the host's address in it, or ''. `host_networks` are those of the addresses on
-    the physical interface. For them the kernel answers ARP only with its own addresses, also with those that it gets later.
+    `ranges` are its own addresses. `gateway` is the host's address in it, or ''. `guest_networks` are those in which
+    proxy ARP also serves the guests of others. The host's own addresses do not depend on them.
     `translated` leads from each address outside to its address in the network.
     """
 
@@ -40,7 +41,7 @@ class PublicNetwork:
     bridge: str
     ranges: tuple[str, ...]
     gateway: str = ""
-    host_networks: tuple[str, ...] = ()
+    guest_networks: tuple[str, ...] = ()
     translated: Mapping[str, str] = field(default_factory=dict)
 
 
@@ -81,7 +82,7 @@ def rules(networks: Sequence[PublicNetwork], routed_networks: Sequence[str] = ()
     bodies = {
         "ip": list(_ip(networks, routed_networks, isolation)),
         "ip6": _ip6(isolation),
-        "arp": list(_arp(networks)),
+        "arp": list(_arp(networks, isolation)),
         "bridge": list(_bridge(networks)),
     }
     return format_tables(TABLE, bodies, comment="written by nornir_stack from `uplinks` and `hypervisor` in the inventory")
@@ -196,18 +197,18 @@ def _ip6(isolation: Isolation) -> list[str]:
     return format_chain("input", [f"{match} ip6 daddr {{ fc00::/7, fe80::/10 }} drop"])
 
 
-def _arp(networks: Sequence[PublicNetwork]) -> Iterator[str]:
-    received, sent = [], []
+def _arp(networks: Sequence[PublicNetwork], isolation: Isolation) -> Iterator[str]:
+    """Mark the requests that the host may answer only for itself. Its addresses in the networks of its VMs stay hidden."""
+    lines = []
     for interface, mine in _by_interface([network for network in networks if network.mode == "proxy_arp"]).items():
         own = [address for network in mine for address in network.ranges]
-        host = list(dict.fromkeys(address for network in mine for address in network.host_networks))
-        asked = " ".join(f"arp daddr ip != {each}" for each in (format_set(own), *host))
-        received.append(f'iifname "{interface}" arp operation request {asked} drop')
-        received.append(f'iifname "{interface}" arp saddr ip {format_set(own)} drop')
-        named = " ".join(f"arp saddr ip != {each}" for each in (format_set([*own, _ARP_PROBE]), *host))
-        sent.append(f'oifname "{interface}" {named} drop')
-    yield from format_chain("input", received)
-    yield from format_chain("output", sent)
+        guests = dict.fromkeys(cidr for network in mine for cidr in network.guest_networks)
+        request = f'iifname "{interface}" arp operation request'
+        lines.append(f'iifname "{interface}" arp saddr ip {format_set(own)} drop')
+        lines += [f"{request} arp daddr ip {cidr} drop" for cidr in isolation.private_networks]
+        lines += [f"{request} arp daddr ip {served} accept" for served in (format_set(own), *guests)]
+        lines.append(f"{request} meta mark set {MARK}")
+    yield from format_chain("input", lines)
 
 
 def _bridge(networks: Sequence[PublicNetwork]) -> Iterator[str]:

@@ -37,6 +37,7 @@ from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
 from nornir_stack.tasks.system.firewall_backends.rules import IPV4
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, has_tables, reload_drop_in
+from nornir_stack.tasks.vm.proxy_arp import is_limited, proxy_arp_interfaces, set_proxy_arp, start_lines, stop_lines
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.uplink_rules import (
     FAMILIES,
@@ -197,14 +198,15 @@ def routed_vm_networks(host: Host, plan: Mapping[str, PlannedNetwork]) -> list[s
 
 def _public_network(network: PlannedNetwork, settings: UplinkSettings, name: str, state: NetworkState) -> PublicNetwork:
     uplink = settings.networks[name]
-    addresses = state.links[uplink.interface].addresses if uplink.interface in state.links else ()
+    link = state.links.get(uplink.interface)
+    addresses = [*link.addresses, *dhcp_addresses(link)] if link else []
     return PublicNetwork(
         mode=uplink.mode,
         interface=uplink.interface,
         bridge=uplink.bridge,
         ranges=public_ranges(network, uplink),
         gateway="" if uplink.mode == "bridged" else str(network.gateway),
-        host_networks=tuple(str(address.network) for address in addresses if address.version == IPV4),
+        guest_networks=tuple(str(address.network) for address in addresses if address.version == IPV4),
         translated={str(outside): str(inside) for outside, inside in uplink.addresses.items()},
     )
 
@@ -213,8 +215,7 @@ def check_routes(network: PublicNetwork, state: NetworkState, host: str) -> list
     """Return the routes outside the network for which proxy ARP would answer without the rules.
 
     Raises:
-        RefusedError: If the interface does not exist, if the route to the network does not lead to its bridge, or if an
-            interface with proxy ARP has its address by DHCP.
+        RefusedError: If the interface does not exist, or if the route to the network does not lead to its bridge.
     """
     if network.interface not in state.links:
         raise RefusedError(f"{host}: the interface {network.interface} does not exist. Check its name: ip link")
@@ -230,11 +231,6 @@ def check_routes(network: PublicNetwork, state: NetworkState, host: str) -> list
             raise RefusedError(f"{host}: the route to {target} {where}.", run=f"networking.links --limit {host}")
     if network.mode != "proxy_arp":
         return []
-    if leases := dhcp_addresses(state.links[network.interface]):
-        raise RefusedError(
-            f"{host}: {network.interface} has {leases[0]} by DHCP. The rules contain this address, and would block the next "
-            "one. Declare a static address (networking.links), or use another mode than proxy_arp."
-        )
     foreign = [
         route
         for route in proxied_routes(state, network.interface)
@@ -247,7 +243,7 @@ def _foreign_proxy_blockers(node: Node, networks: Iterable[PublicNetwork], state
     """Name the public addresses of other guests for which the host already answers ARP requests. The rules would end that."""
     proxied = [network for network in networks if network.mode == "proxy_arp"]
     ours = proxy_arp_interfaces(node.read_file(UNIT_FILE) or "")
-    unaffected = [*PRIVATE_RANGES, *(cidr for network in proxied for cidr in (*network.ranges, *network.host_networks))]
+    unaffected = [*PRIVATE_RANGES, *(cidr for network in proxied for cidr in (*network.ranges, *network.guest_networks))]
     blockers = []
     for interface in sorted({network.interface for network in proxied}.difference(ours)):
         if {interface, "all"}.isdisjoint(state.proxy_arp):
@@ -274,11 +270,11 @@ def unit_file(
     A local route makes the host answer ARP requests for each of the `addresses`. No NIC has them, so DHCP leaves them alone.
     """
     start = [f"nft -f {RULES}", *([f"echo 1 >{_FORWARD}"] if forward else [])]
-    start += [f"echo 1 >{_proxy_arp(interface)}" for interface in interfaces]
+    start += [line for interface in interfaces for line in start_lines(interface)]
     start += [f"ip route replace local {address} dev lo" for address in addresses]
     start += [f"iptables -C {rule} 2>/dev/null || iptables -A {rule}" for rule in exceptions]
     stop = [f"iptables -D {rule} 2>/dev/null" for rule in exceptions]
-    stop += [f"echo 0 >{_proxy_arp(interface)}" for interface in interfaces]
+    stop += [line for interface in interfaces for line in stop_lines(interface)]
     stop += [f"ip route delete local {address} dev lo" for address in addresses]
     stop += [f"nft delete table {family} {TABLE} 2>/dev/null" for family in FAMILIES]
     return f"""[Unit]
@@ -298,15 +294,6 @@ WantedBy=multi-user.target nftables.service
 """
 
 
-def _proxy_arp(interface: str) -> str:
-    return f"/proc/sys/net/ipv4/conf/{interface}/proxy_arp"
-
-
-def proxy_arp_interfaces(unit: str) -> list[str]:
-    """Return the interfaces for which a unit file enables proxy ARP."""
-    return re.findall(r"echo 1 >/proc/sys/net/ipv4/conf/([^/\s]+)/proxy_arp", unit.partition("ExecReload")[0])
-
-
 def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: float) -> None:
     is_loaded = has_tables(node, TABLE, desired.rules)
     drop_in = reload_drop_in(RULES)
@@ -317,19 +304,20 @@ def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: f
     former = proxy_arp_interfaces(former_unit)
     addresses = sorted({*desired.addresses, *re.findall(r"replace local (\S+)", former_unit)})
     claimed = _list_claimed(node, addresses)
-    disable = [each for each in former if each not in desired.interfaces and each in state.proxy_arp]
-    complete = set(desired.interfaces) <= set(state.proxy_arp) and state.forwarding >= desired.forward
-    if not steps and is_loaded and complete and claimed == set(desired.addresses):
+    disable = [each for each in former if each not in desired.interfaces and each in state.links]
+    if not steps and is_loaded and not _forwarding_problems(desired, state) and claimed == set(desired.addresses):
         return
     folders = [path.rpartition("/")[0] for path in (RULES, drop_in[0])]
     if missing := [folder for folder in folders if node.file_state(folder) is None]:
         steps.insert(0, command("mkdir", "-p", *missing))
     reload = command("systemctl", "daemon-reload")
-    steps += [_set_proxy_arp(interface, enabled=False) for interface in disable]  # the new unit does not know these
+    for interface in disable:  # the new unit does not know these
+        steps += set_proxy_arp(interface, enabled=False, limited=False)
     steps += [_set_claim(address, claimed=False) for address in sorted(claimed.difference(desired.addresses))]
     steps += [reload, command("systemctl", "enable", UNIT), command("systemctl", "restart", UNIT)]
     restore = [reload]
-    restore += [_set_proxy_arp(each, enabled=each in state.proxy_arp) for each in (*desired.interfaces, *disable)]
+    for interface in (*desired.interfaces, *disable):
+        restore += set_proxy_arp(interface, enabled=interface in state.proxy_arp, limited=is_limited(interface, state))
     restore += [_set_claim(address, claimed=address in claimed) for address in addresses]
     if desired.forward and not state.forwarding:
         restore.append(sh('echo 0 >"$1"', _FORWARD))
@@ -344,10 +332,18 @@ def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: f
 
 
 def _remaining_problems(node: Node, desired: ForwardingRules) -> list[str]:
-    state = read_network(node)
-    found = [] if has_tables(node, TABLE, desired.rules) else [f"The loaded rules are not those of {RULES}."]
-    found += ["Forwarding is disabled."] if desired.forward and not state.forwarding else []
-    return found + [f"Proxy ARP is disabled on {each}." for each in desired.interfaces if each not in state.proxy_arp]
+    problems = [] if has_tables(node, TABLE, desired.rules) else [f"The loaded rules are not those of {RULES}."]
+    return problems + _forwarding_problems(desired, read_network(node))
+
+
+def _forwarding_problems(desired: ForwardingRules, state: NetworkState) -> list[str]:
+    problems = ["Forwarding is disabled."] if desired.forward and not state.forwarding else []
+    for interface in desired.interfaces:
+        if interface not in state.proxy_arp:
+            problems.append(f"Proxy ARP is disabled on {interface}.")
+        if not is_limited(interface, state):
+            problems.append(f"The policy rules that limit proxy ARP on {interface} are missing.")
+    return problems
 
 
 def _list_claimed(node: Node, addresses: Sequence[str]) -> set[str]:
@@ -362,7 +358,3 @@ def _set_claim(address: str, *, claimed: bool) -> Command:
     if claimed:
         return command("ip", "route", "replace", "local", address, "dev", "lo")
     return sh('ip route delete local "$1" dev lo 2>/dev/null; :', address, label=f"ip route delete local {address} dev lo")
-
-
-def _set_proxy_arp(interface: str, *, enabled: bool) -> Command:
-    return sh('echo "$2" >"$1"', _proxy_arp(interface), str(int(enabled)))

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack import Node, apply_with_rollback, command
 from nornir_stack.chain import Chain, Stage
 from nornir_stack.results import Status
 from nornir_stack.selection import role
@@ -22,8 +23,10 @@ from tests.integration.docker import start_docker
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from nornir.core.task import Task
+
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.results import Report, Result
 
 CARDS = {
     "up1": {"out1": "outside"},
@@ -35,7 +38,7 @@ ROLES = {"router": ["up1"], "hypervisor": ["host1"], "network": ["net1"], "insta
 OUTSIDE = "203.0.113.1"
 HOST = "203.0.113.10"
 SINGLE = "203.0.113.77"  # an additional address of the physical host
-FOREIGN = "192.0.2.7"  # an address of the physical host that must stay hidden from outside
+FOREIGN = "192.0.2.7"  # an address of the physical host outside of the public network
 # A second run must not change this. Start times are in microseconds after the boot.
 STATE = r"""
 ip -o -4 address; ip -4 route show table all; ip -6 route show | grep -v ^fe80; ip rule; ip -6 rule; nft -s list ruleset
@@ -196,10 +199,16 @@ def test_proxy_arp(lab: Lab) -> None:
     reached(lab, instance("proxy_arp"))
 
     management = lab.spec.host("net1").address.partition("/")[0]
-    for foreign in (management, FOREIGN, "198.51.100.200"):
+    for foreign in (management, "198.51.100.200"):
         seen = asked_for(lab, foreign)
         assert f"who-has {foreign} tell" in seen
         assert f"Reply {foreign}" not in seen, seen
+    # An address that the host gets later is answered, in any network. networkd leaves the limit alone.
+    inside(lab, "host1", "systemctl restart systemd-networkd; networkctl reconfigure peth0; sleep 3")
+    inside(lab, "host1", "ip address add 100.70.0.7/24 dev peth0")
+    assert f"Reply 100.70.0.7 is-at {mac}" in asked_for(lab, "100.70.0.7")
+    assert f"Reply {management}" not in asked_for(lab, management)
+    inside(lab, "host1", "ip address delete 100.70.0.7/24 dev peth0")
     # Without the rules, the host answers the same request.
     inside(lab, "host1", "systemctl stop nornir-stack-external")
     assert inside(lab, "host1", "cat /proc/sys/net/ipv4/conf/peth0/proxy_arp") == "0"
@@ -217,6 +226,24 @@ def test_proxy_arp(lab: Lab) -> None:
     reached(lab, instance("proxy_arp"))
     assert f"Reply {management}" not in asked_for(lab, management)
     inside(lab, "up1", "ip route delete 111.0.0.0/28 dev out1")
+
+
+def test_a_change_that_ends_proxy_arp_is_rolled_back(lab: Lab) -> None:
+    """Its dry run shows only the name of a script, which also deletes the table of another program."""
+    settled(lab, "proxy_arp")
+    enter(lab, "host1", "nft add table inet guests")
+    damage = "echo 0 >/proc/sys/net/ipv4/conf/peth0/proxy_arp; nft delete table inet guests"
+    enter(lab, "host1", f"echo '{damage}' >/run/damage")
+
+    def change(task: Task) -> Result[None]:
+        node = Node(task)
+        apply_with_rollback(node, [command("sh", "/run/damage")], timeout=20)
+        return node.result()
+
+    report = run(lab, "proxy_arp", Chain("damage", Stage("change", [change], role("hypervisor"))))
+    assert "peth0/proxy_arp); the packet filter 'inet guests'" in report.stage("change").host("host1").error
+    enter(lab, "host1", "nft delete table inet guests")
+    assert run(lab, "proxy_arp").changed == ()
 
 
 def test_a_single_address(lab: Lab) -> None:
@@ -242,6 +269,7 @@ def test_bridged(lab: Lab) -> None:
     assert HOST in inside(lab, "host1", "ip -o address show dev virbr2")
     assert inside(lab, "host1", "ip -o -4 address show dev peth0") == ""
     assert inside(lab, "host1", "cat /proc/sys/net/ipv4/conf/peth0/proxy_arp") == "0"
+    assert "fwmark" not in inside(lab, "host1", "ip rule")
     reached(lab, instance("bridged"))
     assert "1 received" in inside(lab, "up1", f"ping -c1 -W2 {HOST}")
     # an instance's ARP replies for an address outside the range do not leave

@@ -56,7 +56,7 @@ DEPLOYED = [
         ([link("eth0", "192.168.10.1/24")], "", {}, "control (192.168.10.0/24) collides"),
         ([STATIC], "172.16.0.0/12", {}, "data (172.16.99.0/24) collides with 172.16.0.0/12 on wg0"),
         ([link("eno1", "198.51.100.7/26")], "", {}, "eth0 does not exist"),
-        ([LEASED], "", {}, "by DHCP, and proxy ARP"),
+        ([LEASED], "", {}, ""),
         ([LEASED], "", {"mode": "routed"}, ""),
         ([LEASED], "", {"mode": "bridged"}, "br-public would take it over"),
         ([STATIC], "", {"mode": "bridged"}, ""),
@@ -75,12 +75,10 @@ def test_the_network(nr: Nornir, links: list[LinkState], route: str, uplink: dic
     assert [problem in blocker for blocker in blockers] == ([True] if problem else [])
 
 
-@pytest.mark.parametrize("declared", [{"kind": "bond", "ports": ["eno1"]}, {"addresses": ["198.51.100.7/26"]}])
-def test_the_run_itself_prepares_the_nic(nr: Nornir, declared: dict[str, Any]) -> None:
-    """It creates the bond, or replaces DHCP."""
+def test_the_run_itself_creates_a_bond(nr: Nornir) -> None:
     host = nr.inventory.hosts["host1"]
-    host.data["networking"] = {"links": {"eth0": declared}}
-    assert network_blockers(host, MachineNetwork(NetworkState(links={} if "kind" in declared else {"eth0": LEASED}))) == []
+    host.data["networking"] = {"links": {"eth0": {"kind": "bond", "ports": ["eno1"]}}}
+    assert network_blockers(host, MachineNetwork(NetworkState(links={}))) == []
 
 
 @pytest.mark.parametrize(

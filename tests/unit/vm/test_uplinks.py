@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 from dataclasses import replace
-from ipaddress import ip_interface, ip_network
+from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 import pytest
@@ -17,8 +17,9 @@ from nornir_stack.errors import RefusedError
 from nornir_stack.inventory.networks import Network
 from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
+from nornir_stack.tasks.vm.proxy_arp import proxy_arp_interfaces
 from nornir_stack.tasks.vm.uplink_rules import Isolation, PublicNetwork, proxied_routes, rules
-from nornir_stack.tasks.vm.uplinks import check_routes, proxy_arp_interfaces, routed_vm_networks, unit_file, uplink_rules
+from nornir_stack.tasks.vm.uplinks import check_routes, routed_vm_networks, unit_file, uplink_rules
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -51,12 +52,10 @@ def test_nft_accepts_the_rules(networks: Sequence[PublicNetwork]) -> None:
 
 
 def test_rules_allow_only_own_addresses() -> None:
-    """The rules drop foreign ARP in both directions, and protect the gateway address."""
+    """The rules keep others from using the public addresses, and protect the gateway address."""
     text = rules([PROXY])
     for line in (
-        f'iifname "peth0" arp operation request arp daddr ip != {{ {OWN} }} arp daddr ip != 203.0.113.0/24 drop',
         f'iifname "peth0" arp saddr ip {{ {OWN} }} drop',
-        f'oifname "peth0" arp saddr ip != {{ {OWN}, 0.0.0.0 }} arp saddr ip != 203.0.113.0/24 drop',
         f'iifname "virbr2" ip saddr != {{ {OWN} }} drop',
         'iifname "virbr2" ip daddr 111.0.0.1 ct state new reject with icmp admin-prohibited',
     ):
@@ -153,9 +152,9 @@ def test_guests_of_others_stay_reachable(isolation: Isolation, reached: list[str
 def test_proxy_arp_never_works_without_rules() -> None:
     """The unit loads the rules, then enables proxy ARP. It stops in the reverse order."""
     text = unit_file(["peth0"])
-    assert text.index("nft -f") < text.index("echo 1 >/proc/sys/net/ipv4/conf/peth0/proxy_arp")
+    assert text.index("nft -f") < text.index("blackhole") < text.index("echo 1 >/proc/sys/net/ipv4/conf/peth0/proxy_arp")
     stop = text[text.index("ExecStop") :]
-    assert stop.index("echo 0 >") < stop.index("nft delete table")
+    assert stop.index("echo 0 >") < stop.index("ip rule delete") < stop.index("nft delete table")
     assert "firewalld" not in text.partition("PartOf=")[2]  # changes only its own table
     assert "PartOf=nftables.service\n" in text  # flushes every table
     assert "WantedBy=multi-user.target nftables.service\n" in text
@@ -180,17 +179,6 @@ def test_foreign_proxy_arp_routes_are_listed() -> None:
         check_routes(PROXY, replace(now, routes=now.routes[1:]), "h")
     more = route("111.0.0.8/29", "eth1")  # is more specific for half of the range
     assert check_routes(PROXY, replace(now, routes=(*now.routes, more)), "h") == ["10.0.0.0/8 by eth1", "0.0.0.0/0 by eth1"]
-
-
-def test_proxy_arp_needs_a_static_address() -> None:
-    """The rules contain the address of the interface. They would block the next one from DHCP."""
-    now = NetworkState(
-        links={"peth0": LinkState("peth0", dynamic=(ip_interface("203.0.113.10/24"),)), "virbr2": LinkState("virbr2")},
-        routes=(route(OWN, "virbr2"),),
-    )
-    with pytest.raises(RefusedError, match=r"peth0 has 203\.0\.113\.10/24 by DHCP"):
-        check_routes(PROXY, now, "h")
-    assert check_routes(replace(PROXY, mode="routed"), now, "h") == []
 
 
 def test_rules_are_loaded_before_forwarding(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -13,6 +13,7 @@ import pytest
 
 from nornir_stack import RefusedError, hosts
 from nornir_stack.tasks.system.nft_tables import _COMPARE, reload_drop_in
+from nornir_stack.tasks.vm.proxy_arp import MARK
 from nornir_stack.tasks.vm.uplink_rules import NO_ROUTER
 from nornir_stack.tasks.vm.uplinks import RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
 from tests.unit.fleets import fleet
@@ -56,13 +57,15 @@ class Kernel:
         address = {"local": "203.0.113.10", "prefixlen": 24, "dynamic": self.dynamic}
         proxy_arp = ("eth0",) if self._has("proxy_arp") else self.proxy_arp
         settings = [f"/proc/sys/net/ipv4/conf/{name}/proxy_arp 1" for name in proxy_arp]
-        empty = "routes6 rules rules6 kernel tx_checksum_offload_disabled units files management_address configured_links dns"
+        limit = [{"priority": priority, "fwmark": MARK, "iif": "eth0"} for priority in (8, 9)]
+        empty = "routes6 rules6 kernel tx_checksum_offload_disabled units files management_address configured_links dns"
         sections = dict.fromkeys(empty.split(), "") | {
             "links": json.dumps([{"ifname": name} for name in self.links]),
             "addresses": json.dumps([{"ifname": "eth0", "addr_info": [address]}]),
             "routes": json.dumps(
                 [{"dst": _RANGE, "dev": self.route_device}, *({"dst": guest, "dev": "eth1"} for guest in self.guests)]
             ),
+            "rules": json.dumps(limit if self._has("limit") else []),
             "sysctl": "\n".join([f"{_FORWARD} {int(self._has('forwarding'))}", *settings]),
         }
         return "".join(f"\x1e{name}\n{text}" for name, text in sections.items())
@@ -93,9 +96,15 @@ def test_rules_are_loaded_with_a_rollback_of_all_that_changes(site: Site) -> Non
     assert saved_files(host) == [RULES, UNIT_FILE, *links, reload_drop_in(RULES)[0]]
     steps = sent_script(host, "steps.sh")
     assert steps.index("eth1/proxy_arp 0") < steps.index(f"systemctl restart {UNIT}")
+    assert steps.index("eth1/proxy_arp 0") < steps.index("ip rule delete priority 9 iif eth1")
     restore = sent_script(host, "restore.sh")
     for text in ("systemctl daemon-reload", "eth0/proxy_arp 0", "eth1/proxy_arp 1", _FORWARD):
         assert text in restore
+
+
+def test_proxy_arp_works_with_dhcp(site: Site) -> None:
+    Kernel(site["hv1"], dynamic=True)
+    assert reasons(site.run(uplink_rules, on=HV1)) == ""
 
 
 def test_host_as_declared_stays(site: Site) -> None:
@@ -197,6 +206,7 @@ def test_only_missing_folders_are_created(site: Site) -> None:
         ("rules", "The loaded rules are not those"),
         ("forwarding", "Forwarding is disabled"),
         ("proxy_arp", "Proxy ARP is disabled"),
+        ("limit", "The policy rules that limit proxy ARP"),
     ],
 )
 def test_incomplete_change_is_rolled_back_before_the_next_hypervisor(site: Site, missing: str, reason: str) -> None:
@@ -212,7 +222,6 @@ def test_incomplete_change_is_rolled_back_before_the_next_hypervisor(site: Site,
     [
         ({"links": ("virbr2",)}, "the interface eth0 does not exist"),
         ({"route_device": "eth1"}, "leads to eth1, not to virbr2"),
-        ({"dynamic": True}, "by DHCP"),
     ],
 )
 def test_rules_that_would_block_the_host_are_refused(site: Site, state: dict[str, Any], reason: str) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 import sys
@@ -9,6 +10,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack.tasks.networking.observe import NetworkState, _rules
+from nornir_stack.tasks.vm.proxy_arp import is_limited
 from nornir_stack.tasks.vm.uplink_rules import Isolation, PublicNetwork, rules
 from nornir_stack.tasks.vm.uplinks import RULES, unit_file
 
@@ -20,6 +23,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.heavy
 SERVER, ROUTER, SINGLE = "198.51.100.7", "198.51.100.1", "203.0.113.77"
 BLOCK, GATEWAY, FIRST, SECOND = "192.0.2.8/29", "192.0.2.9", "192.0.2.10", "192.0.2.11"
+VMS = "192.168.10.0/24"
 # `see FROM TO ADDRESS` prints the sender that TO sees, or `nothing` if FROM does not get an answer.
 NETWORK = f"""
 set -e
@@ -50,13 +54,13 @@ print(asked.stdout.strip() or "nothing")
 
 
 def try_uplink(folder: Path, network: PublicNetwork, prefix: int, script: str) -> list[str]:
-    """Start the unit on a server with this prefix length, and return the words that the script prints. It can call `stop`."""
-    isolation = Isolation(instance_bridges={"br0": BLOCK}, gateways=(GATEWAY,), uplinks=("wan0",))
+    """Start the unit on a server with this prefix length, and return the words that the script prints. It can call `start` and `stop`."""
+    isolation = Isolation(instance_bridges={"br0": BLOCK}, gateways=(GATEWAY,), uplinks=("wan0",), private_networks=(VMS,))
     (folder / "rules").write_text(rules([network], (), isolation))
     unit = unit_file(["wan0"] if network.mode == "proxy_arp" else [], forward=True, addresses=list(network.translated))
     start, stop = re.findall("^Exec(?:Start|Stop)=(.*)", unit.replace(RULES, str(folder / "rules")), re.MULTILINE)
     server = f"ip address add {SERVER}/{prefix} dev wan0; ip route add default via {ROUTER} dev wan0 onlink"
-    lines = ["SEE=$1", NETWORK, server, start, f"stop() {{ {stop}; }}", script]
+    lines = ["SEE=$1", NETWORK, server, start, f"start() {{ {start}; }}; stop() {{ {stop}; }}", script]
     command = ["unshare", "--net", "--mount", "sh", "-c", "\n".join(lines), sys.executable, SEE]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.stderr == ""
@@ -72,6 +76,43 @@ def test_a_block(tmp_path: Path, mode: UplinkMode, way: str, prefix: int) -> Non
     network = PublicNetwork(mode, "wan0", "br0", (BLOCK,), GATEWAY, (f"{SERVER}/32" if prefix == 32 else "198.51.100.0/26",))
     script = f"ip -n router route add {BLOCK} {way}; see router {FIRST} {FIRST}; see {FIRST} router {ROUTER}"
     assert try_uplink(tmp_path, network, prefix, f"{script}; see router server {SERVER}") == [ROUTER, FIRST, ROUTER]
+
+
+PROXY = PublicNetwork("proxy_arp", "wan0", "br0", (BLOCK,), GATEWAY, ("198.51.100.0/26",))
+# `ask ADDRESS` prints the address if the router gets an answer to its ARP request.
+ASK = """
+echo 0 >/proc/sys/net/ipv4/neigh/wan0/proxy_delay
+ask() {
+    ip -n router route replace $1 dev eth0; ip -n router neighbour flush dev eth0
+    ip netns exec router ping -c 1 -W 0.3 $1 >/dev/null || :
+    if ip -n router neighbour show $1 | grep -q lladdr; then echo $1; fi
+}
+"""
+
+
+@pytest.mark.parametrize("before", [":", "ip rule add priority 100 table local; ip rule delete priority 0"])
+def test_a_later_address_in_another_network_works(tmp_path: Path, before: str) -> None:
+    """As after a new lease. The server answers for it, and can ask for its new router."""
+    script = f"""{before}; ip address flush dev wan0; ip address add 100.70.0.7/24 dev wan0
+    ip -n router address add 100.70.0.1/24 dev eth0
+    see server router 100.70.0.1; ip -n router neighbour flush dev eth0; see router server 100.70.0.7"""
+    assert try_uplink(tmp_path, PROXY, 26, script) == ["100.70.0.7", "100.70.0.1"]
+
+
+def test_proxy_arp_answers_for_no_other_network(tmp_path: Path) -> None:
+    """Also after a reload. Only the policy rules prevent it, and they end with the unit."""
+    script = f"""{ASK} start; ip address add 10.5.0.1/24 dev br0; ip address add 192.168.10.1/24 dev br0
+    ip route add 198.51.100.30 dev br0
+    for address in {FIRST} 198.51.100.30 10.5.0.2 192.168.10.1; do ask $address; done
+    stop; ip rule | grep -c fwmark || :; echo 1 >/proc/sys/net/ipv4/conf/wan0/proxy_arp; ask 10.5.0.2"""
+    assert try_uplink(tmp_path, PROXY, 26, script) == [FIRST, "198.51.100.30", "0", "10.5.0.2"]
+
+
+def test_the_policy_rules_are_recognized(tmp_path: Path) -> None:
+    words = try_uplink(tmp_path, PROXY, 26, "ip -N -j -4 rule show")
+    state = NetworkState(rules=tuple(_rules(json.loads("".join(words)))))
+    assert is_limited("wan0", state)
+    assert not is_limited("br0", state)
 
 
 NAT = PublicNetwork("nat", "wan0", "br0", (BLOCK,), GATEWAY, translated={SINGLE: FIRST})
