@@ -70,7 +70,7 @@ def host_health(task: Task) -> Result[HostHealth]:
 
 
 def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> list[str]:
-    """List the problems of all hosts, as the lines of a table.
+    """List the warnings of all hosts, as the lines of a table.
 
     Raises:
         RefusedError: A problem is severe. The message has the whole list.
@@ -86,7 +86,7 @@ def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> list[s
         first = f"Severe problems on {shorten_list(broken)}.{f' No severe problem on {shorten_list(fine)}.' if fine else ''}"
         remedy = next(filter(None, map(advised_chain, [*advice, *(text for *_, text in severe)])), "")
         raise RefusedError("\n".join([first, *lines, *advice]), run=remedy)
-    return lines
+    return [line.removeprefix("warning  ") for line in lines]  # the report calls them warnings
 
 
 def format_table(rows: Sequence[tuple[str, str, str, str]]) -> list[str]:

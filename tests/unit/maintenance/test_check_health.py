@@ -225,7 +225,7 @@ def test_metrics_are_written_despite_a_severe_problem(scripted: Script, monkeypa
 def test_warnings_do_not_fail_the_check(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The report lists them."""
     report = check_host(scripted, monkeypatch, LOOK).run(check_health())
-    assert (report.exit_code, report.stage("hosts").warnings) == (3, ("warning  n1  kernel  Old.",))
+    assert (report.exit_code, report.stage("hosts").warnings) == (3, ("n1  kernel  Old.",))
 
 
 def test_healthy_hosts_are_only_counted(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
