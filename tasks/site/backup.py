@@ -17,16 +17,18 @@ from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Identity, Manifest, abandoned_parts, describe_backup
-from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, save_disks, snapshot_disks
+from nornir_stack.tasks.site.backups.disks import list_disks, remove_disks, remove_snapshots, save_disks, snapshot_disks
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files, service_paths
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
 from nornir_stack.tasks.site.backups.resources import (
     Resource,
     cloud_contents,
+    deleted_instances,
     project_warnings,
     select_resources,
     unknown_disks,
 )
+from nornir_stack.tasks.site.backups.space import require_space
 from nornir_stack.tasks.site.backups.store import (
     SAVED_HOSTS,
     Store,
@@ -112,6 +114,7 @@ def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
         run.include(backup_chain(members, plan, folder=DATABASE_FOLDER))
         # Disks are chosen afterwards, so that the backup has the disk of each resource in its databases.
         resources, disks = _choose_disks(run)
+        require_space(run, disks)
         run.stage("snapshots", [remove_snapshots, bind(snapshot_disks, disks=tuple(disks))], manager)
         run.stage("files", [bind(save_files, identity=identity)], SAVED_HOSTS)
         run.stage("send databases", [bind(save_databases, identity=identity)], hosts(plan.member))
@@ -121,6 +124,10 @@ def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
         run.stage("clean up", [remove_work_folder], SAVED_HOSTS, always=True)
     manifest = build_manifest(inventory, states, resources, database_backup=plan.label)
     run.stage("manifest", [bind(save_manifest, identity=identity, manifest=manifest)], manager)
+
+    deleted = read_from(run, get_topology(inventory).controller, deleted_instances, name="deleted instances")
+    if orphans := [disk for resource in resources if resource.id in deleted for disk in resource.disks(disks)]:
+        run.stage("deleted disks", [bind(remove_disks, disks=tuple(orphans))], manager)
 
 
 def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
@@ -134,6 +141,7 @@ def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
         run.warn([f"Not saved, because the cloud does not know them: {', '.join(unknown)}. Remove them with `rbd remove`."])
     if left_out := [str(resource) for resource in contents.resources if resource not in selected]:
         run.explain([f"'site_backup: projects' leaves out: {shorten_list(left_out)}."])
+    selected.sort(key=lambda resource: resource.kind != "instance")  # with a snapshot, a rebuild keeps the old disk
     disks = {disk: str(resource) for resource in selected for disk in resource.disks(existing)}
     return contents.resources, disks
 

@@ -34,6 +34,7 @@ from nornir_stack.tasks.site.backups.restore_plan import (
     loss_warnings,
     missing_host_warnings,
     mixed_backup_blockers,
+    running_warnings,
     stopped_warnings,
 )
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, get_store, read_from, require_whole_cloud
@@ -125,7 +126,9 @@ def _report_losses(run: Run, manifest: Manifest) -> None:
 
     lost = lost_resources(contents.resources, disks)
     expected = [resource for resource in contents.resources if resource.is_active and resource not in lost]
-    run.warn(stopped_warnings(expected, run.read(bind(wait_for_instances, expected=expected), COMPUTE, name="instances")))
+    states = run.read(bind(wait_for_instances, expected=expected), COMPUTE, name="instances")
+    run.warn(stopped_warnings(expected, states))
+    run.warn(running_warnings(contents.resources, states))
     if cloud_settings(inventory, KeystoneSettings).ldap_domains:
         run.warn(["The dashboard does not ask for a domain yet. Run keystone.deploy_ldap."])
     run.explain([f"A host that was empty has its old /etc in {OLD_SYSTEM}, for anything that you had added by hand."])

@@ -7,12 +7,14 @@ import os
 import re
 import shutil
 import time
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import maintenance, octavia, site
+from nornir_stack.tasks.site.backups.disks import save_disks
 from scripts.demo_cloud import ask_instance
 from tests.integration.backup_lab import S3_KEY, start_s3_server
 from tests.integration.cloud_lab import address, enter, well
@@ -22,10 +24,14 @@ from tests.integration.tenant_cloud import Cloud, boot_cloud, create_instance, p
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
     from pathlib import Path
 
+    from nornir.core.task import Task
+
+    from nornir_stack import Result
     from nornir_stack.lab import Lab
+    from nornir_stack.tasks.site.backups.catalog import Identity
 
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 HELLO = 100  # the floating IP of the demo's instance
@@ -150,6 +156,29 @@ def test_a_backup_on_another_host(cloud: Cloud) -> None:
     assert "nornir-stack-backup" not in enter(cloud.lab, "host1", "rbd ls -l vms; rbd ls -l volumes; rbd ls -l images")
     assert "site.backup" not in health(cloud)
     assert well(cloud.run(site.list_backups())).changed == ()
+
+
+def test_users_delete_while_a_backup_runs(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An instance, a volume and an image go between their snapshots and their transfer. Ceph keeps nothing of them."""
+    list_disks = "for pool in vms volumes images; do rbd ls -l $pool | cut -d ' ' -f 1; rbd trash ls $pool; done"
+    before = enter(cloud.lab, "host1", list_disks)
+    alice = cloud.login("alice")
+    alice(lambda c: create_instance(c, "brief"))
+    alice(lambda c: c.create_volume(1, name="brief", timeout=300))
+    alice(lambda c: c.create_image("brief", data=bytes(1 << 20), disk_format="raw", container_format="bare", wait=True))
+
+    def delete(api: Any) -> None:
+        api.delete_image("brief", wait=True)
+        api.delete_volume("brief", timeout=300)
+        api.delete_server("brief", wait=True, timeout=300)
+
+    def delete_and_save(task: Task, *, disks: Mapping[str, str], identity: Identity) -> Result[None]:
+        alice(delete)
+        return save_disks(task, disks=disks, identity=identity)
+
+    monkeypatch.setattr(import_module("nornir_stack.tasks.site.backup"), "save_disks", delete_and_save)
+    assert cloud.run(site.backup()).exit_code == 0
+    assert enter(cloud.lab, "host1", list_disks) == before
 
 
 def test_the_drill_finds_a_damaged_store(cloud: Cloud) -> None:

@@ -14,6 +14,7 @@ from nornir_stack.tasks.site.backups.store import run_restic
 SNAPSHOT = "nornir-stack-backup"
 _LIST = read_script("list_disks.sh")
 _FIND_SNAPSHOTS = read_script("find_snapshots.sh")
+_FIND_TRASH = read_script("find_trash.sh")
 _SNAPSHOT = read_script("snapshot_disks.sh")
 _SAVE = read_script("save_disk.sh")
 _RESTORE = read_script("restore_disk.sh")
@@ -27,11 +28,29 @@ def list_disks(task: Task) -> Result[tuple[str, ...]]:
 
 
 def remove_snapshots(task: Task) -> Result[None]:
-    """Remove the snapshots that a backup has left. A disk that has one cannot be deleted cleanly."""
+    """Remove the snapshots that a backup has left, and the disks that Cinder and Glance could only move to the trash because of them."""
     node = Node(task)
     find = sh(_FIND_SNAPSHOTS, SNAPSHOT, *POOLS, label="find the snapshots of a backup")
     for snapshot in node.read(find, timeout=_LIST_SECONDS, ignore_pending=True).lines:
         node.change("rbd", "snap", "remove", "--no-progress", "--", snapshot, description=f"remove {snapshot}")
+    find = sh(_FIND_TRASH, SNAPSHOT, *POOLS, label="find them in the trash")
+    for line in node.read(find, timeout=_LIST_SECONDS, ignore_pending=True).lines:
+        pool, disk, name = line.split(" ", 2)
+        words = ("--no-progress", "--pool", pool, "--image-id", disk)
+        node.change("rbd", "snap", "remove", *words, "--snap", SNAPSHOT, description=f"remove {pool}/{name}@{SNAPSHOT}")
+        # This fails for a disk that still has clones. It would be in the trash without a backup too.
+        description = f"finish the deletion of {pool}/{name}"
+        node.change("rbd", "trash", "remove", *words, description=description, exit_codes=None, timeout=_LIST_SECONDS)
+    return node.result()
+
+
+def remove_disks(task: Task, *, disks: Sequence[str]) -> Result[None]:
+    """Remove these disks of deleted instances. Nova gives up after a minute if a disk has a snapshot."""
+    node = Node(task)
+    for disk in list_disks(task).value:
+        if disk in disks:
+            description = f"finish the deletion of {disk}"
+            node.change("rbd", "remove", "--no-progress", "--", disk, description=description, timeout=_LIST_SECONDS)
     return node.result()
 
 

@@ -22,6 +22,7 @@ WHERE deleted = 0 AND host IS NOT NULL AND status <> 'creating'"""
 # An instance that boots from a volume has no image, and a shelved one has no host.
 _INSTANCES = """SELECT uuid, display_name, project_id, host, vm_state = 'active', image_ref <> '' FROM instances
 WHERE deleted = 0 AND host IS NOT NULL"""
+_DELETED_INSTANCES = "SELECT uuid FROM instances WHERE deleted <> 0"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -84,6 +85,13 @@ def cloud_contents(task: Task) -> Result[CloudContents]:
         )
         resources.append(instance)
     return node.result(CloudContents(tuple(names.values()), tuple(resources)))
+
+
+def deleted_instances(task: Task) -> Result[tuple[str, ...]]:
+    """List the IDs of the instances that Nova has deleted. Run this on the controller."""
+    node = Node(task)
+    rows = query_as_service(node, get_topology(task.nornir.inventory), "nova", _DELETED_INSTANCES)
+    return node.result(tuple(uuid for (uuid,) in rows))
 
 
 def select_resources(contents: CloudContents, projects: Literal["all"] | Sequence[str]) -> list[Resource]:

@@ -88,3 +88,13 @@ def stopped_warnings(expected: Sequence[Resource], states: Mapping[str, HostStat
     if not stopped:
         return []
     return [f"These instances have not started: {shorten_list(stopped)}. Try: openstack server reboot --hard ID"]
+
+
+def running_warnings(resources: Sequence[Resource], states: Mapping[str, HostState]) -> list[str]:
+    """Name the instances that were started after the backup. Nova stops a guest that its database knows as stopped."""
+    running = {uuid for state in states.values() for uuid in state.running}
+    started = [resource.id for resource in resources if resource.id in running and not resource.is_active]
+    if not started:
+        return []
+    warning = f"Nova will shut down these instances, because they were off in the backup: {shorten_list(started)}."
+    return [f"{warning} Start them again: openstack server start ID"]

@@ -71,6 +71,8 @@ class SavedCloud:
         self.manifest = MANIFEST
         self.contents = CloudContents(("admin", "main", "shop"), (IMAGE, VOLUME, INSTANCE))
         stand_in(monkeypatch, resources.cloud_contents, lambda task: Node(task).result(self.contents))
+        self.deleted: tuple[str, ...] = ()
+        stand_in(monkeypatch, resources.deleted_instances, lambda task: Node(task).result(self.deleted))
         stand_in(monkeypatch, packages, lambda task, **_: Node(task).result({}))
         for name in nr.inventory.hosts:
             host = self.site[name]
@@ -83,6 +85,9 @@ class SavedCloud:
             host.answer("read the manifest", lambda _: self.manifest.as_json())
             host.answer("list the disks", lambda _: "".join(f"{disk}\n" for disk in self.disks))
             host.answer("find the snapshots of a backup")
+            host.answer("find them in the trash")
+            host.answer("rbd du", json.dumps({"images": [{"name": "volume-v1", "used_size": 3 << 30}] * 2}))
+            host.answer("df --block-size", f"Avail\n{9 << 30}\n")
 
     def changes(self, *words: str) -> list[str]:
         """Return the changes that have one of these words, in their order."""

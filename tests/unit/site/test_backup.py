@@ -154,6 +154,30 @@ def test_a_disk_that_the_cloud_does_not_know_is_named(new_cloud: NewCloud) -> No
     assert (report.exit_code, "does not know them: vms/younger_disk" in report.to_json()) == (3, True)
 
 
+def test_what_users_delete_meanwhile_frees_its_space(new_cloud: NewCloud) -> None:
+    """A disk that the backup has not touched stays, even if its instance is deleted."""
+    cloud = new_cloud()
+    cloud.deleted = ("s0", "s1")
+    cloud.disks.append("vms/s0_disk")
+    cloud.site["host1"].answer("find them in the trash", "volumes 1f volume-v0\n")
+    cloud.site.run(site.backup())
+    finished = {change.rpartition(" ")[2] for change in cloud.changes("finish the deletion")}
+    assert finished == {"volumes/volume-v0", "vms/s1_disk", "vms/s1_disk.config"}
+    assert cloud.changes("remove volumes/volume-v0@")
+
+
+@pytest.mark.parametrize(
+    ("is_saved", "gibibytes", "fits"), [(False, 7, False), (False, 8, True), (True, 2, True), (True, 1, False)]
+)
+def test_a_backup_does_not_fill_its_disk(new_cloud: NewCloud, is_saved: bool, gibibytes: int, fits: bool) -> None:
+    """The volume and its snapshot have 6 GiB."""
+    cloud = new_cloud()
+    cloud.stored = cloud.stored if is_saved else []
+    cloud.site["host1"].answer("df --block-size", f"Avail\n{gibibytes << 30}\n")
+    report = cloud.site.run(site.backup())
+    assert ("2G must stay free" not in reasons(report), bool(cloud.changes("take a snapshot"))) == (fits, fits)
+
+
 def test_percona_is_refused(new_cloud: NewCloud) -> None:
     cloud = new_cloud()
     cloud.site.nr.inventory.defaults.data["galera"] |= {"product": "percona", "sst_method": "xtrabackup-v2"}
@@ -189,7 +213,9 @@ def test_the_inventory_selects_projects(new_cloud: NewCloud) -> None:
     cloud = new_cloud(host="vault", projects=["main", "shpo"])
     report = cloud.site.run(site.backup())
     assert [part for part in saved_manifest(cloud).parts if "disk:" in part] == [
-        part for part in PARTS[5:] if "volume" not in part
+        "disk:vms/s1_disk",
+        "disk:vms/s1_disk.config",
+        "disk:images/i1",
     ]
     assert (report.exit_code, "no project 'shpo'. Did you mean 'shop'?" in report.to_json()) == (3, True)
 

@@ -13,10 +13,22 @@ import pytest
 from nornir_stack import RefusedError, hosts
 from nornir_stack.tasks import site
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest
-from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER
+from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER, HostState
+from nornir_stack.tasks.site.backups.restore_plan import running_warnings
 from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.scripted import Reply, reasons
-from tests.unit.site.scripted_site import DISKS, INSTANCE, MANIFEST, NEW, OLD, READ_HOST, SavedCloud, complete, snapshots
+from tests.unit.site.scripted_site import (
+    DISKS,
+    INSTANCE,
+    MANIFEST,
+    NEW,
+    OLD,
+    READ_HOST,
+    VOLUME,
+    SavedCloud,
+    complete,
+    snapshots,
+)
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -162,6 +174,12 @@ def test_disks_of_two_backups_are_not_mixed(cloud: SavedCloud) -> None:
     cloud.site["host1"].answer("restore vms/", Reply(exit_code=1))
     assert cloud.site.run(site.restore()).exit_code == 1
     assert f"Continue with backup={NEW.label}" in reasons(cloud.site.run(site.restore(backup=OLD.label)))
+
+
+def test_an_instance_that_nova_will_stop_is_named() -> None:
+    states = {"host1": HostState(running=("s1", "s2"))}
+    (warning,) = running_warnings([INSTANCE, replace(INSTANCE, id="s2", is_active=False), VOLUME], states)
+    assert "off in the backup: s2." in warning
 
 
 def test_losses_are_listed(cloud: SavedCloud) -> None:
