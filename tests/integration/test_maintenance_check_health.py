@@ -131,7 +131,7 @@ def test_problems_are_sorted_by_severity(lab: Lab) -> None:
     inside(lab, MENDED)
     report = run(lab, {"log_size": ["9M", "1G"]})
     assert report.exit_code == 3, report
-    assert [line.split()[:3] for line in report.stage("hosts").warnings] == [["warning", "look1", "log"]]
+    assert [line.split()[:2] for line in report.stage("hosts").warnings] == [["look1", "log"]]
 
 
 def test_security_updates(lab: Lab) -> None:
