@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from nornir_stack import Command, CommandError, Node, RollbackError, RolledBackError, command, sh
+from nornir_stack import Command, CommandError, Node, RollbackError, RolledBackError, command, read_script, sh
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.tasks.system.disks.mount_losses import Mounts, find_losses, list_lasting, parse_mounts
 
-_READ = sh("cat /proc/self/mountinfo; cat /proc/swaps 2>/dev/null; :", label="list the mounts")
+_READ = sh(read_script("list_mounts.sh"), label="list the mounts")
 _RELOAD = sh("if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi", label="systemctl daemon-reload")
 
 
