@@ -47,7 +47,7 @@ def parse_mounts(text: str, lines: Sequence[str]) -> Mounts:
     mountinfo, _, swaps = text.partition("\nFilename")
     rows = [[fstab.unescape(word) for word in line.split(" ")] for line in mountinfo.splitlines()]
     hidden = _find_hidden(rows)
-    active = {}
+    active: dict[str, Mount] = {}
     for number, _, _, root, point, options, *rest in rows:
         filesystem, source, *_ = rest[rest.index("-") + 1 :]
         if number not in hidden or filesystem == "autofs":
