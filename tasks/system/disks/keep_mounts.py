@@ -15,7 +15,7 @@ _RELOAD = sh("if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi", 
 
 @contextmanager
 def keep_mounts(node: Node, announced: str) -> Iterator[None]:
-    """Watch the changes of mounts, swap and /etc/fstab in a `with` block, also if one of its commands fails.
+    """Watch the changes of mounts, swap and /etc/fstab in a `with` block, even if one of its commands fails.
 
     Args:
         node: The host.
