@@ -35,11 +35,12 @@ def deploy_networks(run: Run) -> None:
 
     mappings = {network.physical_network: network.bridge for network in networks.values()}
     nodes = NETWORK.resolve(inventory)
-    mapping_problems = partial(bridge_mapping_problems, expected=mappings, nodes=nodes, binary=switch_agent(inventory))
+    mapping_problems = partial(bridge_mapping_problems, expected=mappings, binary=switch_agent(inventory))
     server_answers = Check(service_status, partial(services_not_answering, kinds=("network",)), CONTROLLER, timeout=_TIMEOUT)
-    agents_report = Check(agent_status, mapping_problems, CLOUD, timeout=_TIMEOUT)
     run.stage("server", [ml2_config], CONTROLLER, after=server_answers)
-    run.stage("bridges", [bridges], NETWORK, serial=1, after=agents_report)
+    for node in nodes:  # the later ones cannot report their bridges yet
+        agent_reports = Check(agent_status, partial(mapping_problems, nodes=[node]), CLOUD, timeout=_TIMEOUT)
+        run.stage(f"bridges on {node}" if len(nodes) > 1 else "bridges", [bridges], hosts(node), after=agent_reports)
     if compute_nodes := (COMPUTE - NETWORK).resolve(inventory):
         run.stage("compute bridges", [compute_bridges], hosts(*compute_nodes), serial=1)
     run.stage("networks", [bind(provider_network, network=name) for name in networks], CLOUD)
