@@ -14,6 +14,16 @@ from nornir_stack.tasks.ceph.parts.state import CephState, read_state
 from nornir_stack.tasks.ceph.settings import BACKFILLFULL, FULL, NEARFULL, ceph_hosts, count_copies
 
 _LIMITS = {"nearfull": NEARFULL, "backfillfull": BACKFILLFULL, "full": FULL}
+# Seconds. With Ceph's defaults, disks wait 25 seconds for a silent host. The values are written as `ceph config dump` prints them.
+_FAILOVER = {
+    "osd_heartbeat_interval": "1",
+    "osd_heartbeat_grace": "8",
+    "mon_osd_adjust_heartbeat_grace": "false",
+    "mon_lease": "3.000000",
+    "mon_election_timeout": "3.000000",
+    "mon_client_ping_interval": "2.000000",
+    "mon_client_ping_timeout": "6.000000",
+}
 
 
 def declared_options(inventory: Inventory) -> dict[tuple[str, str], str]:
@@ -30,6 +40,8 @@ def declared_options(inventory: Inventory) -> dict[tuple[str, str], str]:
         # The default scheduler runs a benchmark on each new OSD, and limits the OSD by its result for good.
         ("osd", "osd_op_queue"): "wpq",
     }
+    if copies > 1:
+        options |= {("global", name): value for name, value in _FAILOVER.items()}
     for name, host in ceph_hosts(inventory).items():
         options[f"osd/host:{name}", "osd_memory_target"] = str(int(host.osd_memory))
     return options
