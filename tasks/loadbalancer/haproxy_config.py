@@ -25,6 +25,7 @@ STATE_FILE = f"{CHROOT}/server-state"
 DATABASE_PORT = 3306
 METRICS_PORT = 8405  # the port in the examples of HAProxy's manual
 PEER_PORT = 8406  # load balancers with a common virtual IP ask each other here
+CLOUD_PROXY_PORT = 8079  # at the loopback address. There the HAProxy of a cloud's controller shows that it runs
 # The first words and the line that enclose our part of haproxy.cfg. Everything else in the file belongs to others.
 _BEGIN = "# Written by nornir_stack (loadbalancer.haproxy) from the inventory."
 _END = "# End of the part that nornir_stack wrote."
@@ -103,6 +104,7 @@ def render_config(host: Host, inventory: Inventory, foreign: str = "", before: s
         "end": _END,
         "sets_globals": not foreign or (f"\n    chroot {CHROOT}\n" in before and not _GLOBAL.search(foreign)),
         "peer_check": endpoint(mine.address, PEER_PORT) if mine.keepalived and mine.address else "",
+        "cloud_proxy_port": CLOUD_PROXY_PORT if mine.keepalived and mine.public else 0,
         "metrics_port": METRICS_PORT,
         "metrics_clients": _metrics_clients(inventory, foreign),
         "has_socket": any(line.split()[:3] == ["stats", "socket", mine.stats_socket] for line in foreign.splitlines()),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import cast
@@ -14,6 +15,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import PEER_PORT, render_tem
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
     ALIVE_SCRIPT,
     CONFIG,
+    DROP_IN,
     HEADER,
     LOADED,
     RELEASE_SCRIPT,
@@ -26,12 +28,12 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
     same_vrrp_dialect,
 )
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer, load_balancers
+from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT, public_route, remove_address
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 
-_DROP_IN = "/etc/systemd/system/keepalived.service.d/nornir-stack.conf"
 _PROBE = read_script("keepalived.sh")
 _PROBE_SECONDS = 150.0
 _GUARD_SECONDS = 30.0  # until keepalived runs again after a network change
@@ -63,10 +65,10 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     pair = find_pair(node.name, task.nornir.inventory)
     probe = probe_network(node, pair)
     check_conflicts(pair, probe)
-    text = render_keepalived(pair, probe.interface)
+    text = render_keepalived(pair, probe.interface, _find_public_interface(node, pair))
     node.check_replaceable(CONFIG, text, header=HEADER)
     unit = get_family(node).unit("keepalived")
-    node.make_directory(_DROP_IN.rpartition("/")[0])
+    node.make_directory(DROP_IN.rpartition("/")[0])
     if pair.peers:
         node.run_task(open_to_peers, peers=sorted(pair.peers.values()))
     node.run_task(packages, present=[*get_family(node).packages_of("keepalived"), "socat"], no_start=True)
@@ -85,8 +87,36 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     elif outdated:
         node.change("systemctl", "try-reload-or-restart", unit, idempotent=True)
     if join and not must_wait:
+        _end_own_addresses(node, mine)
         node.run_task(service, unit=unit, state="started", enabled=True)
     return node.result(str(pair.priority))
+
+
+def _find_public_interface(node: Node, pair: VrrpPair) -> str:
+    """Return the NIC on which keepalived announces the public virtual IP, or '' without one.
+
+    Raises:
+        RefusedError: The host is not in the network of that address.
+    """
+    if pair.public is None:
+        return ""
+    if pair.public.interface:
+        return pair.public.interface
+    routes = node.read("ip", "-4", "route", "show", "match", str(pair.public.address), "scope", "link", ignore_pending=True)
+    found = re.search(r" dev (\S+)", routes.stdout)
+    if not found:
+        raise RefusedError(
+            f"{node.name}: no NIC is in the network of {pair.public.address}, so this host could not take that address. Connect it to"
+            " that network, and set 'interface' and 'gateway' under 'loadbalancer: public'."
+        )
+    return found[1]
+
+
+def _end_own_addresses(node: Node, mine: LoadBalancer) -> None:
+    """Remove the virtual IPs that this host had while it was alone. Clients wait from now until keepalived has added them."""
+    remove_address(node, UNIT)
+    if mine.public:
+        public_route(node, mine.public)
 
 
 def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpProbe) -> None:
@@ -96,6 +126,7 @@ def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpPr
         "peers": list(pair.peers.values()),
         "peer_port": PEER_PORT,
         "unit": get_family(node).unit("haproxy"),
+        "public": bool(mine.public),
     }
     for path in (ALIVE_SCRIPT, RELEASE_SCRIPT):
         node.write_file(path, render_template(path.rpartition("/")[2], values), mode="0755", ignore_pending=True)
@@ -105,8 +136,10 @@ def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpPr
         "virtual": pair.virtual,
         "interface": probe.interface,
         "release_script": RELEASE_SCRIPT,
+        "public": mine.public.address if mine.public else "",
+        "public_unit": PUBLIC_UNIT,
     }
-    if node.write_file(_DROP_IN, render_template("keepalived-unit.conf", values), ignore_pending=True):
+    if node.write_file(DROP_IN, render_template("keepalived-unit.conf", values), ignore_pending=True):
         node.change("systemctl", "daemon-reload", idempotent=True)
 
 
@@ -121,18 +154,6 @@ def probe_network(node: Node, pair: VrrpPair) -> VrrpProbe:
     """Find out which host has the virtual IP, and which virtual routers are in the network."""
     probe = sh(_PROBE, pair.own, pair.virtual, LOADED, *pair.peers.values(), label=f"find the host with {pair.virtual}")
     return parse_probe(node.read(probe, ignore_pending=True, timeout=_PROBE_SECONDS).stdout)
-
-
-def remove_keepalived(node: Node) -> None:
-    """Remove keepalived if `loadbalancer.keepalived` set it up. The virtual IP is not shared any longer."""
-    written = node.read_file(CONFIG, ignore_pending=True)
-    if written is None or not written.startswith(HEADER):
-        return
-    unit = get_family(node).unit("keepalived")
-    node.change("systemctl", "disable", "--now", unit, idempotent=True)
-    for path in (CONFIG, _DROP_IN, ALIVE_SCRIPT, RELEASE_SCRIPT):
-        node.remove_file(path)
-    node.change("systemctl", "daemon-reload", idempotent=True)
 
 
 @dataclass(frozen=True)

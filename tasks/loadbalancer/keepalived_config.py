@@ -10,10 +10,11 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack import RefusedError, UsageError
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
-from nornir_stack.tasks.loadbalancer.settings import Keepalived, LoadBalancer, load_balancers
+from nornir_stack.tasks.loadbalancer.settings import Keepalived, LoadBalancer, PublicAddress, load_balancers
 from nornir_stack.text import parse_lists
 
 CONFIG = "/etc/keepalived/keepalived.conf"
+DROP_IN = "/etc/systemd/system/keepalived.service.d/nornir-stack.conf"
 LOADED = "/run/nornir-stack-keepalived.loaded"
 ALIVE_SCRIPT = "/usr/local/sbin/haproxy-alive"
 RELEASE_SCRIPT = "/usr/local/sbin/haproxy-release-sessions"
@@ -34,6 +35,7 @@ class VrrpPair:
     peers: Mapping[str, str]
     priority: int
     vrrp: Keepalived
+    public: PublicAddress | None = None
 
 
 @dataclass(frozen=True)
@@ -74,11 +76,11 @@ def find_pair(name: str, inventory: Inventory) -> VrrpPair:
     addresses = {other: str(one.address) for other, one in group.items()}
     peers = {other: address for other, address in addresses.items() if other != name}
     priority = _FIRST - list(addresses).index(name) * min(_STEP, (_FIRST - 1) // len(addresses))
-    return VrrpPair(name, addresses[name], str(mine.virtual_address), peers, priority, mine.keepalived)
+    return VrrpPair(name, addresses[name], str(mine.virtual_address), peers, priority, mine.keepalived, mine.public)
 
 
-def render_keepalived(pair: VrrpPair, interface: str) -> str:
-    """Return the text of keepalived.conf, with the secret.
+def render_keepalived(pair: VrrpPair, interface: str, public_interface: str = "") -> str:
+    """Return the text of keepalived.conf, with the secret. The public virtual IP moves together with the internal one.
 
     Raises:
         UsageError: VRRP would truncate or misread the secret.
@@ -98,6 +100,8 @@ def render_keepalived(pair: VrrpPair, interface: str) -> str:
         "peers": list(pair.peers.values()),
         "secret": secret,
         "virtual": pair.virtual,
+        "public": pair.public.address if pair.public else "",
+        "public_interface": public_interface,
     }
     return render_template("keepalived.conf", values)
 

@@ -119,8 +119,6 @@ class LoadBalancer:
             raise ValueError("listeners is empty: declare at least one")
         if self.public and self.name in {None, self.public.name}:
             raise ValueError("name: with 'public', the internal virtual IP needs a name too, and another one")
-        if self.public and self.keepalived:
-            raise ValueError("public: load balancers cannot share a public virtual IP yet. Remove 'public' or 'keepalived'")
         taken: dict[int, str] = {}
         for name, listener in self.listeners.items():
             if listener.port in taken:

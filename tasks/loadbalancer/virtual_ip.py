@@ -7,8 +7,9 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
-from nornir_stack.tasks.loadbalancer.keepalived import remove_keepalived
-from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, load_balancers
+from nornir_stack.tasks.loadbalancer.keepalived_config import ALIVE_SCRIPT, CONFIG, DROP_IN, HEADER, RELEASE_SCRIPT
+from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
+from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.sysctl import sysctl
 
@@ -40,35 +41,63 @@ def virtual_address(task: Task) -> Result[str]:
     return node.result(str(address))
 
 
+def remove_keepalived(node: Node) -> None:
+    """Remove keepalived if `loadbalancer.keepalived` set it up. The virtual IP is not shared any longer."""
+    written = node.read_file(CONFIG, ignore_pending=True)
+    if written is None or not written.startswith(HEADER):
+        return
+    unit = get_family(node).unit("keepalived")
+    node.change("systemctl", "disable", "--now", unit, idempotent=True)
+    for path in (CONFIG, DROP_IN, ALIVE_SCRIPT, RELEASE_SCRIPT):
+        node.remove_file(path)
+    node.change("systemctl", "daemon-reload", idempotent=True)
+
+
 def public_address(task: Task) -> Result[None]:
     """Set up the public virtual IP as `virtual_address` does, or remove it if the inventory does not declare one."""
     node = Node(task)
-    public = settings_of(task.host, LoadBalancer).public
-    if public:
-        text = render_template("public-address.service", {**vars(public), "table": _PUBLIC_TABLE})
-        _add_address(node, str(public.address), PUBLIC_UNIT, text)
-    else:
-        _remove_address(node, PUBLIC_UNIT)
+    mine = settings_of(task.host, LoadBalancer)
+    if mine.public is None:
+        remove_address(node, PUBLIC_UNIT)
+    elif mine.keepalived is None:
+        _add_address(node, str(mine.public.address), PUBLIC_UNIT, _render_public_unit(mine.public, is_shared=False))
     return node.result()
+
+
+def public_route(node: Node, public: PublicAddress) -> None:
+    """Set up the way to the users for a public virtual IP that keepalived adds."""
+    _write_unit(node, PUBLIC_UNIT, _render_public_unit(public, is_shared=True))
+    node.run_task(service, unit=PUBLIC_UNIT, state="started", enabled=True)
+
+
+def _render_public_unit(public: PublicAddress, *, is_shared: bool) -> str:
+    return render_template("public-address.service", {**vars(public), "table": _PUBLIC_TABLE, "is_shared": is_shared})
 
 
 def _add_address(node: Node, address: str, unit: str, text: str) -> None:
     """Write and start the unit that adds an address. `text` is the content of its file."""
     facts = set(node.read(sh(_PROBE, address, label=f"find the host with {address}"), ignore_pending=True).lines)
     check_address_free(node.name, address, facts)
+    if not _write_unit(node, unit, text) and "present" not in facts:
+        node.change("systemctl", "restart", unit, description=f"add {address} again", idempotent=True)
+    node.run_task(service, unit=unit, state="started", enabled=True)
+
+
+def _write_unit(node: Node, unit: str, text: str) -> bool:
+    """Write the file of a unit, and return whether it changed."""
     path = f"{_UNITS}/{unit}"
     before = node.read_file(path, ignore_pending=True)
     if before is not None and before != text:
         # Stop the unit before its file changes. Afterwards systemd does not know the old address.
         node.change("systemctl", "stop", unit, idempotent=True)
-    if node.write_file(path, text, ignore_pending=True):
+    is_new = node.write_file(path, text, ignore_pending=True)
+    if is_new:
         node.change("systemctl", "daemon-reload", idempotent=True)
-    elif "present" not in facts:
-        node.change("systemctl", "restart", unit, description=f"add {address} again", idempotent=True)
-    node.run_task(service, unit=unit, state="started", enabled=True)
+    return is_new
 
 
-def _remove_address(node: Node, unit: str) -> None:
+def remove_address(node: Node, unit: str) -> None:
+    """Remove the unit that adds an address, and with it the address."""
     path = f"{_UNITS}/{unit}"
     if node.read_file(path, ignore_pending=True) is not None:
         node.change("systemctl", "disable", "--now", unit, idempotent=True)
@@ -79,7 +108,6 @@ def _remove_address(node: Node, unit: str) -> None:
 def allow_nonlocal_bind(task: Task) -> Result[None]:
     """Let HAProxy listen on a shared virtual IP before this host has it."""
     node = Node(task)
-    _remove_address(node, UNIT)
     node.run_task(sysctl, values={"net.ipv4.ip_nonlocal_bind": 1}, label="virtual-address")
     return node.result()
 

@@ -222,11 +222,9 @@ def test_only_one_program_manages_the_virtual_ip(pair: Pair) -> None:
     site.changes.clear()
     host.data["loadbalancer"] = shared
     assert site.run(haproxy, on=hosts("lb2")).ok
-    assert list_changes(site) == [
-        f"lb2: systemctl disable --now {UNIT}",
-        f"lb2: remove {UNIT_FILE}",
-        "lb2: systemctl daemon-reload",
-    ]
+    assert list_changes(site) == []  # clients keep the address until keepalived is ready to start
+    assert site.run(keepalived, on=hosts("lb2")).ok
+    assert {f"lb2: systemctl disable --now {UNIT}", f"lb2: remove {UNIT_FILE}"} <= set(list_changes(site))
 
 
 @pytest.mark.parametrize(("has_address", "changes"), [(True, []), (False, [f"lb1: add {VIRTUAL_IP} again"])])
