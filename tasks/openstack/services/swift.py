@@ -33,7 +33,7 @@ def _ports(topology: Topology) -> tuple[Port, ...]:
     return (
         Port("swift", f"{OBJECT_STORE.port}/tcp", "storage", "private" if topology.https else "anyone"),
         Port("Swift's back end", "6200-6202/tcp", "storage", "storage"),  # it asks for no token
-        Port("Swift's rsync", "873/tcp", "storage", "storage"),
+        Port("Swift's rsync", "873/tcp", "storage", "storage", all_addresses=True),
     )
 
 

@@ -2,6 +2,7 @@
 
 Each host creates the rings from the inventory, so nothing is copied. With the same devices, order and seed, Swift always creates the
 same file (`RingData.save`: "the same ring data creates the same bytes on disk"). A check compares the files afterwards.
+Rings that have grown depend on their history, so those are copied.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import base64
 import json
 import struct
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from nornir.core.inventory import Inventory
@@ -22,6 +23,7 @@ from nornir_stack import (
     RefusedError,
     Result,
     Run,
+    Secret,
     Survey,
     UsageError,
     bind,
@@ -32,7 +34,7 @@ from nornir_stack import (
     sh,
 )
 from nornir_stack.tasks.openstack.settings import SwiftSettings
-from nornir_stack.tasks.openstack.topology import STORAGE, address_of
+from nornir_stack.tasks.openstack.topology import STORAGE, address_of, get_topology
 from nornir_stack.text import url_host
 
 SERVERS = {"account": 6202, "container": 6201, "object": 6200}
@@ -41,6 +43,9 @@ _REPLICAS = 3
 _MAGIC = struct.Struct("!4sHI")  # swift/common/ring/ring.py, RingData.serialize_v1: R1NG, version, length of the JSON
 _READ_RINGS = read_script("read_rings.sh")
 _CREATE_RING = read_script("create_ring.sh")
+_GROW_RING = read_script("grow_ring.sh")
+_INSTALL_RINGS = read_script("install_rings.sh")
+_FILES = tuple(f"{kind}.{suffix}" for suffix in ("builder", "ring.gz") for kind in SERVERS)
 
 
 @dataclass(frozen=True)
@@ -166,6 +171,10 @@ def create_rings(run: Run, *, layout: SwiftLayout) -> None:
     """Create the missing rings. Refuse if existing rings differ from those that the inventory would create."""
     nodes = hosts(*layout.nodes)
     states = run.read(ring_status, nodes, name="rings")
+    source = growth_source(states, layout)
+    if source and get_topology(run.inventory).is_redundant:
+        _copy_rings(run, states, source)
+        return
     run.refuse(ring_mismatches(states))
     run.refuse(foreign_ring_blockers(states, layout))
     incomplete = [host for host, state in states.items() if SERVERS.keys() - state.rings.keys()]
@@ -176,6 +185,75 @@ def create_rings(run: Run, *, layout: SwiftLayout) -> None:
         checksums |= {kind: ring.checksum for kind, ring in state.rings.items()}
     are_equal = Check(ring_status, ring_mismatches, nodes)
     run.stage("create", [bind(make_rings, known=checksums)], hosts(*incomplete), after=are_equal)
+
+
+@chain("more copies", hosts=STORAGE)
+def grow_rings(run: Run, *, layout: SwiftLayout) -> None:
+    """Add the declared devices to the rings, after their servers have started. Swift's replicators then copy the objects."""
+    nodes = hosts(*layout.nodes)
+    states = run.read(ring_status, nodes, name="rings")
+    source = growth_source(states, layout)
+    if not source:
+        return
+    run.stage("add devices", [add_devices], hosts(source))
+    _copy_rings(run, run.read(ring_status, nodes, name="new rings"), source)
+
+
+def growth_source(states: Survey[RingState], layout: SwiftLayout) -> str:
+    """Return the host whose rings all others need while Swift gets more devices, or '' if it does not.
+
+    Rings grow only if each device gets a copy of everything. Otherwise objects would move, and be missing meanwhile.
+    """
+    complete = {host: state for host, state in states.items() if state.rings.keys() == SERVERS.keys()}
+    if states.missing or not complete or layout.replicas != len(layout.devices):
+        return ""
+    if len({state.hash_checksum for state in states.values() if state.rings}) > 1:
+        return ""
+    source = max(complete, key=lambda host: sum(len(ring.devices) for ring in complete[host].rings.values()))
+    is_growing = len(complete) < len(states)
+    for state in states.values():
+        for kind, ring in state.rings.items():
+            newest, declared = complete[source].rings[kind], layout.ring_devices(kind)
+            if not (newest.devices <= declared and (ring == newest or ring.devices < newest.devices)):
+                return ""
+            is_growing |= ring.devices < declared
+    return source if is_growing else ""
+
+
+def _copy_rings(run: Run, states: Survey[RingState], source: str) -> None:
+    others = [host for host, state in states.items() if state.rings != states[source].rings]
+    if not others:
+        return
+    archives = run.read(read_ring_files, hosts(source), name="files")
+    archives.require_all()
+    are_equal = Check(ring_status, ring_mismatches, hosts(*states))
+    run.stage("copy", [bind(install_ring_files, archive=archives[source])], hosts(*others), after=are_equal)
+
+
+def add_devices(task: Task) -> Result[None]:
+    """Add the declared devices to this host's rings, each with a copy of everything."""
+    node, layout = Node(task), get_layout(task.nornir.inventory)
+    for kind, ring in ring_status(task).value.rings.items():
+        new = [device for device in layout.devices if f"{device[1]}:{SERVERS[kind]}/{device[2]}" not in ring.devices]
+        if new:
+            devices = replace(layout, devices=tuple(new)).builder_arguments(kind)
+            description = f"keep {layout.replicas} copies in the ring of {kind}"
+            node.change(sh(_GROW_RING, kind, str(layout.replicas), *devices), description=description)
+    return node.result()
+
+
+def read_ring_files(task: Task) -> Result[Secret]:
+    """Read the rings and their builders, as an archive in Base64. It is a secret only to keep it out of reports."""
+    node = Node(task)
+    pack = sh('cd /etc/swift && tar -c -- "$@" | base64', *_FILES, label="read the rings", secret_output=True)
+    return node.result(Secret(literal=node.read(pack).stdout))
+
+
+def install_ring_files(task: Task, *, archive: Secret) -> Result[None]:
+    """Install the rings of another host. Swift's daemons read them without a restart."""
+    node = Node(task)
+    node.change(sh(_INSTALL_RINGS, *_FILES, stdin=archive), description="copy the rings", idempotent=True)
+    return node.result()
 
 
 def foreign_ring_blockers(states: Mapping[str, RingState], layout: SwiftLayout) -> list[str]:
