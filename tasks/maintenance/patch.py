@@ -40,6 +40,7 @@ from nornir_stack.tasks.maintenance.upgrade_host import (
     refresh_package_lists,
 )
 from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
@@ -79,6 +80,7 @@ def patch(
     """
     for cluster in clusters:
         cluster.require_hosts(run.inventory)
+    clusters = [*clusters, *cloud_clusters(run.inventory)]
     notes = run.read(read_note, shell_hosts, name="interrupted reboots")
     if outages := [outage for outage in notes.values() if outage]:
         run.explain([f"An earlier run has stopped {outage}. These start first." for outage in outages])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -42,6 +43,7 @@ from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
 from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
+from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
@@ -55,10 +57,19 @@ from nornir_stack.tasks.openstack.services import cinder, glance
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
-from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, get_layout
+from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, get_layout, grow_rings
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, Topology, get_topology
+from nornir_stack.tasks.openstack.topology import (
+    CLOUD_CEPH,
+    COMPUTE,
+    CONTROLLER,
+    NETWORK,
+    STORAGE,
+    Topology,
+    get_topology,
+    local_topology,
+)
 from nornir_stack.tasks.system.master_secret import require_strong
 
 _LOGIN_PAGE = "/horizon/auth/login/"
@@ -88,6 +99,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
 
     If the inventory has hosts of the role ceph, images, volumes and the disks of instances are in Ceph. If the controller is also a
     load balancer with a public address, all clients use the two virtual IPs, and TLS. An existing cloud cannot change either of these.
+    Such a cloud can have three controllers, from the start or later.
+
     Each host gets the rules of `openstack.deploy_firewall` before its services start.
 
     Args:
@@ -107,14 +120,13 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
         require_distinct_initiators(run, COMPUTE)
     controllers = run.read(inspect_controller, CONTROLLER, name="controller")
     controllers.require_all()
-    old_site = controllers[topology.controller]
+    old_site = next(filter(None, controllers.values()), None)
     moved = moved_endpoints(inventory) if topology.https or old_site else ()
 
     run.include(deploy_firewall())
     run.stage("secret", [record_secret], CONTROLLER)
     _deploy_foundation(run, topology)
-    keystone = bind(deploy_service, service="keystone")
-    run.stage("keystone", [keystone], CONTROLLER, after=_apis_answer(("identity",), timeout))
+    order = _deploy_keystone(run, topology, timeout)
     if topology.https:
         _deploy_https(run, topology, old_site)
     client_check = [check_client] if moved else []
@@ -122,15 +134,15 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     if topology.runs_instances and topology.network_driver == "ovn" and not topology.virtual_ips:
         run.stage("ovn", [ovn_databases], CONTROLLER)
 
-    _deploy_apis(run, topology, timeout)
+    _deploy_apis(run, topology, order, timeout)
     if topology.runs_instances and topology.network_driver == "ovn":  # before a compute node starts its instances
-        run.stage("networks in ovn", [rebuild_ovn], CONTROLLER)
+        run.stage("networks in ovn", [rebuild_ovn], hosts(topology.controller))
     _deploy_object_storage(run, layout, timeout)
     _deploy_volumes(run, topology, timeout)
     _deploy_network_and_compute(run, agents, timeout)
     for service in topology.services:
         if not service.catalog_entry:  # it needs the APIs of the others
-            run.stage(service.name, [bind(deploy_service, service=service.name)], CONTROLLER)
+            run.stage(service.name, [bind(deploy_service, service=service.name)], hosts(*topology.hosts_of(service)))
 
     # Users always have endpoints that answer: HTTPS starts before they move, and ends afterwards.
     if moved:
@@ -142,7 +154,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
         run.stage("horizon", [deploy_horizon], CONTROLLER, after=page_answers)
     run.stage("permissions", [protect_files], OPENSTACK_HOSTS)
     run.include(check_endpoints())
-    run.stage("access", [bind(access_info, horizon=horizon)], CONTROLLER)
+    run.stage("access", [bind(access_info, horizon=horizon)], hosts(topology.controller))
 
 
 def inspect_controller(task: Task) -> Result[SiteNames | None]:
@@ -208,8 +220,7 @@ def access_info(task: Task, *, horizon: bool) -> Result[AccessInfo]:
 
 def login_page_status(task: Task) -> Result[int]:
     """Request Horizon's login page from the controller, and return the HTTP status. 0 means no answer."""
-    node = Node(task)
-    topology = get_topology(task.nornir.inventory)
+    node, topology = Node(task), local_topology(task)
     base = BaseUrl("https", topology.address, 443) if topology.https else BaseUrl("http", topology.address, 80)
     return node.result(http_get(node, base, _LOGIN_PAGE).status)
 
@@ -231,7 +242,7 @@ def _databases_in_cluster(run: Run) -> None:
     if topology.is_encrypted:
         authorities = run.read(read_database_authority, hosts(synced[0]), name="TLS")
         authorities.require_all()
-        clients = hosts(topology.controller, *topology.volume_nodes)
+        clients = CONTROLLER | hosts(*topology.volume_nodes)
         run.stage("trust", [bind(trust_database, authority=authorities[synced[0]])], clients)
     run.stage("create databases", [databases], hosts(synced[0]))
 
@@ -255,13 +266,13 @@ def _deploy_foundation(run: Run, topology: Topology) -> None:
 
 def _deploy_clusters(run: Run, topology: Topology) -> None:
     """Start HAProxy for the services, and RabbitMQ and OVN as clusters. The units of the services would start RabbitMQ alone."""
-    run.stage("HAProxy", [api_proxy], hosts(topology.controller, *get_layout(run.inventory).nodes))
+    run.stage("HAProxy", [api_proxy], CONTROLLER | hosts(*get_layout(run.inventory).nodes))
     run.stage("prepare rabbitmq", [prepare_rabbitmq], CONTROLLER)
     run.include(RABBITMQ.form())
     if topology.runs_instances and topology.network_driver == "ovn":
         run.stage("prepare ovn", [prepare_ovn], CONTROLLER)
         run.include(OVN.form())
-        run.stage("ovn", [open_ovn_databases], CONTROLLER)
+        run.stage("ovn", [open_ovn_databases], hosts(topology.controller))
 
 
 def _deploy_https(run: Run, topology: Topology, old_site: SiteNames | None) -> None:
@@ -273,15 +284,46 @@ def _deploy_https(run: Run, topology: Topology, old_site: SiteNames | None) -> N
     run.stage("https", [https_site], CONTROLLER)
 
 
-def _deploy_apis(run: Run, topology: Topology, timeout: float) -> None:
-    """Install the controller's APIs apart from Keystone, and RabbitMQ for their messages."""
-    apis = {service.name: service.catalog_entry.type for service in topology.services if service.catalog_entry}
-    tasks = [bind(deploy_service, service=name) for name in apis if name != "keystone"]
-    if not tasks:
+def _deploy_keystone(run: Run, topology: Topology, timeout: float) -> list[str]:
+    """Install Keystone. Return the controllers in the order for all services: new ones first, so that they serve while others restart.
+
+    One controller follows the other, so the first migrates the databases, and the others find that done.
+    """
+    keystone = bind(deploy_service, service="keystone")
+
+    def deploy_on(host: str) -> None:
+        name = f"keystone on {host}" if topology.is_redundant else "keystone"
+        run.stage(name, [keystone], hosts(host), after=_apis_answer(("identity",), host, timeout))
+
+    order = list(topology.controllers)
+    new: list[str] = []
+    if topology.is_redundant:
+        keys = run.read(read_fernet_keys, CONTROLLER, name="new controllers")
+        keys.require_all()
+        new = [host for host in order if not keys[host].keys]
+        order.sort(key=lambda host: host not in new)
+    remaining = list(order)
+    if new == order:  # the first one creates the keys
+        deploy_on(remaining.pop(0))
+        new = list(remaining)
+    if new:
+        give_keys(run, new)
+    for host in remaining:
+        deploy_on(host)
+    return order
+
+
+def _deploy_apis(run: Run, topology: Topology, order: Sequence[str], timeout: float) -> None:
+    """Install the controllers' APIs apart from Keystone, and RabbitMQ for their messages."""
+    if not any(service.catalog_entry and service.name != "keystone" for service in topology.services):
         return
-    kinds = tuple(KINDS.get(type_, type_) for type_ in apis.values())
-    run.stage("rabbitmq", [rabbitmq], CONTROLLER)
-    run.stage("services", tasks, CONTROLLER, after=_apis_answer(kinds, timeout))
+    run.stage("rabbitmq", [rabbitmq], hosts(topology.controller))
+    for host in order:
+        apis = {service.name: service.catalog_entry.type for service in topology.on(host).own_services if service.catalog_entry}
+        tasks = [bind(deploy_service, service=name) for name in apis if name != "keystone"]
+        kinds = tuple(KINDS.get(type_, type_) for type_ in apis.values())
+        name = f"services on {host}" if topology.is_redundant else "services"
+        run.stage(name, tasks, hosts(host), after=_apis_answer(kinds, host, timeout))
 
 
 def _deploy_object_storage(run: Run, layout: SwiftLayout, timeout: float) -> None:
@@ -293,6 +335,8 @@ def _deploy_object_storage(run: Run, layout: SwiftLayout, timeout: float) -> Non
     run.stage("prepare storage", [prepare_storage], nodes)
     run.include(create_rings(layout=layout))
     run.stage("object storage", [storage_node], nodes, after=proxies_answer)
+    if get_topology(run.inventory).is_redundant:
+        run.include(grow_rings(layout=layout))
 
 
 def _deploy_volumes(run: Run, topology: Topology, timeout: float) -> None:
@@ -316,11 +360,11 @@ def _deploy_network_and_compute(run: Run, agents: tuple[tuple[str, str], ...], t
     run.stage("network", [network_node], NETWORK | COMPUTE)
     run.stage("compute", [compute_node], COMPUTE)
     run.stage("agents", [agent_status], CLOUD, after=agents_report)
-    run.stage("cell", [discover_hosts], CONTROLLER)
+    run.stage("cell", [discover_hosts], hosts(CONTROLLER.resolve(run.inventory)[0]))
 
 
-def _apis_answer(kinds: tuple[str, ...], timeout: float) -> Check[HostServices]:
-    return Check(service_status, partial(services_not_answering, kinds=kinds), CONTROLLER, timeout=timeout)
+def _apis_answer(kinds: tuple[str, ...], host: str, timeout: float) -> Check[HostServices]:
+    return Check(service_status, partial(services_not_answering, kinds=kinds), hosts(host), timeout=timeout)
 
 
 def login_page_problems(statuses: Survey[int]) -> list[str]:

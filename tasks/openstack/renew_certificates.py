@@ -48,7 +48,7 @@ def renew_certificates(run: Run) -> None:
     if due:
         controllers = run.read(check_inventory_is_deployed, CONTROLLER, name="controller")
         controllers.require_all()
-        run.stage("renew", [renew_on_host], hosts(*due))
+        run.stage("renew", [renew_on_host], hosts(*due), serial=1 if get_topology(run.inventory).is_redundant else None)
         run.stage("files for clients", [write_access_files], CLOUD)
     run.refuse(found.missing_problems())
     if not any(found.values()):
@@ -86,7 +86,7 @@ def check_inventory_is_deployed(task: Task) -> Result[None]:
 def renew_on_host(task: Task) -> Result[None]:
     """Write the certificates of this host, and restart the running programs that have an older one."""
     node, inventory = Node(task), task.nornir.inventory
-    topology = get_topology(inventory)
+    topology = get_topology(inventory).on(node.name)
     is_controller = node.name == topology.controller
     readers = _renew_for_ovn(node, topology) if topology.runs_instances and topology.network_driver == "ovn" else {}
     if is_controller and topology.https is True:

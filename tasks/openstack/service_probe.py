@@ -12,6 +12,7 @@ from nornir_stack import Node, Result, Survey, role, settings_of, sh
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, ProbeResult, http_get, probe_service
+from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY
 
 SERVICE_HOSTS = role("controller") | role("storage") | role("network") | role("compute") | CLOUD_BALANCERS
 # Default ports (OpenStack's install guide, "Firewalls and default ports").
@@ -57,6 +58,11 @@ class HostServices:
     answers: Mapping[str, ProbeResult] = field(default_factory=dict)
     virtual_ip: str = ""
 
+    @property
+    def own_kinds(self) -> set[str]:
+        """The services that the host runs itself. At its virtual IP, any host may answer."""
+        return {service.kind for service in self.services if not (self.virtual_ip and service.address == self.virtual_ip)}
+
 
 def service_status(task: Task, *, places: Sequence[str] = (), ports: Sequence[int] = ()) -> Result[HostServices]:
     """List the OpenStack services that listen on this host, and request URLs from this host.
@@ -72,7 +78,7 @@ def service_status(task: Task, *, places: Sequence[str] = (), ports: Sequence[in
     services = [
         service
         for address, port in parse_listeners(listeners)
-        if port in {*PORTS, *ports} and (service := _identify(node, address, port))
+        if port in {*PORTS, *ports} and address != API_GATEWAY and (service := _identify(node, address, port))
     ]
     is_balancer = node.host.has_parent_group("loadbalancer")
     return node.result(
@@ -107,7 +113,7 @@ def services_not_answering(hosts: Survey[HostServices], *, kinds: Sequence[str])
     """Return a problem for each of these services that does not answer on a host."""
     problems = hosts.missing_problems()
     for host, found in hosts.items():
-        answering = {service.kind for service in found.services}
+        answering = found.own_kinds
         problems += [f"{host}: {kind} does not answer yet" for kind in kinds if kind not in answering]
     return problems
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from nornir.core.inventory import Host, Inventory
+from nornir.core.task import Task
 
 from nornir_stack import Secret, UsageError, role, settings_of
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid
@@ -25,6 +26,7 @@ NETWORK, COMPUTE = role("network"), role("compute")
 CLOUD_CEPH = CEPH - INSTANCES
 DATABASE_PORT, MEMCACHED_PORT = 3306, 11211
 RABBITMQ_PORT, RABBITMQ_TLS_PORT = 5672, 5671
+_CLOUD_WIDE = ("secret", "admin_password", "region", "https", "network_driver", "balancer_driver", "listener")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,11 +56,12 @@ class CephStorage:
 
 @dataclass(frozen=True, kw_only=True)
 class Topology:
-    """A cloud with one controller.
+    """A cloud, as one of its controllers sees it.
 
     Attributes:
-        controller: Name of the controller.
-        address: Address of the controller.
+        controller: Name of that controller. From `get_topology`, it is the first one.
+        address: Address of that controller.
+        controllers: Name and address of all controllers, in declared order. Empty means only `controller`.
         dns_name: Name of the controller in URLs. None: its address.
         https: Whether the public endpoints use HTTPS, or the certificate for it.
         region: Keystone's region.
@@ -99,6 +102,26 @@ class Topology:
     virtual_ips: VirtualIps | None = None
     ceph: CephStorage | None = None
     has_swift: bool = False
+    controllers: Mapping[str, str] = field(default_factory=dict)
+
+    def on(self, host: str) -> Topology:
+        """Return the cloud as a host sees it. Other hosts than controllers see it as the first controller does."""
+        return replace(self, controller=host, address=self.controllers[host]) if host in self.controllers else self
+
+    @property
+    def is_redundant(self) -> bool:
+        """Whether the cloud has several controllers."""
+        return len(self.controllers) > 1
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """The addresses of all controllers."""
+        return tuple(self.controllers.values()) or (self.address,)
+
+    def hosts_of(self, service: Service) -> dict[str, str]:
+        """Return the name and the address of each controller that runs a service."""
+        controllers = list(self.controllers.items()) or [(self.controller, self.address)]
+        return dict(controllers if service.is_redundant else controllers[:1])
 
     @property
     def is_encrypted(self) -> bool:
@@ -142,8 +165,13 @@ class Topology:
 
     @property
     def services(self) -> tuple[Service, ...]:
-        """The services of the controller."""
+        """The services of the controllers."""
         return tuple(service for service in SERVICES.values() if service.needed(self))
+
+    @property
+    def own_services(self) -> tuple[Service, ...]:
+        """The services that run on `controller`."""
+        return tuple(service for service in self.services if self.controller in self.hosts_of(service))
 
     @property
     def uses_iscsi(self) -> bool:
@@ -197,7 +225,7 @@ def lasting_password(secret: Secret, purpose: str) -> Secret:
 
 
 def cloud_secret(inventory: Inventory) -> Secret:
-    """Return `Topology.secret`, also for several controllers. Raise UsageError without `openstack: secret`."""
+    """Return `Topology.secret`, also for a cloud that others installed. Raise UsageError without `openstack: secret`."""
     secret = controller_settings(inventory).secret
     if secret is None:
         raise UsageError("openstack.secret is missing. Add it to the inventory.")
@@ -205,7 +233,7 @@ def cloud_secret(inventory: Inventory) -> Secret:
 
 
 def cloud_password(inventory: Inventory, purpose: str) -> Secret:
-    """Return what `Topology.password` does, also for several controllers."""
+    """Return what `Topology.password` does, also for a cloud that others installed."""
     return derive_password(cloud_secret(inventory), purpose)
 
 
@@ -218,12 +246,11 @@ def get_topology(inventory: Inventory) -> Topology:
     """Return the cloud that the inventory declares.
 
     Raises:
-        UsageError: The inventory does not have exactly one controller, or a setting is missing.
+        UsageError: The inventory does not have a controller, several cannot work together, or a setting is missing.
     """
     controllers = CONTROLLER.resolve(inventory)
-    if len(controllers) != 1:
-        found = ", ".join(controllers) or "none"
-        raise UsageError(f"The cloud needs exactly one host of the role controller. The inventory has: {found}.")
+    if not controllers:
+        raise UsageError("The cloud needs a host of the role controller. Add one to the inventory.")
     host = inventory.hosts[controllers[0]]
     own = settings_of(host, OpenStackSettings)
     if own.secret is None or own.admin_password is None:
@@ -238,7 +265,7 @@ def get_topology(inventory: Inventory) -> Topology:
     virtual_ips = get_virtual_ips(host)
     if virtual_ips:
         _check_behind_virtual_ips(host.name, own, members)
-    return Topology(
+    topology = Topology(
         controller=host.name,
         address=address,
         region=own.region,
@@ -259,7 +286,45 @@ def get_topology(inventory: Inventory) -> Topology:
         virtual_ips=virtual_ips,
         ceph=ceph,
         has_swift=any(settings_of(inventory.hosts[name], SwiftSettings).devices for name in storage),
+        controllers={name: address_of(inventory.hosts[name]) for name in controllers},
     )
+    if topology.is_redundant and (problems := redundancy_problems(inventory, topology)):
+        raise UsageError("\n".join(problems))
+    return topology
+
+
+def local_topology(task: Task) -> Topology:
+    """Return the cloud as the host of a task sees it."""
+    return get_topology(task.nornir.inventory).on(task.host.name)
+
+
+def redundancy_problems(inventory: Inventory, topology: Topology) -> list[str]:
+    """List why the controllers of a cloud could not replace each other."""
+    names = list(topology.controllers)
+    if topology.virtual_ips is None:
+        return [
+            f"A cloud without virtual IPs has exactly one host of the role controller. The inventory has: {', '.join(names)}."
+        ]
+    problems = []
+    if len(names) % 2 == 0:
+        problems.append(
+            f"The cloud has {len(names)} controllers, and stops unless more than half of them run. Add one, or remove one."
+        )
+    if topology.runs_instances and topology.network_driver != "ovn":
+        problems.append("Several controllers need 'network_driver: ovn', and an existing cloud cannot change it.")
+    if topology.runs_instances and not topology.ceph:
+        problems.append("Several controllers need Ceph for images. Add hosts of the role ceph.")
+    first = settings_of(inventory.hosts[names[0]], OpenStackSettings)
+    for name in names:
+        host = inventory.hosts[name]
+        if get_virtual_ips(host) != topology.virtual_ips:
+            problems.append(f"{name}: give it the role loadbalancer, with the virtual IPs and their names of {names[0]}.")
+        elif settings_of(host, LoadBalancer).keepalived is None:
+            problems.append(f"{name}: set 'loadbalancer: keepalived', which moves the virtual IPs between the controllers.")
+        own = settings_of(host, OpenStackSettings)
+        different = [key for key in _CLOUD_WIDE if getattr(own, key) != getattr(first, key)]
+        problems += [f"{name}: openstack.{key} differs from {names[0]}. Set it once, in defaults.yaml." for key in different]
+    return problems
 
 
 def get_virtual_ips(controller: Host) -> VirtualIps | None:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, bind, chain, hosts, settings_of
+from nornir_stack import Node, RefusedError, Result, Run, bind, chain, hosts
 from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
@@ -40,9 +40,9 @@ from nornir_stack.tasks.site.backups.store import (
     store_contents,
 )
 from nornir_stack.tasks.site.backups.store_access import open_store
+from nornir_stack.tasks.site.growth import machine_of
 from nornir_stack.tasks.site.settings import BackupSettings
-from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
-from nornir_stack.tasks.vm.settings import VmSettings
+from nornir_stack.tasks.vm.deploy import HYPERVISORS
 from nornir_stack.text import shorten_list
 
 _NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them
@@ -168,15 +168,10 @@ def _is_elsewhere(run: Run, store: Store) -> bool:
     if store.bucket:
         return True
     inventory = run.inventory
-    machines = {_machine_of(inventory, host) for host in SAVED_HOSTS.resolve(inventory)}
-    if _machine_of(inventory, store.host) not in machines:
+    machines = {machine_of(inventory, host) for host in SAVED_HOSTS.resolve(inventory)}
+    if machine_of(inventory, store.host) not in machines:
         return True
     return read_from(run, store.host, store_file_system, name="file system") in _NETWORK_FILE_SYSTEMS
-
-
-def _machine_of(inventory: Inventory, name: str) -> str:
-    host = inventory.hosts[name]
-    return settings_of(host, VmSettings).hypervisor if VMS.matches(host) else name
 
 
 def store_file_system(task: Task) -> Result[str]:

@@ -9,12 +9,24 @@ from pathlib import Path
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, NornirStackError, OpenStackClient, Result, Run, Secret, UsageError, bind, chain, login_parameters
+from nornir_stack import (
+    Node,
+    NornirStackError,
+    OpenStackClient,
+    Result,
+    Run,
+    Secret,
+    UsageError,
+    bind,
+    chain,
+    hosts,
+    login_parameters,
+)
 from nornir_stack.tasks.openstack.cloud import CLOUD, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.deploy import inspect_controller
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
-from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys
+from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys, share_newest_keys
 from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret
 from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
@@ -22,7 +34,7 @@ from nornir_stack.tasks.openstack.swift.proxy import UNITS as PROXY_UNITS
 from nornir_stack.tasks.openstack.swift.proxy_config import get_filter
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret, get_topology
+from nornir_stack.tasks.openstack.topology import CONTROLLER, Topology, cloud_secret, get_topology
 from nornir_stack.tasks.system.master_secret import next_secret
 from nornir_stack.tasks.system.services import restart_unit
 
@@ -63,7 +75,7 @@ def change_secret(run: Run) -> None:
     run.include(deploy_openstack(horizon="dashboard" in parts))
     if "S3" in parts:
         run.include(deploy_s3())
-    run.stage("tokens", [replace_keys, bind(restart_unit, unit="memcached")], CONTROLLER)
+    _end_tokens(run, topology)
     if "S3" in parts:  # its filter keeps its own token until that expires, whatever Keystone answers
         configure_proxies(run, bind(restart_unit, unit=PROXY_UNITS[0]))
     run.stage("old secret", [remove_old_secret], CLOUD)
@@ -71,6 +83,17 @@ def change_secret(run: Run) -> None:
         run.warn(["This run completed an earlier change. If that secret has leaked since, run site.change_secret once more."])
     users = " Users must import the new CA." if topology.https is True else ""
     run.conclude(f"The cloud has a new secret. Replace your copies of {file}, and take a new backup.{users}")
+
+
+def _end_tokens(run: Run, topology: Topology) -> None:
+    """Replace the keys of all tokens, and then empty the caches that still know them."""
+    empty_cache = bind(restart_unit, unit="memcached")
+    if not topology.is_redundant:
+        run.stage("tokens", [replace_keys, empty_cache], CONTROLLER)
+        return
+    run.stage("tokens", [replace_keys], hosts(topology.controller))
+    share_newest_keys(run, "share tokens")
+    run.stage("caches", [empty_cache], CONTROLLER)
 
 
 def secret_file(secret: Secret) -> Path:

@@ -39,6 +39,7 @@ from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.access import describe_access, read_access
+from nornir_stack.tasks.site.growth import growth_blockers
 from nornir_stack.tasks.site.machines import check_kvm_again, check_machines
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import require_strong
@@ -97,6 +98,7 @@ def check_site(run: Run, confirm: str) -> list[str]:
     get_layout(inventory)
     run.refuse(skipped_cloud_blockers(inventory))
     run.refuse(suite_blockers(inventory))
+    run.refuse(growth_blockers(inventory, topology))
     if topology.uses_iscsi:
         require_distinct_initiators(run, COMPUTE - VMS)
     if CLOUD_CEPH.resolve(inventory) and not (CLOUD_CEPH & VMS).resolve(inventory):

@@ -75,6 +75,7 @@ OPENSTACK = (
         "verification",
         "renew_certificates",
         "deploy",
+        "clusters",
         "deployment",
         "hardware",
         "packstack",

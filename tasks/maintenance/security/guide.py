@@ -113,7 +113,7 @@ def _has_size_limit(option: Option) -> bool:
 
 
 def _has_only_tls(node: Node, topology: Topology, service: Service) -> bool:
-    base = BaseUrl("https", topology.address, service.catalog_entry.port if service.catalog_entry else 0)
+    base = BaseUrl("https", topology.on(node.name).address, service.catalog_entry.port if service.catalog_entry else 0)
     return bool(http_get(node, base).status) and not http_get(node, replace(base, scheme="http")).kind
 
 

@@ -2,6 +2,9 @@
 
 The APIs listen only at the loopback address. HAProxy ends TLS for them at the address of their host. It is a second HAProxy next to that of
 `loadbalancer.deploy`, so that a change of the cloud never cuts the sessions of the database.
+
+The controller that has the virtual IPs uses its own services, and those of the others only while a local one is down. So a controller
+that takes the addresses serves immediately, and no client notices the loss of another one.
 """
 
 from __future__ import annotations
@@ -15,9 +18,10 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result
 from nornir_stack.tasks.loadbalancer.haproxy import check_config
+from nornir_stack.tasks.loadbalancer.haproxy_config import CLOUD_PROXY_PORT
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT
 from nornir_stack.tasks.openstack.certificates import PROXY_CERTIFICATE, write_service_certificate
-from nornir_stack.tasks.openstack.services.common_options import AUTHORITY, LOOPBACK
+from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import METADATA_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.swift.rings import get_layout
@@ -46,46 +50,65 @@ _HTTPS_PORT = 443
 
 @dataclass(frozen=True)
 class ServiceListener:
-    """A port of a virtual IP. `backends` maps hosts to their addresses, where the service has the same port."""
+    """A port of a virtual IP. `backends` maps hosts to their addresses, where the service has the same port.
+
+    Attributes:
+        is_behind_proxy: Each backend is an HAProxy, which ends the TLS handshake unless its service runs.
+    """
 
     name: str
     address: str
     port: int
     backends: Mapping[str, str]
+    is_behind_proxy: bool = False
 
 
 def list_api_ports(topology: Topology) -> dict[str, int]:
-    """Return the ports of the controller's APIs by name."""
-    ports = {service.name: service.catalog_entry.port for service in topology.services if service.catalog_entry}
+    """Return the ports of this controller's APIs by name."""
+    ports = {service.name: service.catalog_entry.port for service in topology.own_services if service.catalog_entry}
     return {**ports, "metadata": METADATA_PORT} if topology.runs_instances else ports
 
 
 def list_listeners(topology: Topology, virtual_ips: VirtualIps, swift_proxies: Mapping[str, str]) -> list[ServiceListener]:
     """List the listeners at the virtual IPs, which pass TLS on as it is. The public one has only those of HTTPS."""
-    controllers = {topology.controller: topology.address}
-    ports = {**list_api_ports(topology), "rabbitmq": RABBITMQ_TLS_PORT, "memcached": MEMCACHED_PORT}
+    controllers = topology.controllers
     internal, public = virtual_ips.internal_address, virtual_ips.public_address
-    listeners = [ServiceListener(name, internal, port, controllers) for name, port in ports.items()]
+    listeners = []
+    for service in topology.services:
+        if entry := service.catalog_entry:
+            listeners.append(
+                ServiceListener(service.name, internal, entry.port, topology.hosts_of(service), is_behind_proxy=True)
+            )
+    if topology.runs_instances:
+        listeners.append(ServiceListener("metadata", internal, METADATA_PORT, controllers, is_behind_proxy=True))
+    listeners.append(ServiceListener("rabbitmq", internal, RABBITMQ_TLS_PORT, controllers))
+    # Never the cache of another controller. It has not seen the latest revocations.
+    listeners.append(ServiceListener("memcached", internal, MEMCACHED_PORT, {topology.controller: topology.address}))
     listeners.append(ServiceListener("https", public, _HTTPS_PORT, controllers))
     if swift_proxies:
-        listeners.append(ServiceListener("swift", internal, OBJECT_STORE.port, swift_proxies))
+        listeners.append(ServiceListener("swift", internal, OBJECT_STORE.port, swift_proxies, is_behind_proxy=True))
         listeners.append(ServiceListener("swift-https", public, OBJECT_STORE.https_port, controllers))
     return listeners
 
 
 def render_config(inventory: Inventory, virtual_ips: VirtualIps, host: str) -> str:
-    """Return the configuration for the controller, or for another host with a proxy of Swift."""
-    topology = get_topology(inventory)
+    """Return the configuration for a controller, or for another host with a proxy of Swift."""
+    topology = get_topology(inventory).on(host)
     swift_proxies = {name: address_of(inventory.hosts[name]) for name in get_layout(inventory).nodes}
-    is_controller = host == topology.controller
+    is_controller = host in topology.controllers
     return _render(
         "openstack.cfg",
+        host=host,
+        is_redundant=topology.is_redundant,
+        is_controller=is_controller,
         listeners=list_listeners(topology, virtual_ips, swift_proxies) if is_controller else [],
         apis=list_api_ports(topology) if is_controller else {},
         swift_port=OBJECT_STORE.port,
         has_swift=host in swift_proxies,
         swift_gateway_port=SWIFT_GATEWAY_PORT,
         swift_proxies=swift_proxies if is_controller else {},
+        api_gateway=API_GATEWAY,
+        status_port=CLOUD_PROXY_PORT,
         address=address_of(inventory.hosts[host]),
         name=virtual_ips.internal_name,
         certificate=PROXY_CERTIFICATE,
@@ -111,7 +134,7 @@ def api_proxy(task: Task) -> Result[None]:
 
     # During a boot, a service may start before its address exists.
     node.run_task(sysctl, values={"net.ipv4.ip_nonlocal_bind": 1}, label="virtual-address")
-    if node.name == topology.controller:
+    if node.name in topology.controllers:
         node.edit_lines(START_OPTIONS, with_loopback_address, ignore_pending=True)
     unit_file = f"/etc/systemd/system/{PROXY_UNIT}"
     node.write_file(CONFIG, text, ignore_pending=True)

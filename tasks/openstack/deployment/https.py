@@ -22,11 +22,11 @@ from nornir_stack.tasks.openstack.deployment.api_proxy import SWIFT_GATEWAY_PORT
 from nornir_stack.tasks.openstack.deployment.register import service_entries, swift_host
 from nornir_stack.tasks.openstack.horizon.deploy import remove_default_site
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, catalog, endpoint
-from nornir_stack.tasks.openstack.services.common_options import AUTHORITY, LOOPBACK
+from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import CONSOLE_PATH, CONSOLE_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
-from nornir_stack.tasks.openstack.topology import Topology, get_topology
+from nornir_stack.tasks.openstack.topology import Topology, get_topology, local_topology
 from nornir_stack.tasks.system.authority import certificate_names, read_secret_file, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
@@ -74,7 +74,7 @@ def https_site(task: Task) -> Result[None]:
         RefusedError: Clients would not accept the declared certificate.
     """
     node = Node(task)
-    topology = get_topology(task.nornir.inventory)
+    topology = local_topology(task)
     if not topology.https:
         if node.remove_file(SITE):
             node.run_task(restart_unit, unit="apache2.service")
@@ -82,14 +82,15 @@ def https_site(task: Task) -> Result[None]:
     files = certificate_files(node, topology)
     packages(task, present=("apache2",))
     remove_default_site(node)
-    node.write_file(SITE, render_site(task.nornir.inventory, *files), ignore_pending=True)
+    node.write_file(SITE, render_site(task.nornir.inventory, *files, host=node.name), ignore_pending=True)
     node.run_task(restart_if_stale, unit="apache2.service", files=[SITE, *dict.fromkeys(files)])
     return node.result()
 
 
-def render_site(inventory: Inventory, certificate: str, key: str) -> str:
-    """Return Apache's configuration. `certificate` and `key` are paths on the controller."""
-    topology = get_topology(inventory)
+def render_site(inventory: Inventory, certificate: str, key: str, *, host: str = "") -> str:
+    """Return Apache's configuration for a controller, by default the first. `certificate` and `key` are paths there."""
+    topology = get_topology(inventory).on(host)
+    apis = API_GATEWAY if topology.is_redundant else LOOPBACK
     entries = [service.catalog_entry for service in topology.services if service.catalog_entry]
     objects = f"{swift_host(inventory)}:{OBJECT_STORE.port}"
     if topology.is_encrypted:
@@ -100,7 +101,7 @@ def render_site(inventory: Inventory, certificate: str, key: str) -> str:
         "listen": f"{topology.address}:" if topology.virtual_ips else "",  # HAProxy has these ports at the public virtual IP
         "certificate": certificate,
         "key": key,
-        "services": {entry.https_path: f"http://{LOOPBACK}:{entry.port}" for entry in entries},
+        "services": {entry.https_path: f"http://{apis}:{entry.port}" for entry in entries},
         "console_path": CONSOLE_PATH,
         "console": f"http://{topology.console.address}:{CONSOLE_PORT}" if topology.runs_instances else "",
         "objects": f"http://{objects}" if swift_host(inventory) else "",

@@ -70,6 +70,12 @@ def parse_rabbitmq(text: str) -> MemberState:
     return MemberState(has_data=True, healthy=bool(members), members=members)
 
 
+def has_critical_queue(node: Node) -> bool:
+    """Tell whether a queue would lose its majority without this member."""
+    check = ("rabbitmq-queues", "--quiet", "check_if_node_is_quorum_critical")
+    return not node.read(*check, exit_codes=None, timeout=_READ_SECONDS).ok
+
+
 def bootstrap_rabbitmq(task: Task) -> Result[None]:
     """Start RabbitMQ for the first time."""
     node = Node(task)

@@ -11,13 +11,14 @@ from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.databases import migrate
 from nornir_stack.tasks.openstack.deployment.api_proxy import START_OPTIONS
 from nornir_stack.tasks.openstack.deployment.first_start import PREPARE
+from nornir_stack.tasks.openstack.deployment.standby import follow_virtual_ip
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_CLIENTS, write_client_certificate
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.systems import require_debian_13
-from nornir_stack.tasks.openstack.topology import Topology, get_topology
+from nornir_stack.tasks.openstack.topology import Topology, local_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.text import did_you_mean
@@ -37,7 +38,7 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     if wanted is None or wanted.configuration is None:
         known = [name for name, one in SERVICES.items() if one.configuration]
         raise UsageError(f"Unknown service {service!r}{did_you_mean(service, known)}")
-    node, topology = Node(task), get_topology(task.nornir.inventory)
+    node, topology = Node(task), local_topology(task)
     require_debian_13(node)
     if service == "neutron":
         require_server_driver(node, topology.network_driver)
@@ -59,7 +60,8 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     if topology.virtual_ips:
         files += _cluster_files(node, topology, service)
     for unit in (*wanted.units, *wanted.driver_units(topology)):
-        node.run_task(restart_if_stale, unit=f"{unit}.service", files=files)
+        own_files = follow_virtual_ip(node, topology, unit) if topology.is_redundant and unit in wanted.single_units else []
+        node.run_task(restart_if_stale, unit=f"{unit}.service", files=[*files, *own_files])
     return node.result()
 
 

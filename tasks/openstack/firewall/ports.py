@@ -15,6 +15,7 @@ from nornir_stack.tasks.ceph.settings import PORTS as CEPH_PORTS
 from nornir_stack.tasks.ceph.settings import Ceph
 from nornir_stack.tasks.galera.backups.binlog_stream import PORT as BINLOG_PORT
 from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.loadbalancer.haproxy_config import PEER_PORT
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, check_ports
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
@@ -140,7 +141,10 @@ def _foundation_ports(inventory: Inventory, host: Host) -> list[Port]:
     if CLOUD_DB.resolve(inventory):  # any host can store the backups
         ports += [Port("backups", f"{port}/tcp", "any", "private", all_addresses=True) for port in (TRANSFER_PORT, BINLOG_PORT)]
     if CLOUD_BALANCERS.matches(host):
-        listeners = settings_of(host, LoadBalancer).listeners
+        balancer = settings_of(host, LoadBalancer)
+        listeners = balancer.listeners
+        if balancer.keepalived:
+            ports.append(Port("the load balancer's health endpoint", f"{PEER_PORT}/tcp", "loadbalancer", "private"))
         ports += [
             Port(f"listener {name}", f"{listener.port}/tcp", "loadbalancer", "private") for name, listener in listeners.items()
         ]

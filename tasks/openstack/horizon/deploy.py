@@ -6,11 +6,11 @@ import json
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result
+from nornir_stack import Node, Result, Secret
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.systems import require_debian_13
-from nornir_stack.tasks.openstack.topology import Topology, get_topology
+from nornir_stack.tasks.openstack.topology import Topology, local_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
@@ -34,6 +34,7 @@ HORIZON_CONFIG["disable_password_reveal"] = True
 HORIZON_CONFIG.setdefault("password_validator", {"regex": ".{12,}", "help_text": "Use at least 12 characters."})
 """  # noqa: S105  settings
 OWN_SETTINGS = "/etc/openstack-dashboard/local_settings.d/_0100_nornir_stack.py"
+_KEY = "/etc/openstack-dashboard/local_settings.d/_0102_nornir_stack_key.py"
 
 
 def dashboard_settings(topology: Topology) -> str:
@@ -63,13 +64,18 @@ def deploy_horizon(task: Task) -> Result[None]:
     """Install the dashboard on the controller."""
     node = Node(task)
     require_debian_13(node)
-    topology = get_topology(task.nornir.inventory)
+    topology = local_topology(task)
     packages(task, present=("openstack-dashboard-apache",))
     node.write_file(OWN_SETTINGS, dashboard_settings(topology), ignore_pending=True)
     node.write_file(_WSGI, _WSGI_OPTION, ignore_pending=True)
     share_sessions(node, topology.memcached)
     remove_default_site(node)
-    node.run_task(restart_if_stale, unit="apache2.service", files=[OWN_SETTINGS, SESSIONS, _WSGI])
+    files = [OWN_SETTINGS, SESSIONS, _WSGI]
+    if topology.is_redundant:  # the package creates a key on each host, and a session would be valid on only one
+        key = Secret(literal=f"SECRET_KEY = {json.dumps(topology.password('horizon').reveal())}\n")
+        node.write_file(_KEY, key, mode="0640", owner="root:www-data", ignore_pending=True)
+        files.append(_KEY)
+    node.run_task(restart_if_stale, unit="apache2.service", files=files)
     return node.result()
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cryptography.fernet import Fernet
@@ -12,6 +12,7 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, UsageError, bind, chain, hosts, read_script, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.topology import CONTROLLER
+from nornir_stack.tasks.system.packages import packages
 
 KEYSTONE_CONF = "/etc/keystone/keystone.conf"
 FOLDER = "/etc/keystone/fernet-keys"
@@ -61,12 +62,12 @@ def rotate_keys(run: Run, *, days: int = 30) -> None:
     """
     if days < 1:
         raise UsageError(f"days={days}: must be at least 1.")
-    _share_newest_keys(run, "compare")
+    share_newest_keys(run, "compare")
     _rotate_if_due(run, days)
-    _share_newest_keys(run, "share")
+    share_newest_keys(run, "share")
 
 
-def _share_newest_keys(run: Run, name: str) -> None:
+def share_newest_keys(run: Run, name: str) -> None:
     """Copy the keys of the controller that rotated last to the controllers with other keys. `name` is for the report."""
     controllers = run.read(read_fernet_keys, CONTROLLER, name=name)
     source = _find_source(controllers)
@@ -74,6 +75,23 @@ def _share_newest_keys(run: Run, name: str) -> None:
         newest = controllers[source]
         run.explain(key_mismatches(controllers))
         run.stage("keys", [bind(install_keys, folder=newest.folder, keys=newest.keys)], hosts(*outdated))
+
+
+def give_keys(run: Run, new: Sequence[str]) -> None:
+    """Give new controllers the keys of the others, before their Keystone starts and would create its own."""
+    controllers = run.read(read_fernet_keys, CONTROLLER, name="token keys")
+    if source := _find_source(controllers):
+        run.stage(
+            "share token keys", [prepare_folder, bind(install_keys, folder=FOLDER, keys=controllers[source].keys)], hosts(*new)
+        )
+
+
+def prepare_folder(task: Task) -> Result[None]:
+    """Create the folder of the keys. Its owner comes with Keystone's package."""
+    node = Node(task)
+    packages(task, present=("keystone",), no_start=True)
+    node.make_directory(FOLDER, mode="0700", owner="keystone:keystone")
+    return node.result()
 
 
 def _rotate_if_due(run: Run, days: int) -> None:

@@ -64,7 +64,7 @@ def require_own_switch(node: Node, topology: Topology) -> None:
     """Raise RefusedError if the host has another network driver, or belongs to another OVN installation."""
     require_node_driver(node, topology.network_driver)
     if topology.network_driver == "ovn":
-        require_own_chassis(node, topology.address)
+        require_own_chassis(node, *topology.addresses)
 
 
 def network_node(task: Task) -> Result[None]:

@@ -21,6 +21,9 @@ from nornir_stack.tasks.openstack.services.neutron import (
     OVN_METADATA_PACKAGES,
     SOUTHBOUND_PORT,
     metadata_options,
+    ovn_probe,
+    ovn_probe_option,
+    ovn_remote,
 )
 from nornir_stack.tasks.openstack.services.service import Section
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password, get_topology
@@ -47,7 +50,7 @@ _GATEWAY = "enable-chassis-as-gw"
 # `systemctl start` returns before the databases answer.
 _WAIT = "for _ in $(seq 120); do ovn-nbctl get-connection && ovn-sbctl get-connection && exit; sleep 0.5; done; exit 1"
 # Milliseconds. With the default of five seconds, OVN disconnects a busy client, which then reads the whole database again.
-_PROBE = 60000
+_LISTENER_PROBE = 60000
 
 
 def ovn_databases(task: Task) -> Result[None]:
@@ -67,17 +70,18 @@ def ovn_databases(task: Task) -> Result[None]:
     return node.result()
 
 
-def require_own_chassis(node: Node, controller: str) -> None:
+def require_own_chassis(node: Node, *controllers: str) -> None:
     """Raise RefusedError if Open vSwitch belongs to another OVN installation, or uses a certificate of others.
 
     Args:
-        controller: The address of this cloud's controller.
+        controllers: The addresses of this cloud's controllers.
     """
     answer = node.read(sh(_READ_CHASSIS, _QUERY, label="read the database of Open vSwitch"), ignore_pending=True).text
     switches, certificates = (table["rows"] for table in json.loads(answer)) if answer else ([], [])
     remote = dict(pair for row in switches for pair in row["external_ids"][1]).get("ovn-remote")
     certificate = next((row["certificate"] for row in certificates), None)
-    if remote and (remote, certificate) != (_remote(controller), CERTIFICATE):
+    members = set(ovn_remote(controllers, SOUTHBOUND_PORT).split(","))
+    if remote and (members.isdisjoint(remote.split(",")) or certificate != CERTIFICATE):
         raise RefusedError(
             f"{node.name}: this host belongs to the OVN installation at '{remote}'. Its instances and routers would lose their"
             " networks. Move them away, then run on the host: ovs-vsctl del-ssl -- remove Open_vSwitch . external_ids ovn-remote"
@@ -94,8 +98,8 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     wanted = {
         "system-id": node.name,
         "hostname": node.name,  # Neutron binds a port to the chassis with the name that Nova uses.
-        "ovn-remote": _remote(topology.address),
-        "ovn-remote-probe-interval": str(_PROBE),
+        "ovn-remote": ovn_remote(topology.addresses, SOUTHBOUND_PORT),
+        "ovn-remote-probe-interval": str(ovn_probe(topology)),
         "ovn-encap-type": "geneve",
         "ovn-encap-ip": address_of(task.host),
         "ovn-bridge-datapath-type": "system" if kernel else "netdev",
@@ -118,10 +122,11 @@ def metadata_agent(task: Task) -> Result[None]:
         "DEFAULT": metadata_options(topology),
         "ovs": {"ovsdb_connection": "unix:/run/openvswitch/db.sock"},
         "ovn": {
-            "ovn_sb_connection": _remote(topology.address),
+            "ovn_sb_connection": ovn_remote(topology.addresses, SOUTHBOUND_PORT),
             "ovn_sb_private_key": CERTIFICATE,
             "ovn_sb_certificate": CERTIFICATE,
             "ovn_sb_ca_cert": AUTHORITY,
+            **ovn_probe_option(topology),
         },
     }
     # The secret signs requests for the user data of any instance, and the package lets all users read this file.
@@ -155,10 +160,6 @@ def set_external_ids(node: Node, wanted: Mapping[str, str]) -> None:
         )
 
 
-def _remote(controller: str) -> str:
-    return f"ssl:{url_host(controller)}:{SOUTHBOUND_PORT}"
-
-
 def _require_own_certificate(node: Node, program: str, certificate: str | None) -> None:
     """Refuse to replace a certificate of others. A database has only one for all its connections."""
     if certificate and certificate != CERTIFICATE:
@@ -184,9 +185,9 @@ def _use_certificate(node: Node, program: str) -> None:
 
 def listen_for_chassis(node: Node, target: str) -> None:
     """Let the southbound database listen with the role of a chassis, which may change only its own rows (ovn-architecture(7))."""
-    role = f"role={_CHASSIS_ROLE}"
-    if f'read-write role="" {target}' in node.read("ovn-sbctl", _TIMEOUT, "get-connection").lines:
-        node.change("ovn-sbctl", _TIMEOUT, "set", "connection", target, role, idempotent=True, keeps_connection=True)
+    role, client = f"role={_CHASSIS_ROLE}", _client(node, "ovn-sbctl")
+    if f'read-write role="" {target}' in node.read(*client, "get-connection").lines:
+        node.change(*client, "set", "connection", target, role, idempotent=True, keeps_connection=True)
     listen(node, "ovn-sbctl", "connection", target, role)
 
 
@@ -197,11 +198,25 @@ def listen(node: Node, program: str, table: str, target: str, *columns: str) -> 
         "ovn-sbctl": ("SB_Global", "connections"),
         "ovs-vsctl": ("Open_vSwitch", "manager_options"),
     }[program]
-    if target not in node.read(program, _TIMEOUT, f"get-{table}").stdout.split():
+    client = _client(node, program)
+    if target not in node.read(*client, f"get-{table}").stdout.split():
         node.change(
-            *(program, _TIMEOUT, "--", "--id=@new", "create", table, f'target="{target}"', f"inactivity_probe={_PROBE}"),
+            *(*client, "--", "--id=@new", "create", table, f'target="{target}"', f"inactivity_probe={_LISTENER_PROBE}"),
             *columns,
             *("--", "add", root, ".", column, "@new"),
             description=f"{program}: listen at {target}",
             keeps_connection=True,
         )
+
+
+def probe_controllers(node: Node, target: str) -> None:
+    """Let the southbound database give up a silent controller soon. Until then, its ovn-northd keeps the others from working."""
+    client, wanted = _client(node, "ovn-sbctl"), str(ovn_probe(get_topology(node.task.nornir.inventory)))
+    if node.read(*client, "get", "connection", target, "inactivity_probe").text != wanted:
+        node.change(*client, "set", "connection", target, f"inactivity_probe={wanted}", idempotent=True, keeps_connection=True)
+
+
+def _client(node: Node, program: str) -> tuple[str, ...]:
+    """Return the beginning of a command. OVN's clients would refuse a member that is not the leader."""
+    is_cluster = program != "ovs-vsctl" and get_topology(node.task.nornir.inventory).is_redundant
+    return (program, _TIMEOUT, "--no-leader-only") if is_cluster else (program, _TIMEOUT)

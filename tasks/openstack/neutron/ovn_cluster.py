@@ -17,12 +17,14 @@ from nornir_stack.tasks.openstack.neutron.ovn import (
     CERTIFICATE,
     listen,
     listen_for_chassis,
+    probe_controllers,
     write_chassis_certificate,
 )
 from nornir_stack.tasks.openstack.services.neutron import (
     CONTROLLER_PORTS,
     OVN_AUTHORITIES,
     OVN_FOLDER,
+    SOUTHBOUND_ADMIN_PORT,
     SOUTHBOUND_PORT,
     ovn_certificate,
 )
@@ -145,6 +147,8 @@ def open_ovn_databases(task: Task) -> Result[None]:
     for database, port in CONTROLLER_PORTS.items():
         listen(node, f"ovn-{database}ctl", "connection", f"pssl:{port}")
     listen_for_chassis(node, f"pssl:{SOUTHBOUND_PORT}")
+    if len(_controllers(task.nornir.inventory)) > 1:
+        probe_controllers(node, f"pssl:{SOUTHBOUND_ADMIN_PORT}")
     return node.result()
 
 

@@ -125,9 +125,10 @@ def hard_reboot_warnings(survey: Survey[ConsoleConfig]) -> list[str]:
 def get_console_proxy(inventory: Inventory) -> ConsoleProxy:
     """Return the SPICE proxy, which runs on the controller."""
     names = CONTROLLER.resolve(inventory)
-    if len(names) != 1:
+    proxies = {console_proxy(inventory.hosts[name]) for name in names}  # behind virtual IPs, all are the same
+    if len(proxies) != 1:
         raise UsageError(f"The inventory has {len(names)} hosts with the role controller. The console proxy needs exactly one.")
-    return console_proxy(inventory.hosts[names[0]])
+    return proxies.pop()
 
 
 def parse_nova_conf(text: str, address: str = "") -> ConsoleConfig:

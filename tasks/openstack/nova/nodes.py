@@ -97,7 +97,7 @@ def add_node(run: Run, *, node: str) -> None:
     agents = ((node, nodes.switch_agent), (node, "nova-compute"))
     agents_report = Check(agent_status, partial(agent_problems, expected=agents), CLOUD, timeout=_AGENT_SECONDS)
     run.stage("agents", [agent_status], CLOUD, after=agents_report)
-    run.stage("cell", [discover_hosts], CONTROLLER)
+    run.stage("cell", [discover_hosts], CONTROLLER, serial=1)
     run.stage("enable", [bind(enable_node, node=node)], CLOUD)
     run.conclude(f"{node} is enabled, and takes new instances.")
 

@@ -50,6 +50,7 @@ CEILOMETER = Service(
         ),
     ),
     needed=lambda topology: topology.telemetry,
+    is_redundant=False,
     packages=("ceilometer-agent-central", "ceilometer-agent-notification"),
     units=("ceilometer-agent-central", "ceilometer-agent-notification"),
     configuration=ceilometer_configuration,

@@ -154,6 +154,7 @@ CINDER = Service(
     units=("cinder-api", "cinder-scheduler"),
     driver_packages=_ceph_programs,
     driver_units=_ceph_programs,
+    single_units=("cinder-volume",),  # several would need a service for locks
     configuration=_configuration,
     ceph_pools={POOL: "profile rbd", glance.POOL: "profile rbd-read-only"},
     uwsgi=("/etc/cinder/cinder-api-uwsgi.ini",),

@@ -17,11 +17,14 @@ ONE_THREAD = 1
 AUTHORITY = "/etc/nornir-stack/https/ca.pem"  # the cloud's own CA
 DATABASE_AUTHORITY = "/etc/nornir-stack/https/database-ca.pem"  # a copy of the CA of Galera's members
 LOOPBACK = "127.0.0.1"
+API_GATEWAY = "127.0.0.2"  # with several controllers, Apache reaches the APIs through an HAProxy there
 # Links in answers then have the address that the client knows, also behind HTTPS (oslo.middleware, HTTPProxyToWSGI).
 BEHIND_PROXY: dict[str, Section] = {"oslo_middleware": {"enable_proxy_headers_parsing": True}}
 # Percent of Ceph's usable space that Cinder may promise, and as many for the disks of instances. Neither knows what the other has
 # promised. The rest is for images.
 CEPH_SHARE = 45
+# An idle service learns only from its next heartbeat that the virtual IP has moved. With the default of 60, that took 30 seconds.
+_HEARTBEAT_SECONDS = 15
 
 
 def keystone_login(topology: Topology, user: str) -> dict[str, Value]:
@@ -58,7 +61,8 @@ def messaging(topology: Topology) -> dict[str, Section]:
     if not topology.virtual_ips:
         return {}
     quorum: Section = {"rabbit_quorum_queue": True, "rabbit_transient_quorum_queue": True}
-    return {"oslo_messaging_rabbit": {**quorum, "ssl": True, **trust(topology, "ssl_ca_file")}}
+    heartbeat: Section = {"heartbeat_timeout_threshold": _HEARTBEAT_SECONDS} if topology.is_redundant else {}
+    return {"oslo_messaging_rabbit": {**quorum, **heartbeat, "ssl": True, **trust(topology, "ssl_ca_file")}}
 
 
 def notifications(topology: Topology) -> dict[str, Section]:

@@ -33,6 +33,7 @@ GNOCCHI = Service(
         ),
     ),
     needed=lambda topology: topology.telemetry,
+    is_redundant=False,
     packages=("gnocchi-api", "gnocchi-metricd"),
     units=("gnocchi-api", "gnocchi-metricd"),
     configuration=_configuration,

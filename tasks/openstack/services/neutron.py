@@ -5,6 +5,7 @@ Neutron needs no purge: it deletes rows immediately.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.openstack.services.common_options import (
@@ -28,6 +29,7 @@ from nornir_stack.tasks.openstack.services.service import (
     Section,
     Service,
 )
+from nornir_stack.text import url_host
 
 if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.config.settings import Value
@@ -108,10 +110,28 @@ def ovn_connections(topology: Topology, user: str) -> dict[str, Section]:
     for database, port in (("nb", NORTHBOUND_PORT), ("sb", SOUTHBOUND_PORT)):
         options[f"ovn_{database}_connection"] = f"tcp:127.0.0.1:{port}"
         if topology.virtual_ips:
-            options[f"ovn_{database}_connection"] = f"ssl:{topology.address}:{CONTROLLER_PORTS[database]}"
+            options[f"ovn_{database}_connection"] = ovn_remote(topology.addresses, CONTROLLER_PORTS[database])
             options[f"ovn_{database}_private_key"] = options[f"ovn_{database}_certificate"] = ovn_certificate(user)
             options[f"ovn_{database}_ca_cert"] = OVN_AUTHORITIES
-    return {"ovn": options}
+    return {"ovn": {**options, **ovn_probe_option(topology)}}
+
+
+def ovn_remote(addresses: Sequence[str], port: int) -> str:
+    """Return the list of all members of a database of OVN. A client chooses one itself."""
+    return ",".join(f"ssl:{url_host(address)}:{port}" for address in addresses)
+
+
+def ovn_probe(topology: Topology) -> int:
+    """Return the milliseconds after which OVN's servers and clients probe a silent peer. After as many again they give it up.
+
+    A busy client that was disconnected reads the whole database again. That is worth it only if there is another member.
+    """
+    return 5000 if topology.is_redundant else 60000
+
+
+def ovn_probe_option(topology: Topology) -> Section:
+    """Return that interval as an option of Neutron, unless it is Neutron's default."""
+    return {"ovsdb_probe_interval": ovn_probe(topology)} if topology.is_redundant else {}
 
 
 def _driver_programs(topology: Topology) -> tuple[str, ...]:

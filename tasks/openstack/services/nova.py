@@ -209,6 +209,8 @@ def _ports(topology: Topology) -> tuple[Port, ...]:
         Port("logins for migrations", f"{MIGRATION_PORT}/tcp", "compute", "compute"),
         Port("live migrations", "49152-49215/tcp", "compute", "compute", all_addresses=True),  # libvirt's qemu.conf
     ]
+    if topology.is_redundant:  # each HAProxy may use the others
+        ports.append(Port("metadata", f"{METADATA_PORT}/tcp", "controller", "controller"))
     if not topology.https:
         ports.append(Port("console proxy", f"{CONSOLE_PORT}/tcp", "controller", "anyone"))
     elif not topology.is_encrypted:

@@ -162,10 +162,12 @@ class Service:
         name: The service's name, which is also its Unix user, its user in Keystone and its folder below /var/log.
         restart_rules: Which units read which files.
         needed: Tells whether `openstack.deploy` installs the service on the controller of a cloud.
+        is_redundant: It runs on each controller. Otherwise only on the first, because it has its data in files.
         packages: Packages on the controller.
         units: Units on the controller, without `.service`, in the order in which they start.
         driver_packages: Returns the further packages that the cloud's driver needs.
         driver_units: Returns the units of these packages.
+        single_units: Units whose program may run on only one controller at a time. It runs where the internal virtual IP is.
         configuration: Returns the options that the controller's files must have. Other options stay as they are.
         defaults: Options that the files get only if they do not set them yet.
         own_files: Path to content of files that the packages do not have, or that are replaced as a whole.
@@ -186,10 +188,12 @@ class Service:
     name: str
     restart_rules: tuple[RestartRule, ...]
     needed: Callable[[Topology], bool] = lambda _: False
+    is_redundant: bool = True
     packages: tuple[str, ...] = ()
     units: tuple[str, ...] = ()
     driver_packages: Callable[[Topology], tuple[str, ...]] = lambda _: ()
     driver_units: Callable[[Topology], tuple[str, ...]] = lambda _: ()
+    single_units: tuple[str, ...] = ()
     configuration: Callable[[Topology], Files] | None = None
     defaults: Files = field(default_factory=dict)
     own_files: Mapping[str, str] = field(default_factory=dict)

@@ -206,7 +206,7 @@ def test_a_host_that_does_not_fit_prevents_all_changes(whole: Cloud) -> None:
 def test_a_cloud_needs_a_controller(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The inventory has none."""
     cloud = new_cloud(scripted, monkeypatch, {"controller": []})
-    assert "exactly one host of the role controller" in cloud.site.refusal(deploy())
+    assert "needs a host of the role controller" in cloud.site.refusal(deploy())
 
 
 def test_databases_are_created_on_one_synced_member(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -71,10 +71,11 @@ def test_databases_behind_the_load_balancer() -> None:
         get_topology(inventory({"db": ["db1"]}))
 
 
-@pytest.mark.parametrize("names", [[], ["c1", "c2"]])
-def test_one_controller(names: list[str]) -> None:
-    """The inventory must have exactly one controller."""
-    with pytest.raises(UsageError, match="exactly one host of the role controller"):
+@pytest.mark.parametrize(
+    ("names", "reason"), [([], "needs a host of the role"), (["c1", "c2"], "without virtual IPs has exactly one")]
+)
+def test_one_controller(names: list[str], reason: str) -> None:
+    with pytest.raises(UsageError, match=reason):
         get_topology(inventory({"controller": names}))
 
 

@@ -1,0 +1,34 @@
+"""Run a program only on the controller that has the internal virtual IP. Its unit is active on all, and waits on the others."""
+
+from __future__ import annotations
+
+from nornir_stack import Node, read_script
+from nornir_stack.tasks.openstack.topology import Topology
+
+_PROGRAM = "/usr/local/sbin/while-address"
+_SCRIPT = read_script("while_address.sh")
+_DROP_IN = """\
+# Written by nornir_stack (openstack.deploy).
+[Unit]
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart=
+ExecStart={program} {address} /etc/init.d/{unit} systemd-start
+Restart=always
+RestartSec=1
+"""
+
+
+def follow_virtual_ip(node: Node, topology: Topology, unit: str) -> list[str]:
+    """Let a unit of Debian's OpenStack packages follow the virtual IP. Return the files after whose change it must restart."""
+    if topology.virtual_ips is None:
+        return []
+    folder = f"/etc/systemd/system/{unit}.service.d"
+    path = f"{folder}/nornir-stack-standby.conf"
+    node.write_file(_PROGRAM, f"#!/bin/sh\n{_SCRIPT}", mode="0755", ignore_pending=True)
+    node.make_directory(folder)
+    text = _DROP_IN.format(program=_PROGRAM, address=topology.virtual_ips.internal_address, unit=unit)
+    if node.write_file(path, text, ignore_pending=True):
+        node.change("systemctl", "daemon-reload", idempotent=True)
+    return [path]

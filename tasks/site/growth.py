@@ -1,0 +1,65 @@
+"""Whether the machines of an inventory can replace each other. No host is contacted."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+
+from nornir.core.inventory import Inventory
+
+from nornir_stack import settings_of
+from nornir_stack.inventory import networks_of
+from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
+from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
+from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
+
+
+def machine_of(inventory: Inventory, name: str) -> str:
+    """Return the hypervisor of a VM. Any other host is its own machine."""
+    host = inventory.hosts[name]
+    return settings_of(host, VmSettings).hypervisor if VMS.matches(host) else name
+
+
+def growth_blockers(inventory: Inventory, topology: Topology) -> list[str]:
+    """Name the networks that tie a cloud with several controllers to one machine."""
+    if not topology.is_redundant:
+        return []
+    blockers = []
+    for name in HYPERVISORS.resolve(inventory):
+        for network, uplink in settings_of(inventory.hosts[name], UplinkSettings).networks.items():
+            if uplink.mode != "bridged":
+                blockers.append(
+                    f"{name}: with the uplink {uplink.mode}, all addresses of the network {network} depend on this machine. Set"
+                    " 'mode: bridged' under 'uplinks' and run site.deploy_cloud, before you add the other machines. The floating"
+                    " IPs pause while the NIC moves to the bridge."
+                )
+    if len({machine_of(inventory, name) for name in topology.controllers}) > 1:
+        for name in topology.controllers:
+            blockers += _local_network_blockers(inventory, name)
+    return [*blockers, *_distant_controller_blockers(inventory, topology)]
+
+
+def _local_network_blockers(inventory: Inventory, name: str) -> list[str]:
+    """Name the networks of a control VM that end at its machine."""
+    host = inventory.hosts[name]
+    if not VMS.matches(host):
+        return []
+    vm = settings_of(host, VmSettings)
+    networks = settings_of(inventory.hosts[vm.hypervisor], HypervisorSettings).networks
+    return [
+        f"{name}: its network {network} exists only inside {vm.hypervisor}, but the controllers need a common layer 2. Declare a bridge"
+        " with a NIC or a VLAN under 'networking: links', and give the network 'mode: bridge' under 'hypervisor: networks'."
+        for network in vm.networks
+        if network in networks and networks[network].mode != "bridge"
+    ]
+
+
+def _distant_controller_blockers(inventory: Inventory, topology: Topology) -> list[str]:
+    """Name the controllers outside of the first one's network. Clients know the CA for that network only."""
+    first = ip_address(topology.address)
+    cidr = next((network.cidr for network in networks_of(inventory.defaults).values() if first in network.cidr), None)
+    return [
+        f"{name}: its address {address} is not in {cidr}, where the other services of the cloud are. Set openstack.address."
+        for name, address in topology.controllers.items()
+        if cidr and ip_address(address) not in cidr
+    ]
