@@ -67,10 +67,11 @@ class Job:
 JOBS = (
     Job(
         name="status",
-        summary="status of the database cluster and of Ceph",
+        summary="status of the database cluster, of Ceph and of the cloud",
         steps=(
             Step("run", "galera.status", role="db", solution="galera.recover"),  # it commits a row, and takes no lock
             Step("check", "ceph.status", role="ceph"),
+            Step("check", "site.status", role="loadbalancer", also="ceph", key="loadbalancer.public"),
         ),
         calendar="*:0/5",
         cron="*/5 * * * *",

@@ -6,3 +6,4 @@ from .list_backups import list_backups as list_backups
 from .list_backups import verify_backups as verify_backups
 from .restore import restore as restore
 from .settings import BackupSettings as BackupSettings
+from .status import status as status

@@ -131,6 +131,7 @@ dangerous:
     tests:
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/swift/test_rings.py
+      - tests/unit/site/test_growth.py
     survivors:
       "create_rings: never: not incomplete":
         A stage without hosts sends nothing.
@@ -247,6 +248,7 @@ dangerous:
     danger: Bootstraps and restarts OVN's databases.
     tests: [tests/unit/openstack/test_cloud_shape.py]
 harmless:
+  tasks/openstack/deployment/standby.py: Only writes a script and a drop-in of its own.
   tasks/openstack/ssh_keys.py: Only writes a key that is derived from a secret.
   tasks/site/backups/files.py: Only deletes its own copies, and unpacks files on the hosts that restore.py has chosen.
   tasks/site/backups/host_state.py: Only writes the marker of a restore.

@@ -1,0 +1,129 @@
+"""A cloud with three controllers: what is refused, what each host gets, and what `site.status` says. The proof `cloud-growth` runs one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import pytest
+
+import nornir_stack
+from nornir_stack import Survey, UsageError
+from nornir_stack.tasks.openstack.clusters import cloud_clusters
+from nornir_stack.tasks.openstack.deployment.api_proxy import render_config
+from nornir_stack.tasks.openstack.services.neutron import ovn_connections
+from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source
+from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.site.growth import growth_blockers
+from nornir_stack.tasks.site.parts import Part, describe_cloud, part_problems
+from nornir_stack.tasks.site.status import HostParts, list_parts
+from tests.unit.cli.clouds import init_cloud
+from tests.unit.site.three_machines import open_cloud
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+ALL_PARTS = ("virtual IPs", "APIs", "database", "messages", "networks", "gateways", "compute", "disks", "objects")
+THIRD = "10.77.32.43, groups: [controller, storage, db, loadbalancer]"
+
+
+@pytest.mark.parametrize(
+    ("machines", "changes", "reason"),
+    [
+        (2, {}, "has 2 controllers"),
+        (3, {"network_driver: ovn": "network_driver: openvswitch"}, "need 'network_driver: ovn'"),
+        (3, {"compute, ceph, network], data: {ceph: {file_size: 20G}}": "compute, network]"}, "need Ceph for images"),
+        (3, {THIRD: THIRD.replace(", loadbalancer", "")}, "control3: give it the role loadbalancer"),
+        (3, {"      keepalived:": "      #"}, "set.* keepalived"),
+        (3, {THIRD: f"{THIRD}, data: {{openstack: {{region: East}}}}"}, "control3: openstack.region differs"),
+    ],
+)
+def test_controllers_that_cannot_replace_each_other(
+    tmp_path: Path, machines: int, changes: dict[str, str], reason: str
+) -> None:
+    with pytest.raises(UsageError, match=reason):
+        get_topology(open_cloud(tmp_path, machines, changes).inventory)
+
+
+def test_networks_that_end_at_the_first_machine_are_refused(tmp_path: Path) -> None:
+    init_cloud(tmp_path, "--uplink", "proxy_arp", "--public-addresses", "203.0.113.8/29")
+    inventory = nornir_stack.open(tmp_path / "inventory").inventory
+    alone = get_topology(inventory)
+    assert growth_blockers(inventory, alone) == []
+    grown = replace(alone, controllers={**alone.controllers, "shop": "10.9.9.9"})
+    blockers = "\n".join(growth_blockers(inventory, grown))
+    assert "Set 'mode: bridged'" in blockers
+    assert "control1: its network data exists only inside host1" in blockers
+    assert "shop: its address 10.9.9.9 is not in" in blockers
+
+
+def test_each_controller_prefers_its_own_services(tmp_path: Path) -> None:
+    """Telemetry runs only on the first, and no controller uses the cache of another."""
+    inventory = open_cloud(tmp_path, changes={"    workers:": "    telemetry: true\n    workers:"}).inventory
+    topology = get_topology(inventory)
+    assert topology.virtual_ips
+    sections = render_config(inventory, topology.virtual_ips, "control2").split("\nlisten ")
+    servers = {
+        name: [(line.split()[1], line.endswith(" backup")) for line in lines if line.startswith("    server ")]
+        for name, *lines in map(str.splitlines, sections)
+    }
+    assert servers["nova"] == servers["rabbitmq"] == [("control1", True), ("control2", False), ("control3", True)]
+    assert (servers["gnocchi"], servers["memcached"]) == ([("control1", True)], [("control2", False)])
+    assert "gnocchi-tls" not in servers
+    assert str(ovn_connections(topology, "neutron")["ovn"]["ovn_nb_connection"]).count("ssl:") == 3
+    assert [cluster.name for cluster in cloud_clusters(inventory)] == ["rabbitmq", "ovn"]
+
+
+LAYOUT = SwiftLayout(tuple((number, f"10.0.0.{number}", "d1") for number in (1, 2, 3)), 3, ("a", "b", "c"))
+
+
+def rings(devices: int, checksum: str = "") -> RingState:
+    layout = replace(LAYOUT, devices=LAYOUT.devices[:devices])
+    return RingState({kind: Ring(checksum or str(devices), layout.ring_devices(kind)) for kind in SERVERS if devices}, "hash")
+
+
+@pytest.mark.parametrize(
+    ("states", "replicas", "source"),
+    [
+        ((rings(1), rings(0), rings(0)), 3, "a"),
+        ((rings(1), rings(3), rings(1)), 3, "b"),  # an interrupted copy
+        ((rings(0), rings(3), rings(3)), 3, "b"),  # a host with a new disk
+        ((rings(3), rings(3), rings(3)), 3, ""),
+        ((rings(0), rings(0), rings(0)), 3, ""),
+        ((rings(1), rings(0), rings(0)), 1, ""),  # objects would move
+        ((rings(1), rings(1, "by hand"), rings(0)), 3, ""),
+        ((rings(1), replace(rings(1), hash_checksum="other"), rings(0)), 3, ""),
+    ],
+)
+def test_the_rings_that_others_get(states: tuple[RingState, ...], replicas: int, source: str) -> None:
+    assert growth_source(Survey(dict(zip(LAYOUT.nodes, states, strict=True))), replace(LAYOUT, replicas=replicas)) == source
+
+
+@pytest.mark.parametrize(
+    ("machines", "silent", "answer"),
+    [
+        (1, "", "The cloud works, but the loss of a machine would take its virtual IPs"),
+        (3, "", "The cloud works, and would survive the loss of any machine."),
+        (
+            3,
+            "3",
+            "Cloud degraded: it works, but the loss of a machine would take its database, messages, networks, disks and objects.",
+        ),
+        (3, "23", "Cloud down: it is without database, messages, networks, disks and objects."),
+    ],
+)
+def test_the_answer_of_the_status(tmp_path: Path, machines: int, silent: str, answer: str) -> None:
+    inventory = open_cloud(tmp_path, machines).inventory
+    found = {name: HostParts(ALL_PARTS, {}) for name in inventory.hosts if name[-1] not in silent}
+    parts = list(list_parts(inventory, get_topology(inventory), found))
+    assert describe_cloud(parts, is_outage=False, has_problems=bool(silent)).startswith(answer)
+    assert describe_cloud(parts, is_outage=True, has_problems=True).startswith("Cloud down")
+
+
+def test_two_members_on_one_machine_stop_together() -> None:
+    part = Part(name="database", machines={"a": "m1", "b": "m2", "c": "m3"}, working=("a", "b", "c"), needed=2)
+    assert part.survives
+    assert not replace(part, machines={"a": "m1", "b": "m1", "c": "m3"}).survives
+    at_risk = replace(part, risk="a queue has one copy")
+    assert (at_risk.survives, part_problems([at_risk], silent=())) == (False, ["database: a queue has one copy."])
+    assert part_problems([replace(part, working=("a",))], silent=["c"]) == ["database: down on b."]
