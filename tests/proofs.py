@@ -202,6 +202,13 @@ PROOFS = (
     Proof("cloud-security", (*CLOUD, "ceph", "maintenance", "system"), on_hosts("cloud_security"), labs=1, data=TENANT_CLOUD),
     Proof("cloud-restore", (*CLOUD, *CLUSTER, "ceph", "maintenance"), on_hosts("site_restore"), labs=1, data=TENANT_CLOUD),
     Proof(
+        "cloud-growth",
+        (*CLOUD, *CLUSTER, "ceph", "maintenance"),
+        on_hosts("site_deploy_cloud_growth"),
+        labs=1,
+        data=TENANT_CLOUD,
+    ),
+    Proof(
         "cloud-firewall", ("openstack/firewall", "openstack/services", "system"), on_hosts("openstack_deploy_firewall"), labs=1
     ),
     Proof("cloud-tempest", (*CLOUD, "ceph"), on_hosts("openstack_verify"), labs=1, data=TENANT_CLOUD),

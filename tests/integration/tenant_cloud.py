@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from nornir_stack import Chain, Report
     from nornir_stack.lab import Lab
 
-TUNNEL_ENDS = {"host1": "172.16.99.1", "host2": "172.16.99.2"}
+TUNNEL_ENDS = {"host1": "172.16.99.1", "host2": "172.16.99.2", "host3": "172.16.99.3"}
 _STATE = "~/.local/state/nornir-stack/lab/stack"
 _HOST2 = """host2:
   hostname: 10.77.32.13
@@ -42,7 +42,7 @@ control1:"""
 # The console proxy reaches the instances at the addresses of their nodes. Open vSwitch in userspace does not complete checksums.
 _CONTROLLER = """set -e
 dpkg -i /srv/mirror/ethtool_*.deb
-ip address add 172.16.99.11/24 dev data1
+ip address add "172.16.99.1$1/24" dev data1
 ip link set data1 up
 ethtool -K data1 tx off
 """
@@ -98,11 +98,11 @@ def deploy_cloud(boot: Callable[..., Lab], folder: Path) -> Cloud:
     return cloud
 
 
-def boot_cloud(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
-    """Boot the hosts of the cloud, and write its inventory. `others` are empty hosts that the inventory does not have."""
-    nics = {"ex1": "lab", "data1": "data"}
-    own = {"host1": nics, "control1": {"data1": "data"}, "host2": nics}
-    lab = boot(*own, *others, image=dict.fromkeys(own, "cloud"), nics=own)
+def boot_cloud(boot: Callable[..., Lab], folder: Path, *others: str, spare: Sequence[str] = (), disk_mib: int = 0) -> Cloud:
+    """Boot the hosts of the cloud, and write its inventory. It has neither the `spare` hosts of a cloud nor the empty `others`."""
+    names = ("host1", "control1", "host2", *spare)
+    own = {name: {"ex1": "lab", "data1": "data"} if name in TUNNEL_ENDS else {"data1": "data"} for name in names}
+    lab = boot(*own, *others, image=dict.fromkeys(own, "cloud"), nics=own, disk_mib=disk_mib)
     prepare_containers(lab, *own)
     for script in (ROOT / "scripts/demo_image.sh", Path(__file__).with_name("login_guest.sh")):
         enter(lab, "host1", script.read_text())
@@ -120,7 +120,7 @@ def prepare_containers(lab: Lab, *names: str) -> None:
             enter(lab, name, (ROOT / "scripts/demo_container.sh").read_text())
             enter(lab, name, NODE, TUNNEL_ENDS[name])
         else:
-            enter(lab, name, _CONTROLLER)
+            enter(lab, name, _CONTROLLER, name[-1])
 
 
 def _write_inventory(cloud: Cloud) -> None:

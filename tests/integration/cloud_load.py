@@ -1,0 +1,185 @@
+"""Clients that use a cloud all the time through its virtual IPs, and measure how long it makes them wait."""
+
+from __future__ import annotations
+
+import itertools
+import ssl
+import subprocess
+import threading
+import time
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+from uuid import uuid4
+
+import pymysql
+import requests
+
+import nornir_stack
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks.openstack.topology import get_topology
+from scripts.demo_cloud import ask_instance
+from tests.integration.cloud_site import ALICE
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from tests.integration.tenant_cloud import Cloud
+
+_ERRORS = (OSError, pymysql.MySQLError, subprocess.CalledProcessError, KeyError)  # those of requests are OSErrors
+_SECONDS = 10  # after which a client gives up, and tries again
+# The guest notes each block after the disk has acknowledged it. /dev is in memory.
+_WRITER = (
+    "[ -e /dev/written ] || { touch /dev/written; (n=$(wc -l </blocks); while n=$((n + 1)); echo $n >>/blocks; do"
+    ' sync /blocks; echo $n $(cut -d " " -f 1 /proc/uptime) >>/dev/written; sleep 0.5; done) </dev/null >/dev/null 2>&1 & }'
+)
+
+
+class Clients:
+    """Each method is one request of a user. The lists have what the cloud has acknowledged."""
+
+    def __init__(self, cloud: Cloud) -> None:
+        self.cloud = cloud
+        self.rows: list[str] = []
+        self.objects: list[str] = []
+        with nornir_stack.open(cloud.folder) as nr:
+            self._password = get_topology(nr.inventory).password("database placement").reveal()
+        self.token = ""
+        self._project = ""
+        self.log_in()
+        self.request("PUT", f":8443/v1/AUTH_{self._project}/load")
+        self.query("CREATE TABLE IF NOT EXISTS load_rows (id CHAR(32) PRIMARY KEY)")
+
+    def request(self, method: str, path: str, *, subject: str = "", **options: Any) -> requests.Response:
+        url, authority = f"https://{self.cloud.address(20)}{path}", str(self.cloud.folder / "access/ca.pem")
+        with requests.Session() as session:
+            session.trust_env = False
+            headers = {"X-Auth-Token": self.token, "X-Subject-Token": subject}
+            answer = session.request(method, url, headers=headers, verify=authority, timeout=(2, _SECONDS), **options)
+        answer.raise_for_status()
+        return answer
+
+    def query(self, sql: str, *values: str) -> list[str]:
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        login = {"user": "placement", "password": self._password, "database": "placement", "autocommit": True}
+        with pymysql.connect(host=self.cloud.address(10), ssl=tls, connect_timeout=2, read_timeout=3, **login) as database:  # type: ignore[call-overload]
+            cursor = database.cursor()
+            cursor.execute(sql, values)
+            return [row[0] for row in cursor.fetchall()]
+
+    def log_in(self) -> None:
+        domain = {"name": "Default"}
+        identity = {"methods": ["password"], "password": {"user": {"name": "alice", "domain": domain, "password": ALICE}}}
+        scope = {"project": {"name": "main", "domain": domain}}
+        answer = self.request("POST", "/identity/v3/auth/tokens", json={"auth": {"identity": identity, "scope": scope}})
+        self.token, self._project = answer.headers["X-Subject-Token"], answer.json()["token"]["project"]["id"]
+
+    def read_api(self) -> None:
+        self.request("GET", "/compute/v2.1/servers")
+
+    def write_row(self) -> None:
+        row = uuid4().hex
+        self.query("INSERT INTO load_rows VALUES (%s)", row)
+        self.rows.append(row)
+
+    def store_object(self) -> None:
+        name = uuid4().hex
+        self.request("PUT", f":8443/v1/AUTH_{self._project}/load/{name}", data=name)
+        self.objects.append(name)
+
+    def create_network(self) -> None:
+        network = self.request("POST", "/network/v2.0/networks", json={"network": {"name": "load"}}).json()["network"]
+        with suppress(*_ERRORS):
+            self.request("DELETE", f"/network/v2.0/networks/{network['id']}")
+
+    def create_volume(self) -> None:
+        """Wait until it is available, which needs RabbitMQ, cinder-volume and Ceph."""
+        self.delete_volumes()
+        volumes = f"/volume/v3/{self._project}/volumes"
+        path = f"{volumes}/{self.request('POST', volumes, json={'volume': {'size': 1, 'name': 'load'}}).json()['volume']['id']}"
+        end, status = time.monotonic() + _SECONDS, "creating"
+        while status == "creating" and time.monotonic() < end:
+            time.sleep(1)
+            status = self.request("GET", path).json()["volume"]["status"]
+        if status != "available":
+            raise TimeoutError(status)
+
+    def delete_volumes(self) -> None:
+        """Also those that were ready too late. They would use up the quota."""
+        volumes = f"/volume/v3/{self._project}/volumes"
+        for volume in self.request("GET", f"{volumes}/detail?name=load").json()["volumes"]:
+            if volume["status"] in {"available", "error"}:
+                self.request("DELETE", f"{volumes}/{volume['id']}")
+
+    def assert_nothing_is_lost(self) -> None:
+        assert set(self.rows) <= set(self.query("SELECT id FROM load_rows"))
+        for name in self.objects:
+            assert self.request("GET", f":8443/v1/AUTH_{self._project}/load/{name}").text == name
+
+
+@dataclass
+class Load:
+    """The times at which each kind of request has succeeded, and its last error."""
+
+    successes: dict[str, list[float]] = field(default_factory=dict)
+    errors: dict[str, str] = field(default_factory=dict)
+    pauses: dict[str, float] = field(default_factory=dict)
+
+    def wait_for_all(self, timeout: float) -> None:
+        """Wait until each kind of request has succeeded twice more."""
+        now = time.monotonic()
+
+        def waiting() -> list[str]:
+            return [name for name, times in self.successes.items() if sum(time > now for time in times) < 2]
+
+        with suppress(nornir_stack.NornirStackError):
+            wait_for(lambda: not waiting(), timeout, "all clients")
+        assert not waiting(), {name: self.errors.get(name) for name in waiting()}
+
+    def __str__(self) -> str:
+        return ", ".join(f"{name} {seconds:.1f} s" for name, seconds in self.pauses.items())
+
+
+@contextmanager
+def under_load(clients: Clients, guest: str) -> Iterator[Load]:
+    """Run all clients, and let the instance at `guest` write. Afterwards `pauses` has the longest time between two successes."""
+
+    def ping() -> None:
+        subprocess.run(["ping", "-q", "-c", "1", "-W", "1", guest], check=True, capture_output=True)
+
+    probes: dict[str, tuple[Callable[[], None], float]] = {  # each with the seconds between two requests
+        "floating IP": (ping, 0.3),
+        "database writes": (clients.write_row, 1),
+        "API reads": (clients.read_api, 1),
+        "objects": (clients.store_object, 3),
+        "new networks": (clients.create_network, 4),
+        "new volumes": (clients.create_volume, 4),
+    }
+    load, stop = Load({name: [] for name in probes}), threading.Event()
+
+    def repeat(name: str) -> None:
+        probe, pause = probes[name]
+        while not stop.wait(pause):
+            try:
+                probe()
+                load.successes[name].append(time.monotonic())
+            except _ERRORS as error:
+                load.errors[name] = repr(error)
+
+    clients.log_in()
+    ask_instance(f"touch /blocks; {_WRITER}; : >/dev/written", address=guest)
+    threads = [threading.Thread(target=repeat, args=(name,), daemon=True) for name in probes]
+    for thread in threads:
+        thread.start()
+    try:
+        load.wait_for_all(180)
+        yield load
+        load.wait_for_all(300)
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
+    written = [float(line.split()[1]) for line in ask_instance("cat /dev/written", address=guest, timeout=60).splitlines()]
+    for name, times in {**load.successes, "disk writes": written}.items():
+        load.pauses[name] = max(later - earlier for earlier, later in itertools.pairwise(times))

@@ -1,0 +1,212 @@
+"""A cloud in use grows from one machine to three. Then each machine loses its power. Each test continues where the last one ended.
+
+A machine is two containers: the compute node with Ceph and a gateway, and its controller.
+"""
+
+from __future__ import annotations
+
+import time
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+import pytest
+import requests
+
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks import maintenance, site
+from scripts.demo_cloud import ask_instance
+from tests.integration.cloud_lab import address, enter, well
+from tests.integration.cloud_load import Clients, under_load
+from tests.integration.cluster_lab import measured
+from tests.integration.tenant_cloud import Cloud, boot_cloud, create_instance, prepare_containers, wait_for_answer
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from nornir_stack.lab import Lab
+
+pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+HELLO, SECOND = 100, 99  # the floating IPs of the instances on the first machine and on the second
+SURVIVES = "The cloud works, and would survive the loss of any machine."
+_MACHINE = """\
+host{number}:
+  hostname: {host}
+  groups: [compute, ceph, network]
+  data:
+    openstack: {{address: 172.16.99.{number}}}
+    ceph: {{disks: [{disk}]}}
+
+control{number}:
+  hostname: {controller}
+  groups: [controller, storage, db, loadbalancer]
+
+"""
+_BALANCER = """\
+loadbalancer:
+  data:
+    loadbalancer:
+      virtual_address: {internal}
+      name: services.demo.internal
+      public: {{name: demo.internal, address: {public}}}
+      listeners:
+        writes: {{port: 3306, mode: single-writer}}
+"""
+
+
+def describe_machine(cloud: Cloud, number: int) -> str:
+    lab, host = cloud.lab, f"host{number}"
+    disk = lab.container(host).attach_disk()
+    return _MACHINE.format(number=number, host=address(lab, host), controller=address(lab, f"control{number}"), disk=disk)
+
+
+def create_cloud(boot: Callable[..., Lab], folder: Path) -> Cloud:
+    """Boot three machines, and deploy the cloud on the first."""
+    cloud = boot_cloud(boot, folder, spare=("control2", "host3", "control3"), disk_mib=24 << 10)
+    hosts = folder / "hosts.yaml"
+    hosts.write_text(describe_machine(cloud, 1) + "demo:" + hosts.read_text().partition("\ndemo:")[2])
+    cloud.edit("groups", "loadbalancer: {}\n", _BALANCER.format(internal=cloud.address(10), public=cloud.address(20)))
+    well(cloud.run(site.deploy_cloud()))
+    return cloud
+
+
+@pytest.fixture(scope="module")
+def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
+    return create_cloud(boot, tmp_path_factory.mktemp("cloud"))
+
+
+@cache
+def clients_of(cloud: Cloud) -> Clients:
+    return Clients(cloud)
+
+
+def wait_for_redundancy(cloud: Cloud) -> None:
+    wait_for(lambda: cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES), 900, "full redundancy")
+
+
+def start_machines(cloud: Cloud, *numbers: int) -> None:
+    controllers = [f"control{number}" for number in numbers]
+    cloud.lab.start(*controllers, *(f"host{number}" for number in numbers))
+    prepare_containers(cloud.lab, *controllers)
+
+
+def test_one_machine_is_in_use(cloud: Cloud) -> None:
+    def attach(api: Any) -> None:
+        volume = api.create_volume(1, name="data", timeout=300)
+        api.compute.create_volume_attachment(api.compute.find_server("hello"), volume)
+
+    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    cloud.login("alice")(attach)
+    write = "[ -b /dev/vdb ] && echo before the growth | dd of=/dev/vdb conv=fsync && echo written"
+    wait_for_answer(cloud.address(HELLO), write, "written")
+    clients_of(cloud).store_object()
+    assert well(cloud.run(site.status(), dry_run=True)).answer.startswith("The cloud works")
+
+
+def test_it_grows_to_three(cloud: Cloud) -> None:
+    """Two machines are refused. The instance does not notice the growth, and a second run changes nothing."""
+    boot_id = ask_instance("cat /proc/sys/kernel/random/boot_id", address=cloud.address(HELLO))
+    cloud.edit(
+        "groups", "      listeners:", "      keepalived: {virtual_router_id: 51, secret: !secret 'file:vrrp'}\n      listeners:"
+    )
+    cloud.edit("groups", "file:vrrp", f"file:{cloud.folder}/vrrp")
+    (cloud.folder / "vrrp").touch(0o600)
+    (cloud.folder / "vrrp").write_text("kq3Zp8Lw")
+    cloud.edit("hosts", "\ndemo:", f"\n{describe_machine(cloud, 2)}demo:")
+    assert "The cloud has 2 controllers" in reasons(cloud.run(site.deploy_cloud()))
+    cloud.edit("hosts", "\ndemo:", f"\n{describe_machine(cloud, 3)}demo:")
+    cloud.edit("defaults", "172.16.99.11}", "172.16.99.11, control2: 172.16.99.12, control3: 172.16.99.13}")
+    grow(cloud)
+    assert ask_instance("cat /proc/sys/kernel/random/boot_id", address=cloud.address(HELLO)) == boot_id
+
+
+def grow(cloud: Cloud) -> None:
+    assert cloud.run(site.deploy_cloud(), dry_run=True).exit_code == 3
+    with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
+        report = well(cloud.run(site.deploy_cloud()))
+    measured(f"the growth: {report.duration:.0f} s. Longest pauses: {load}")
+    assert well(cloud.run(site.deploy_cloud())).changed == ()
+    wait_for_redundancy(cloud)
+    clients_of(cloud).assert_nothing_is_lost()
+
+
+def test_a_revoked_token_is_refused_by_every_controller(cloud: Cloud) -> None:
+    clients = clients_of(cloud)
+    clients.log_in()
+    headers = {"X-Auth-Token": clients.token, "X-Subject-Token": clients.token}
+
+    def statuses() -> set[int]:
+        urls = [f"https://{address(cloud.lab, f'control{number}')}:5000/v3/auth/tokens" for number in (1, 2, 3)]
+        with requests.Session() as session:
+            session.trust_env = False
+            return {session.get(url, headers=headers, verify=str(cloud.folder / "access/ca.pem")).status_code for url in urls}
+
+    assert statuses() == {200}
+    clients.request("DELETE", "/identity/v3/auth/tokens", subject=clients.token)
+    assert statuses() == {401}
+
+
+def test_an_instance_starts_on_a_new_machine(cloud: Cloud) -> None:
+    def create(api: Any) -> None:
+        server = create_instance(api, "second")
+        (port,) = api.network.ports(device_id=server.id)
+        public = api.network.find_network("public")
+        ip = cloud.login("admin")(
+            lambda c: c.network.create_ip(
+                floating_network_id=public.id, floating_ip_address=cloud.address(SECOND), project_id=server.project_id
+            )
+        )
+        api.network.update_ip(ip, port_id=port.id)
+
+    def enable_only(api: Any, *names: str) -> None:
+        for service in api.compute.services(binary="nova-compute"):
+            api.compute.put(
+                f"/os-services/{service.id}",
+                json={"status": "enabled" if service.host in names else "disabled"},
+                microversion="2.53",
+            )
+
+    cloud.login("admin")(lambda c: enable_only(c, "host2"))
+    cloud.login("alice")(create)
+    cloud.login("admin")(lambda c: enable_only(c, "host1", "host2", "host3"))
+    wait_for_answer(cloud.address(SECOND), "hostname", "second")
+
+
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_a_machine_loses_its_power(cloud: Cloud, number: int) -> None:
+    """All clients go on by themselves, and nothing is lost. The machine and its instance return without a command."""
+    guest = cloud.address(SECOND if number == 1 else HELLO)
+    has_address = cloud.address(10) in enter(cloud.lab, f"control{number}", "ip -o address")
+    with under_load(clients_of(cloud), guest) as load:
+        cloud.lab.kill(f"host{number}", f"control{number}")
+        time.sleep(30)  # longer than any timeout of a cluster
+    measured(f"a power cut of machine {number}{', which had the virtual IPs' if has_address else ''}: {load}")
+    report = cloud.run(site.status(), dry_run=True)
+    assert (report.exit_code, report.answer.startswith("Cloud degraded: it works, but")) == (1, True)
+    clients_of(cloud).assert_nothing_is_lost()
+
+    start_machines(cloud, number)
+    wait_for_redundancy(cloud)
+    wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
+    wait_for_answer(cloud.address(SECOND), "hostname", "second")
+
+
+def test_it_is_backed_up_and_audited(cloud: Cloud) -> None:
+    well(cloud.run(site.backup()))
+    well(cloud.run(site.verify_backups()))
+    well(cloud.run(maintenance.audit(), dry_run=True))
+
+
+def test_all_machines_lose_their_power(cloud: Cloud) -> None:
+    cloud.lab.kill(*(f"{kind}{number}" for kind in ("host", "control") for number in (1, 2, 3)))
+    began = time.monotonic()
+    start_machines(cloud, 1, 2, 3)
+    well(cloud.run(maintenance.startup()))
+    for number in (1, 2, 3):  # the status would take the processor from six hosts that boot
+        cloud.lab.enter(f"control{number}", "systemctl", "is-system-running", "--wait")
+    wait_for_redundancy(cloud)
+    wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
+    measured(f"from the start of all machines to the data of the instance: {time.monotonic() - began:.0f} s")
+    clients_of(cloud).log_in()
+    clients_of(cloud).assert_nothing_is_lost()
