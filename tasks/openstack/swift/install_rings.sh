@@ -6,6 +6,7 @@ trap 'rm -rf -- "$new"' EXIT
 cd -- "$new"
 base64 -d >archive
 for file; do
+    # shellcheck disable=SC2094  # the first is a name in the archive
     tar -x -O -f archive -- "$file" >"$file"
     chown swift:swift -- "$file"
     chmod 644 -- "$file"
