@@ -26,7 +26,7 @@ from nornir_stack.tasks.openstack.services.neutron import (
     ovn_remote,
 )
 from nornir_stack.tasks.openstack.services.service import Section
-from nornir_stack.tasks.openstack.topology import address_of, cloud_password, get_topology
+from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password, get_topology
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
@@ -218,5 +218,5 @@ def probe_controllers(node: Node, target: str) -> None:
 
 def _client(node: Node, program: str) -> tuple[str, ...]:
     """Return the beginning of a command. OVN's clients would refuse a member that is not the leader."""
-    is_cluster = program != "ovs-vsctl" and get_topology(node.task.nornir.inventory).is_redundant
+    is_cluster = program != "ovs-vsctl" and len(CONTROLLER.resolve(node.task.nornir.inventory)) > 1
     return (program, _TIMEOUT, "--no-leader-only") if is_cluster else (program, _TIMEOUT)
