@@ -61,9 +61,19 @@ def part_problems(parts: Sequence[Part], *, silent: Collection[str]) -> list[str
     return problems
 
 
-def describe_cloud(parts: Sequence[Part], *, is_outage: bool, has_problems: bool) -> str:
-    """Answer both questions in one sentence, the severity first."""
-    if down := [part.name for part in parts if not part.works]:
+def describe_cloud(parts: Sequence[Part], *, is_outage: bool, has_problems: bool, unknown: Sequence[str] = ()) -> str:
+    """Answer both questions in one sentence, the severity first.
+
+    Args:
+        parts: All parts of the cloud.
+        is_outage: A client got no answer.
+        has_problems: Something is down on some host.
+        unknown: Hosts that run, but whose parts could not be read. They may well work.
+    """
+    down = [part.name for part in parts if not part.works]
+    if down and unknown:
+        return f"Cloud may be down: the state of {join_words(unknown)} could not be read."
+    if down:
         return f"Cloud down: it is without {join_words(down)}."
     if is_outage:
         return "Cloud down: its APIs do not answer at the virtual IP."

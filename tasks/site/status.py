@@ -88,9 +88,9 @@ def status(run: Run) -> None:
         is_outage = bool(clouds.missing)
         problems += clouds.missing_problems()
         problems += [problem for cloud in clouds.values() for problem in cloud.problems]
-    answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems))
+    answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=sorted(found.failed))
     run.conclude("\n".join([answer, *lines]), is_outage=is_outage, down=list(found.missing))
-    if found.unreachable:
+    if found.unreachable.keys() - found.failed:
         problems.append("Start these hosts. If a machine stays off, nova.evacuate_node starts its instances on the others.")
     run.refuse(problems, run="" if found.missing else "site.deploy_cloud")
 

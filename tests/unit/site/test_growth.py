@@ -120,6 +120,12 @@ def test_the_answer_of_the_status(tmp_path: Path, machines: int, silent: str, an
     assert describe_cloud(parts, is_outage=True, has_problems=True).startswith("Cloud down")
 
 
+def test_hosts_that_could_not_be_read_are_no_outage() -> None:
+    part = Part(name="database", machines={"a": "m1", "b": "m2", "c": "m3"}, working=("a",), needed=2)
+    answer = describe_cloud([part], is_outage=True, has_problems=True, unknown=["b", "c"])
+    assert answer == "Cloud may be down: the state of b and c could not be read."
+
+
 def test_two_members_on_one_machine_stop_together() -> None:
     part = Part(name="database", machines={"a": "m1", "b": "m2", "c": "m3"}, working=("a", "b", "c"), needed=2)
     assert part.survives
