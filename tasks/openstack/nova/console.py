@@ -7,7 +7,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, chain, settings_of
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, chain, hosts, settings_of
 from nornir_stack.tasks.openstack.config.apply import apply_files
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.nova.console_check import (
@@ -44,11 +44,14 @@ def deploy_console(run: Run) -> None:
     configurations = run.read(console_status, COMPUTE | CONTROLLER, name="configuration")
     run.explain([*console_problems(configurations), *hard_reboot_warnings(configurations)])
 
-    page_answers = Check(console_page, proxy_page_problems, CONTROLLER, timeout=60)
     is_consistent = Check(console_status, console_problems, COMPUTE | CONTROLLER)
     run.stage("certificate", [check_certificate_readable], CONTROLLER)
     run.stage("compute", [console_config], COMPUTE - CONTROLLER, serial=1)
-    run.stage("controller", [console_config, console_proxy], CONTROLLER, serial=1, after=page_answers)
+    controllers = CONTROLLER.resolve(run.inventory)
+    for host in controllers:  # the check of one must not wait for a proxy that the next one has yet to get
+        page_answers = Check(console_page, proxy_page_problems, hosts(host), timeout=60)
+        name = f"controller {host}" if len(controllers) > 1 else "controller"
+        run.stage(name, [console_config, console_proxy], hosts(host), after=page_answers)
     run.stage("check", [], COMPUTE | CONTROLLER, after=is_consistent)
 
 
