@@ -9,27 +9,24 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
-from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.openstack.certificates import PROXY_CERTIFICATE, trust_authority
+from nornir_stack.tasks.openstack.certificates import trust_authority
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.databases import databases, local_database, read_database_authority, trust_database
 from nornir_stack.tasks.openstack.deployment.access_files import write_access_files
-from nornir_stack.tasks.openstack.deployment.api_proxy import CONFIG as PROXY_CONFIG
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy
 from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
+from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.deployment.https import (
     SiteNames,
     check_client,
     https_site,
     move_public_endpoints,
     moved_endpoints,
-    read_site_names,
     renamed_endpoints,
-    require_certificate,
     require_internal_client,
 )
 from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
@@ -45,17 +42,15 @@ from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
 from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
 from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
-from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.permissions import protect_files
-from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret
+from nornir_stack.tasks.openstack.secret_record import record_secret
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
-from nornir_stack.tasks.openstack.services import cinder, glance
+from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
-from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
 from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, get_layout, grow_rings
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
@@ -114,8 +109,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     cloud_settings(inventory, NeutronSettings)  # raises unless the inventory has exactly one cloud
     topology = get_topology(inventory)
     require_strong(topology.secret)
-    layout = get_layout(inventory)
-    agents = expected_agents(inventory)
+    get_layout(inventory)
+    expected_agents(inventory)
     if topology.uses_iscsi:
         require_distinct_initiators(run, COMPUTE)
     controllers = run.read(inspect_controller, CONTROLLER, name="controller")
@@ -131,18 +126,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
         _deploy_https(run, topology, old_site)
     client_check = [check_client] if moved else []
     run.stage("register services", [*client_check, register_services], CLOUD)
-    if topology.runs_instances and topology.network_driver == "ovn" and not topology.virtual_ips:
-        run.stage("ovn", [ovn_databases], CONTROLLER)
-
-    _deploy_apis(run, topology, order, timeout)
-    if topology.runs_instances and topology.network_driver == "ovn":  # before a compute node starts its instances
-        run.stage("networks in ovn", [rebuild_ovn], hosts(topology.controller))
-    _deploy_object_storage(run, layout, timeout)
-    _deploy_volumes(run, topology, timeout)
-    _deploy_network_and_compute(run, agents, timeout)
-    for service in topology.services:
-        if not service.catalog_entry:  # it needs the APIs of the others
-            run.stage(service.name, [bind(deploy_service, service=service.name)], hosts(*topology.hosts_of(service)))
+    _deploy_services(run, topology, order, timeout)
 
     # Users always have endpoints that answer: HTTPS starts before they move, and ends afterwards.
     if moved:
@@ -155,55 +139,6 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     run.stage("permissions", [protect_files], OPENSTACK_HOSTS)
     run.include(check_endpoints())
     run.stage("access", [bind(access_info, horizon=horizon)], hosts(topology.controller))
-
-
-def inspect_controller(task: Task) -> Result[SiteNames | None]:
-    """Show the names in the HTTPS site of an earlier deployment, if the controller has one.
-
-    Raises:
-        RefusedError: The cloud has another network driver, another storage, another shape or another secret than the inventory.
-            Or it cannot get the declared names.
-    """
-    node = Node(task)
-    topology = get_topology(task.nornir.inventory)
-    if topology.runs_instances:
-        require_server_driver(node, topology.network_driver)
-    _require_same_shape(node, topology)
-    require_same_secret(node, topology.secret)
-    old_site = read_site_names(node)
-    if old_site:
-        _check_new_names(node, topology, old_site)
-    return node.result(old_site)
-
-
-def _check_new_names(node: Node, topology: Topology, old_site: SiteNames) -> None:
-    """Refuse a new internal name, which running services would not learn, and a public name without its certificate."""
-    if topology.virtual_ips and old_site.internal not in {"", topology.internal_host}:
-        raise RefusedError(
-            f"{node.name}: the services of this cloud know each other as {old_site.internal}, and that name cannot change."
-            " Set it again under 'loadbalancer: name'. Users see only the name under 'public'."
-        )
-    if isinstance(topology.https, HttpsCertificate) and old_site.public != topology.public_host:
-        require_certificate(node, topology.https, topology.public_host)
-
-
-def _require_same_shape(node: Node, topology: Topology) -> None:
-    """Refuse to give an existing cloud Ceph or virtual IPs, or to take them away. It would lose its images, disks or queues."""
-    backends = get_values(node.read_file(glance.GLANCE_CONF) or "", "DEFAULT", "enabled_backends")
-    if topology.ceph and glance.FILE_BACKEND in backends:
-        raise RefusedError(f"{node.name}: this cloud has its data in files, and cannot move to Ceph. Remove the role ceph.")
-    if not topology.ceph and glance.CEPH_BACKEND in backends:
-        raise RefusedError(f"{node.name}: this cloud has its data in Ceph. Declare the hosts of the role ceph again.")
-    proxy_config = node.read_file(PROXY_CONFIG)
-    has_proxy = proxy_config is not None
-    if has_proxy and not topology.virtual_ips:
-        raise RefusedError(f"{node.name}: this cloud is behind virtual IPs. Declare 'loadbalancer: public' again.")
-    if proxy_config and PROXY_CERTIFICATE not in proxy_config:
-        raise RefusedError(
-            f"{node.name}: this cloud was built without TLS between its services. Build it again on empty hosts."
-        )
-    if topology.virtual_ips and not has_proxy and node.file_state("/etc/keystone/fernet-keys/0"):
-        raise RefusedError(f"{node.name}: this cloud was built without virtual IPs. Remove 'loadbalancer: public'.")
 
 
 def access_info(task: Task, *, horizon: bool) -> Result[AccessInfo]:
@@ -311,6 +246,22 @@ def _deploy_keystone(run: Run, topology: Topology, timeout: float) -> list[str]:
     for host in remaining:
         deploy_on(host)
     return order
+
+
+def _deploy_services(run: Run, topology: Topology, order: Sequence[str], timeout: float) -> None:
+    """Install all that follows Keystone. `order` has the controllers."""
+    has_ovn = topology.runs_instances and topology.network_driver == "ovn"
+    if has_ovn and not topology.virtual_ips:
+        run.stage("ovn", [ovn_databases], CONTROLLER)
+    _deploy_apis(run, topology, order, timeout)
+    if has_ovn:  # before a compute node starts its instances
+        run.stage("networks in ovn", [rebuild_ovn], hosts(topology.controller))
+    _deploy_object_storage(run, get_layout(run.inventory), timeout)
+    _deploy_volumes(run, topology, timeout)
+    _deploy_network_and_compute(run, expected_agents(run.inventory), timeout)
+    for service in topology.services:
+        if not service.catalog_entry:  # it needs the APIs of the others
+            run.stage(service.name, [bind(deploy_service, service=service.name)], hosts(*topology.hosts_of(service)))
 
 
 def _deploy_apis(run: Run, topology: Topology, order: Sequence[str], timeout: float) -> None:

@@ -24,7 +24,7 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.openstack.cloud import CLOUD, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
-from nornir_stack.tasks.openstack.deploy import inspect_controller
+from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
 from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys, share_newest_keys
 from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret

@@ -208,6 +208,11 @@ dangerous:
     tests:
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_deploy.py
+  tasks/openstack/deployment/existing_cloud.py:
+    danger: Refuses a change of shape, which would lose images, disks or queues.
+    tests:
+      - tests/unit/openstack/test_cloud_shape.py
+      - tests/unit/openstack/test_secret.py
   tasks/openstack/gnocchi/archive_policies.py:
     danger: Shortens the time for which Gnocchi stores points.
     tests:

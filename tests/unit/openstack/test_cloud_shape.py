@@ -11,8 +11,8 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, MemberState, Run, Stage, UsageError, chain, hosts
-from nornir_stack.tasks.openstack.deploy import inspect_controller
 from nornir_stack.tasks.openstack.deployment import api_proxy, https
+from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import prepare_rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, format_options, parse_ovn, prepare_ovn
@@ -81,7 +81,7 @@ def test_all_hosts_get_the_names(nr: Nornir, scripted: Script) -> None:
 
 def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each cluster is prepared before it forms. The units of the services would otherwise start a RabbitMQ of its own."""
-    steps = import_module(inspect_controller.__module__)
+    steps = import_module("nornir_stack.tasks.openstack.deploy")
     for name in ("write_access_files", "ceph_access", "api_proxy", "prepare_rabbitmq", "prepare_ovn", "open_ovn_databases"):
         stand_in(monkeypatch, getattr(steps, name), note_task(name))
     for quiet in (steps.node_packages, steps.trust_authority):
