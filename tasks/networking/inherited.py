@@ -185,8 +185,14 @@ def inherited_options(settings: NetworkSettings, now: NetworkState, replaced: re
         now: The current network with the files of its links.
         replaced: Matches `SECTION.KEY` of the options that our files replace.
     """
+
+    def rank(name: str) -> tuple[bool, bool]:
+        """Prefer the link that has the addresses now, and then the one that will have them."""
+        is_port = name in now.links and bool(now.links[name].master)
+        return is_port, name not in settings.links or master_of(name, settings) is not None
+
     found: dict[str, str] = {}
-    for name in sorted(now.link_files, key=lambda name: name not in settings.links or master_of(name, settings) is not None):
+    for name in sorted(now.link_files, key=rank):
         owner = heir(name, settings, now)
         if owner in settings.links and owner not in found:
             found[owner] = unreplaced_options(now.link_files[name], replaced)

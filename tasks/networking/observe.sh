@@ -4,6 +4,16 @@
 # may give a table any name.
 export LC_ALL=C
 section() { printf '\036%s\n' "$1"; }
+# Print the file of networkd for the link whose state is in $1, with its drop-ins. Those of our own file stay in place.
+networkd_text() {
+    file=$(sed -n 's/^NETWORK_FILE=//p' "$1" 2>/dev/null)
+    case $file in
+        /etc/*/05-nornir-stack-*) cat "$file" ;;
+        /*)
+            # shellcheck disable=SC2046  # a list of paths
+            sed -s '$a\' "$file" $(sed -n 's/^NETWORK_FILE_DROPINS=//p' "$1" | tr '":' '  ') ;;
+    esac 2>/dev/null
+}
 
 section links
 ip -j -d link show
@@ -52,9 +62,8 @@ done
 
 # DNS servers and search domains in these files: `MANAGER LINK KEY VALUES`.
 section dns
-grep -Hs '^NETWORK_FILE=/' /run/systemd/netif/links/* | while IFS= read -r line; do
-    index=${line%%:*}
-    sed -n "s/^\(DNS\|Domains\)=/networkd ${index##*/} \1 /p" "${line#*=}"
+for state in /run/systemd/netif/links/*; do
+    networkd_text "$state" | sed -n "s/^[[:space:]]*\(DNS\|Domains\)[[:space:]]*=/networkd ${state##*/} \1 /p"
 done
 sed -n -e 's/^[[:space:]]*iface[[:space:]]\{1,\}\([^[:space:]]*\).*/iface \1/p' \
     -e 's/^[[:space:]]*\(dns-[a-z]*[[:space:]]\)/\1/p' /etc/network/interfaces /etc/network/interfaces.d/* 2>/dev/null |
@@ -74,13 +83,7 @@ done
 section link_files
 link_file() { printf '\035%s\n' "$1"; shift; cat "$@" 2>/dev/null; }
 for state in /run/systemd/netif/links/*; do
-    file=$(sed -n 's/^NETWORK_FILE=//p' "$state" 2>/dev/null)
-    case $file in
-        /etc/*/05-nornir-stack-*) link_file "${state##*/}" "$file" ;;
-        /etc/*)
-            # shellcheck disable=SC2046  # a list of paths
-            link_file "${state##*/}" "$file" $(sed -n 's/^NETWORK_FILE_DROPINS=//p' "$state" | tr -d '"') ;;
-    esac
+    if grep -qs '^NETWORK_FILE=/etc/' "$state"; then networkd_text "$state" | link_file "${state##*/}" -; fi
 done
 for file in /etc/systemd/network/*.netdev; do  # the first file with a name counts, and ours comes first
     if [ -r "$file" ]; then link_file "netdev $(sed -n 's/^Name=//p' "$file")" "$file"; fi

@@ -149,8 +149,25 @@ def test_packets_pass_a_bridge_with_a_tag(lab: Lab) -> None:
     assert "1 received" not in inside(lab, "n2", "ip neigh flush dev eth2; ping -c1 -W2 10.5.0.1")
 
 
+DROP_INS = """
+mkdir /etc/systemd/network/10-host0.network.d && cd /etc/systemd/network/10-host0.network.d
+printf '[Network]\\nDNS=10.6.0.53' >dns.conf
+printf '[Network]\\nNTP=10.6.0.123\\n' >time.conf
+networkctl reload; networkctl reconfigure host0; /usr/lib/systemd/systemd-networkd-wait-online -i host0
+"""
+
+
+def servers_of(lab: Lab, link: str) -> list[str]:
+    """List the name servers and time servers that networkd has for a link."""
+    return inside(lab, "n1", f"grep -E '^(DNS|NTP)=' /run/systemd/netif/links/$(cat /sys/class/net/{link}/ifindex)").split()
+
+
 def test_the_only_card_becomes_a_port_of_a_bridge(lab: Lab) -> None:
-    """The management NIC becomes a port of a bridge, which gets its address and default route. The host stays reachable."""
+    """The management NIC becomes a port of a bridge, which gets its address and default route. The host stays reachable.
+
+    What others wrote into drop-ins follows the address in both directions.
+    """
+    inside(lab, "n1", DROP_INS)
     address = lab.spec.host("n1").address
     moved = {
         "links": {"br-mgmt": {"kind": "bridge", "ports": ["host0"], "addresses": [address]}},
@@ -159,10 +176,12 @@ def test_the_only_card_becomes_a_port_of_a_bridge(lab: Lab) -> None:
     bring(lab, "n1", moved)
     assert f"default via {lab.spec.gateway} dev br-mgmt" in inside(lab, "n1", "ip route")
     reboot(lab, "n1", moved)
+    assert servers_of(lab, "br-mgmt") == ["DNS=10.6.0.53", "NTP=10.6.0.123"]
     # back: the bridge is no longer declared, and the NIC gets its own file again
     report, told = run(lab, "n1", {"links": {"host0": {"addresses": [address]}}, "routes": moved["routes"]})
     assert report.ok, told.error
     assert f"default via {lab.spec.gateway} dev host0" in inside(lab, "n1", "ip route")
+    assert servers_of(lab, "host0") == ["DNS=10.6.0.53", "NTP=10.6.0.123"]
 
 
 def test_what_locks_out_is_undone(lab: Lab) -> None:
