@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import islice
 
-from nornir.core.inventory import Host
+from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, settings_of
+from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.observe import NetworkState, read_network
 from nornir_stack.tasks.networking.settings import AnyAddress, Link, NetworkSettings
@@ -18,18 +19,23 @@ from nornir_stack.tasks.networking.uplink_settings import (
     list_wireless_nics,
     with_uplink_bridges,
 )
+from nornir_stack.tasks.openstack.topology import CONTROLLER, get_virtual_ips
+from nornir_stack.tasks.vm.deploy import HYPERVISORS
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VirtualNetwork
 from nornir_stack.text import shorten_list
 
 _BRIDGE_KINDS = ("bridge", "openvswitch", "tun")  # the last is a bridge of Open vSwitch in userspace
+_FIND_NEIGHBOURS = read_script("find_neighbours.sh")
+_MOST_ADDRESSES = 256  # that are asked for
 
 
 @dataclass(frozen=True)
 class MachineNetwork:
-    """The network of a machine, and the names of its wireless NICs."""
+    """The network of a machine, the names of its wireless NICs, and the public addresses that other machines have."""
 
     state: NetworkState
     wireless: tuple[str, ...] = ()
+    taken: tuple[str, ...] = ()
 
 
 def read_machine_network(task: Task) -> Result[MachineNetwork]:
@@ -37,7 +43,39 @@ def read_machine_network(task: Task) -> Result[MachineNetwork]:
     node = Node(task)
     if not settings_of(task.host, HypervisorSettings).networks and not settings_of(task.host, UplinkSettings).networks:
         return node.result(MachineNetwork(NetworkState()))
-    return node.result(MachineNetwork(read_network(node), list_wireless_nics(node)))
+    state = read_network(node)
+    taken = []
+    for interface, addresses in new_public_addresses(task.nornir.inventory, task.host, state).items():
+        taken += node.read(sh(_FIND_NEIGHBOURS, interface, *addresses, label="ask who has the public addresses")).lines
+    return node.result(MachineNetwork(state, list_wireless_nics(node), tuple(taken)))
+
+
+def new_public_addresses(inventory: Inventory, host: Host, state: NetworkState) -> dict[str, list[str]]:
+    """List the addresses that a new cloud would take at each NIC. A cloud that may run already would answer for them itself."""
+    if len(HYPERVISORS.resolve(inventory)) > 1:
+        return {}
+    addresses: dict[str, list[str]] = {}
+    for name, uplink in settings_of(host, UplinkSettings).networks.items():
+        if uplink.interface in state.links and uplink.bridge not in state.links:
+            addresses.setdefault(uplink.interface, []).extend(_outside_addresses(inventory, name, uplink))
+    return addresses
+
+
+def _outside_addresses(inventory: Inventory, name: str, uplink: Uplink) -> list[str]:
+    if uplink.mode == "nat":
+        return list(map(str, uplink.addresses))
+    network = networks_of(inventory.defaults).get(name)
+    if network is None:  # the uplinks refuse that
+        return []
+    if uplink.mode != "bridged":
+        return list(map(str, islice(network.cidr.hosts(), _MOST_ADDRESSES)))
+    # The rest of a bridged network belongs to others.
+    virtual_ips = [get_virtual_ips(inventory.hosts[controller]) for controller in CONTROLLER.resolve(inventory)]
+    addresses = [one.public_address for one in virtual_ips if one]
+    for pool in network.floating:
+        count = min(int(pool.last) - int(pool.first) + 1, _MOST_ADDRESSES)
+        addresses += [str(pool.first + offset) for offset in range(count)]
+    return addresses
 
 
 def network_blockers(host: Host, network: MachineNetwork) -> list[str]:
@@ -45,6 +83,11 @@ def network_blockers(host: Host, network: MachineNetwork) -> list[str]:
     problems = [_uplink_problem(host, uplink, network) for uplink in settings_of(host, UplinkSettings).networks.values()]
     for name, virtual in settings_of(host, HypervisorSettings).networks.items():
         problems.append(_collision(host, virtual.network or name, virtual, network.state))
+    if network.taken:
+        problems.append(
+            f"other machines already have the public addresses {shorten_list(network.taken)}. Give the cloud free addresses,"
+            " or switch these machines off."
+        )
     blockers = [f"{host.name}: {problem}" for problem in problems if problem]
     try:
         with_uplink_bridges(host, network.state, {})

@@ -67,17 +67,32 @@ def test_a_hypervisor_stays_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixtu
         assert (report.exit_code, report.changed) == (0, ())
 
 
+def check_cloud(lab: Lab, folder: Path) -> str:
+    """Return the reasons for which a dry run refuses the inventory of `init --cloud` on host1."""
+    nr = load(folder / "inventory").require().nornir()
+    host, reachable = nr.inventory.hosts["host1"], nornir(lab, {"hypervisor": ["host1"]}).inventory.hosts["host1"]
+    host.hostname, host.connection_options = reachable.hostname, reachable.connection_options
+    report = deploy_cloud().run(nr, dry_run=True)
+    nr.close_connections()
+    assert (report.exit_code, report.changed) == (1, ())
+    return reasons(report)
+
+
 def test_a_cloud_is_checked_against_its_machine(boot: Callable[..., Lab], tmp_path: Path) -> None:
     """The inventory is guessed. One dry run names the NIC, the LAN and the disk of the real machine."""
     lab = boot("host1", image="cloud", nics={"host1": {"lan0": "lan"}})
     enter(lab, "host1", "ip link set lan0 up && ip address add 192.168.10.50/24 dev lan0")
     enter(lab, "host1", "mkdir -p /var/lib/libvirt/images && mount -t tmpfs -o size=3G small /var/lib/libvirt/images")
     init_cloud(tmp_path, "--public-addresses", "203.0.113.5,203.0.113.77", "--memory", "12")
-    nr = load(tmp_path / "inventory").require().nornir()
-    host, reachable = nr.inventory.hosts["host1"], nornir(lab, {"hypervisor": ["host1"]}).inventory.hosts["host1"]
-    host.hostname, host.connection_options = reachable.hostname, reachable.connection_options
-    report = deploy_cloud().run(nr, dry_run=True)
-    nr.close_connections()
-    assert (report.exit_code, report.changed) == (1, ())
+    refusal = check_cloud(lab, tmp_path)
     for problem in ("eth0 does not exist", "collides with 192.168.10.0/24 on lan0", "only 3.0 GiB are free"):
-        assert problem in reasons(report)
+        assert problem in refusal
+
+
+def test_the_address_of_a_neighbour_is_not_taken(boot: Callable[..., Lab], tmp_path: Path) -> None:
+    """The router answers for its address too, as some do for every address."""
+    lab = boot("host1", "printer", image={"host1": "cloud"})
+    router, printer, free = (lab.spec.network[number] for number in (1, 12, 99))
+    enter(lab, "host1", f"ip route replace default via {router}")
+    init_cloud(tmp_path, "--public-addresses", f"{router},{printer},{free}", "--interface", "host0", "--memory", "12")
+    assert f"other machines already have the public addresses {printer}." in check_cloud(lab, tmp_path)

@@ -181,6 +181,7 @@ def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatc
     }
     Kernel(site["ctl"])
     site["ctl"].answer("list the wireless NICs", "")
+    site["ctl"].answer("ask who has the public addresses", "")
     monkeypatch.setattr(parts, "links", note_task("links"))
     site["ctl"].answer("read the state of packages", "ii \tnftables\t1\n")
     assert site.run(deploy_cloud()).ok
@@ -212,6 +213,7 @@ def test_one_refusal_names_all_problems(scripted: Script, monkeypatch: pytest.Mo
     Kernel(site["ctl"])
     set_host_name(site["ctl"], "pve")
     site["ctl"].answer("list the wireless NICs", "")
+    site["ctl"].answer("ask who has the public addresses", "")
     site["ctl"].answer("boot a kernel with KVM", "")
     site["ctl"].answer("read the free space", f"space 1 3 3 {1 << 30}")
     refusal = site.refusal(deploy_cloud(), dry_run=dry_run)

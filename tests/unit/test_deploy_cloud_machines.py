@@ -11,7 +11,7 @@ import pytest
 from nornir_stack import hosts
 from nornir_stack.inventory import load
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.site.machine_network import MachineNetwork, network_blockers
+from nornir_stack.tasks.site.machine_network import MachineNetwork, network_blockers, new_public_addresses
 from nornir_stack.tasks.site.machine_space import _READ, read_space, space_blockers, space_warnings
 from tests.unit.cli.clouds import init_cloud
 
@@ -73,6 +73,28 @@ def test_the_network(nr: Nornir, links: list[LinkState], route: str, uplink: dic
     state = NetworkState(links={link.name: link for link in links}, routes=routes)
     blockers = network_blockers(host, MachineNetwork(state, wireless=("wlan0",)))
     assert [problem in blocker for blocker in blockers] == ([True] if problem else [])
+
+
+@pytest.mark.parametrize(
+    ("uplink", "links", "asked"),
+    [
+        ({}, [STATIC], [f"203.0.113.{number}" for number in range(9, 15)]),
+        ({"mode": "bridged"}, [STATIC], [f"203.0.113.{number}" for number in range(10, 15)]),  # not the router of the LAN
+        ({"mode": "nat", "addresses": {"198.51.100.8": "203.0.113.10"}}, [STATIC], ["198.51.100.8"]),
+        ({"mode": "bridged"}, [STATIC, *DEPLOYED], []),
+    ],
+)
+def test_the_addresses_that_must_be_free(nr: Nornir, uplink: dict[str, Any], links: list[LinkState], asked: list[str]) -> None:
+    host = nr.inventory.hosts["host1"]
+    host.data["uplinks"] = {"networks": {"public": {**host.data["uplinks"]["networks"]["public"], **uplink}}}
+    state = NetworkState(links={link.name: link for link in links})
+    assert new_public_addresses(nr.inventory, host, state).get("eth0", []) == asked
+
+
+def test_an_address_of_a_neighbour_is_refused(nr: Nornir) -> None:
+    network = MachineNetwork(NetworkState(links={"eth0": STATIC}), taken=("203.0.113.12",))
+    (blocker,) = network_blockers(nr.inventory.hosts["host1"], network)
+    assert "other machines already have the public addresses 203.0.113.12." in blocker
 
 
 def test_the_run_itself_creates_a_bond(nr: Nornir) -> None:
