@@ -18,6 +18,7 @@ from nornir_stack.importers.machine import read_machine
 from nornir_stack.inventory.writer import to_host_names
 from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT
 from nornir_stack.tasks.site.machine_space import FIRST_SPACE
+from nornir_stack.tasks.vm.capacity import SIZES_BY_ROLE
 from nornir_stack.tasks.vm.kvm import describe_kvm_problem
 from nornir_stack.text import shorten_list
 
@@ -69,6 +70,7 @@ class CloudMachine:
         interface: The NIC with its public addresses. Empty: it has none for instances.
         uplink: How these addresses reach the cloud.
         networks: Those of USUAL_NETWORKS, or others where these collide.
+        cpus: Those of the control VM, if the machine has too few for the usual number.
         memory: GiB.
         disk: GiB for Ceph.
         backups: Where `site.backup` stores the cloud.
@@ -82,6 +84,7 @@ class CloudMachine:
     networks: Mapping[str, IPv4Network]
     memory: int
     disk: int
+    cpus: int | None = None
     uplink: CloudUplink = field(default_factory=CloudUplink)
     backups: BackupPlace = field(default_factory=BackupPlace)
     guessed: tuple[str, ...] = ()
@@ -97,6 +100,8 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
     address = _parse_address(_ask(args, "address"))
     machine = _look_at(address)
     public = parse_public_addresses(_ask(args, "public_addresses"))
+    if args.interface and not public:
+        raise UsageError("--interface is only valid with --public-addresses")
 
     known = {"interface": machine.interface, "host_name": machine.name, "memory": str(machine.memory)} if machine else {}
     if known.get("host_name") in _TAKEN_HOST_NAMES:  # a warning says how to rename it
@@ -118,6 +123,7 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
         interface=answers["interface"],
         uplink=uplink,
         networks=choose_networks(used, uplink.network),
+        cpus=machine.cpus if machine and machine.cpus < SIZES_BY_ROLE["controller"].cpus else None,
         memory=_parse_gib("memory", answers["memory"]),
         disk=_parse_gib("disk", _ask(args, "disk", str(disk))),
         backups=parse_backup_place(_ask(args, "backups"), address),
@@ -177,6 +183,8 @@ def list_warnings(cloud: CloudMachine, machine: Machine) -> list[str]:
     warnings = []
     if problem := describe_kvm_problem(machine.kvm):
         warnings.append(f"{problem} For a trial, set 'openstack: compute_driver: qemu'.")
+    if cloud.memory > machine.memory:
+        warnings.append(f"The sizes are for {cloud.memory} GiB of memory, but {machine.name} has {machine.memory} GiB.")
     needed = cloud.disk + _other_space(machine)
     if machine.free_space < needed:
         warnings.append(

@@ -94,7 +94,7 @@ def check_capacity(hypervisor: str, cpus: int, memory: int, reserved: int, reser
     for each in reservations:
         if each.cpus > cpus:
             raise RefusedError(
-                f"{hypervisor}: {each.vm} needs {each.cpus} CPUs, and the hypervisor has {cpus}. Reduce 'vm: cpus' of {each.vm}."
+                f"{hypervisor}: {each.vm} needs {each.cpus} CPUs, and the hypervisor has {cpus}. Give it 'vm: cpus: {cpus}'."
             )
     total = sum(each.cpus for each in reservations)
     if total > CPU_ALLOCATION_RATIO * cpus:

@@ -7,6 +7,7 @@ cloud: it reaches only the machine and the public addresses.
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
@@ -138,6 +139,8 @@ class User:
         self.edit("hosts", {IMAGE_URL: "\n          ".join(files), "9.9.9.9": self.public(1)})  # no request leaves the lab
         self.edit("groups", {"        client_keys:": "        connect_timeout: 120\n        client_keys:"})
         self.edit("groups", {"      hypervisor: host1": "      hypervisor: host1\n      cpus: 1"})
+        hosts = self.folder / "inventory/hosts.yaml"
+        hosts.write_text(re.sub(r" +cpus: .*\n", "", hosts.read_text()))  # `init` writes it on a small machine
 
     def ssh(self, login: str, script: str, *, jump: bool = False) -> str:
         """Run a script by OpenSSH, which must know the host key. Return its output, or '' if it fails."""

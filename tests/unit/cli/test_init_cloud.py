@@ -179,6 +179,13 @@ def test_guesses_are_marked(tmp_path: Path, machine: Mock, options: list[str], m
     assert (text.lower().count("guessed"), "192.168.10.0/24" in text) == (marks, False)
 
 
+@pytest.mark.parametrize(("cpus", "expected"), [(2, 2), (4, None), (64, None)])
+def test_the_vm_fits_a_small_machine(tmp_path: Path, machine: Mock, cpus: int, expected: int | None) -> None:
+    machine.return_value = replace(SERVER, cpus=cpus)
+    assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
+    assert load(tmp_path / "shop/inventory").require().inventory.hosts["control1"].data["vm"].get("cpus") == expected
+
+
 @pytest.mark.parametrize("used", [["192.168.10.0/24"], ["192.168.0.0/16", "10.0.0.0/8"], ["172.16.0.0/12", "10.1.0.7/32"]])
 def test_the_networks_do_not_collide(tmp_path: Path, machine: Mock, used: list[str]) -> None:
     machine.return_value = replace(SERVER, networks=tuple(map(IPv4Network, used)))
@@ -197,6 +204,7 @@ def test_the_networks_do_not_collide(tmp_path: Path, machine: Mock, used: list[s
         ({}, [], ""),
         ({"free_space": 80}, [], ""),
         ({"free_space": 80}, ["--disk", "70"], "need 100 GiB, but 80 GiB are free"),
+        ({"memory": 24}, ["--memory", "64"], "The sizes are for 64 GiB of memory, but host1 has 24 GiB"),
         ({"free_space": 3}, [], "need 60 GiB, but 3 GiB are free"),
         ({"free_space": 130, "size": 500}, [], ""),
         ({"free_space": 130, "size": 500}, ["--disk", "100"], "need 160 GiB, but 130 GiB are free"),
@@ -259,6 +267,7 @@ def test_a_real_machine_is_read(tmp_path: Path) -> None:
         (["--cloud", "--address", "203.0.113.10", "--public-addresses", "203.0.113.0/24"], "up to 126 addresses"),
         (["--cloud", *PUBLIC, "--interface", "eth0"], "host1 has no eth0, only eno1, eno2"),
         (["--cloud", *PUBLIC, "--interface", "a b"], "is not the name of a NIC"),
+        (["--cloud", "--interface", "eno1"], "--interface is only valid with --public-addresses"),
         (["--cloud", "--memory", "16384"], "looks like MiB"),
         (["--memory", "64"], "--memory is only valid with --cloud"),
     ],
