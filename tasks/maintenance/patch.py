@@ -27,6 +27,7 @@ from nornir_stack.tasks.maintenance.patch_plan import (
     manual_work_warnings,
     patch_blockers,
     patch_order,
+    pending_reboot_warnings,
     rank,
     reboot_blocker,
     select_pending,
@@ -63,8 +64,8 @@ def patch(
     - A load balancer first gives its virtual IP to another one. The load balancer that has the virtual IP is the last.
     - Compute nodes stay in service for the upgrade. At the end those without instances reboot (nova.drain_node).
     - Hypervisors come last, and their VMs keep running during the upgrade.
-    - Before a hypervisor, the only controller or the only compute node reboots, the chain says what that interrupts, and asks. It
-      then stops instances, services and VMs in order, and starts them after the reboot, even if it runs on that machine itself.
+    - Before a hypervisor or another host without a substitute reboots, the chain says what that interrupts, and asks. It then
+      stops instances, services and VMs in order, and starts them after the reboot, even if it runs on that machine itself.
 
     The chain stops at the first problem: a failed unit, a member that is not Synced, or a host that does not come back. Run it
     again to continue. At the end it names the services that still run old code, and new configuration files that were not installed.
@@ -118,6 +119,9 @@ def _patch_all(
         machines += _reboot_compute_nodes(run, compute_nodes, stoppable, clusters)
     if may_reboot and (local := [host for host, updates in pending.items() if updates.is_this_machine]):
         run.warn(manual_work_warnings(run.read(pending_updates, hosts(*local), name="this machine")))
+    if not may_reboot:
+        now = {**survey, **run.read(pending_updates, hosts(*order), name="pending reboots")} if order else survey
+        run.warn(pending_reboot_warnings(now, nodes))
     # Read them before an outage, because this machine cannot ask afterwards.
     leftovers = dict(run.read(read_leftovers, hosts(*order), name="what is left")) if order and not run.dry_run else {}
     booting: set[str] = set()

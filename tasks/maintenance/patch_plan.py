@@ -15,6 +15,7 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
 )
 from nornir_stack.tasks.maintenance.pending_updates import ROLE_ORDER, PendingUpdates
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, join_names
+from nornir_stack.text import join_words
 
 
 def select_pending(survey: Survey[PendingUpdates], nodes: Sequence[str], *, reboot: bool) -> dict[str, PendingUpdates]:
@@ -36,6 +37,14 @@ def manual_work_warnings(pending: Mapping[str, PendingUpdates]) -> list[str]:
         for host, updates in pending.items()
         if updates.reboot_reason and updates.is_this_machine and not updates.needs_outage
     ]
+
+
+def pending_reboot_warnings(survey: Mapping[str, PendingUpdates], nodes: Sequence[str]) -> list[str]:
+    """Name the hosts that need a reboot after a run that forbade it. If `nodes` has names, only these hosts count."""
+    waiting = [host for host, updates in survey.items() if updates.reboot_reason and (not nodes or host in nodes)]
+    if not waiting:
+        return []
+    return [f"Reboot pending on {join_words(waiting)}. Run maintenance.patch without reboot=no."]
 
 
 def has_work(pending: PendingUpdates, *, reboot: bool) -> bool:

@@ -5,9 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.declared import has_one_vote
 from nornir_stack.tasks.galera.member.observe import member_status
@@ -15,12 +17,15 @@ from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.packages import find_package_error
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_sections
-from nornir_stack.tasks.openstack.topology import CONTROLLER
+from nornir_stack.tasks.openstack.settings import CinderSettings
+from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK, STORAGE
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")
 _PROBE = PRELUDE + "section kernel\n" + KERNEL.script + read_script("pending_updates.sh")
 _PROBE_SECONDS = 180.0
+# How many hosts of each role keep the cloud working while one of them reboots. Ceph needs a majority.
+_REDUNDANT = ((CONTROLLER, 2), (NETWORK, 2), (STORAGE, 2), (CEPH, 3))
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
@@ -42,7 +47,7 @@ class PendingUpdates:
         virtual_ip: The virtual IP of a load balancer.
         is_only_member: The host is the whole database cluster, so its clients wait while it restarts.
         is_this_machine: The command runs on this host, so its reboot would end the run.
-        is_only_controller: The APIs of the cloud stop with this host.
+        has_no_substitute: The APIs, the routers, the objects or the disks of the cloud stop with this host.
         has_ceph: The host is a member of Ceph.
     """
 
@@ -60,7 +65,7 @@ class PendingUpdates:
     virtual_ip: VirtualIpStatus | None = None
     is_only_member: bool = False
     is_this_machine: bool = False
-    is_only_controller: bool = False
+    has_no_substitute: bool = False
     has_ceph: bool = False
 
     @property
@@ -74,7 +79,7 @@ class PendingUpdates:
         if self.is_hypervisor or (self.is_compute and self.is_this_machine):
             return True
         takes_turns = (self.role == "db" and not self.is_only_member) or self.shares_virtual_ip
-        return self.is_only_controller and not takes_turns
+        return self.has_no_substitute and not takes_turns
 
     @property
     def shares_virtual_ip(self) -> bool:
@@ -113,10 +118,17 @@ def pending_updates(task: Task) -> Result[PendingUpdates]:
             is_hypervisor=task.host.has_parent_group("hypervisor"),
             is_only_member="db" in roles and has_one_vote(task.nornir.inventory),
             is_this_machine=task.host.get("connection") == "local" or found.boot_id == own_boot_id(),
-            is_only_controller=CONTROLLER.resolve(task.nornir.inventory) == (node.name,),
+            has_no_substitute=has_no_substitute(task.host, task.nornir.inventory),
             has_ceph=task.host.has_parent_group("ceph"),
         )
     )
+
+
+def has_no_substitute(host: Host, inventory: Inventory) -> bool:
+    """Tell whether a part of the cloud stops with this host. The volumes in a volume group exist only once."""
+    if STORAGE.matches(host) and settings_of(host, CinderSettings).volume_group:
+        return True
+    return any(members.matches(host) and len(members.resolve(inventory)) < needed for members, needed in _REDUNDANT)
 
 
 def own_boot_id() -> str | None:

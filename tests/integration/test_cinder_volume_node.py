@@ -254,7 +254,7 @@ def booted(nr: Nornir) -> None:
     """Without instances, the chain reboots the VM, which then returns to service. Second runs change nothing."""
     before = on_v1(nr, BOOT)
     well(drain_node(node="v1").run(nr))
-    well(patch(nodes=["v1"]).run(nr))
+    well(patch(nodes=["v1"], reboot=True).run(nr))  # its volumes have no substitute
     assert on_v1(nr, BOOT) != before
     well(add_node(node="v1").run(nr))
     assert well(patch(nodes=["v1"]).run(nr)).changed == ()

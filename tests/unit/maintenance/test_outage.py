@@ -174,7 +174,7 @@ def test_without_an_answer_the_reboot_is_pending(machine: Machine) -> None:
     report = machine.site.run(patch())
     assert (report.exit_code, "run maintenance.patch nodes=hv1 reboot=yes" in warnings(report)) == (3, True)
     assert "reboot=yes" in warnings(machine.site.run(patch(), dry_run=True, ask=bool))
-    assert machine.site.run(patch(reboot=False), ask=bool).exit_code == 0
+    assert "Reboot pending on hv1." in warnings(machine.site.run(patch(reboot=False), ask=bool))
     assert machine.site.changes == []
 
 
@@ -211,6 +211,21 @@ def test_a_compute_node_without_vms(
     assert ("drain_node" in warnings(machine.site.run(patch()))) == (len(nodes) > 1)
     assert machine.site.run(patch(**options)).exit_code == 0
     assert machine.steps == ["cloud1: stop web", "hv1: reboot", "cloud1: start web"]
+
+
+@pytest.mark.parametrize(("role", "data"), [("ceph", {}), ("network", {}), ("storage", {}), ("", {"volume_group": "cinder"})])
+def test_an_empty_compute_node_asks_if_the_cloud_needs_it(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, role: str, data: dict[str, str]
+) -> None:
+    """The instances have moved to another node, but their disks or routers have not."""
+    own = {role: ["hv1"]} if role else {"storage": ["hv1", "n2"]}
+    machine = Machine(scripted, monkeypatch, **{"hypervisor": [], "ceph": [], "compute": ["hv1", "n2"], **own})  # type: ignore[arg-type]
+    machine.site.nr.inventory.hosts["hv1"].data["cinder"] = data
+    machine.site["hv1"].answer(LIST_VMS, "")
+    nodes = (ComputeNode("hv1", "s", enabled=False), ComputeNode("n2", "t", instances=(machine.instances["1"],)))
+    stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes(nodes)))
+    pending = warnings(machine.site.run(patch()))
+    assert (machine.steps, "nodes=hv1 reboot=yes" in pending, "instances: web" in pending) == ([], True, role == "ceph")
 
 
 def test_a_database_in_instances_stops_first(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

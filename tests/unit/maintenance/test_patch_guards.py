@@ -169,9 +169,9 @@ def test_a_failed_unit_can_be_accepted(scripted: Script) -> None:
 
 def test_a_host_of_ceph_reboots_only_if_the_others_have_its_data(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """An upgrade alone stops nothing."""
-    site = scripted(fleet({"ceph": ["s1", "s2"]}))
-    Updates(site["s1"])
-    Updates(site["s2"])
+    site = scripted(fleet({"ceph": ["s1", "s2", "s3"]}))
+    for name in ("s1", "s2", "s3"):
+        Updates(site[name])
     stand_in(monkeypatch, cluster_state, lambda task: Node(task).result(CephState(health="HEALTH_WARN", total=1)))
     assert "Ceph is still copying data" in site.refusal(patch())
     assert site.run(patch(reboot=False)).ok
@@ -183,7 +183,7 @@ EMPTY_NODE = ComputeNode("n1", "s", enabled=False)
 
 
 def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, *nodes: ComputeNode) -> tuple[Site, dict[str, Updates]]:
-    roles = {"network": ["ctl"], "compute": ["n1", "n2"], "cloud": ["cloud1"]}
+    roles = {"web": ["ctl"], "compute": ["n1", "n2"], "cloud": ["cloud1"]}
     site = scripted(fleet(roles, {"cloud1": {"connection": "openstack"}}))
     stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes(nodes)))
     return site, {name: Updates(site[name]) for name in ("ctl", "n1", "n2")}
@@ -200,10 +200,10 @@ def test_compute_nodes_reboot_last(scripted: Script, monkeypatch: pytest.MonkeyP
 
 
 def test_a_compute_node_reboots_only_if_that_is_required_and_allowed(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise there is no warning either, even if the node is in use."""
+    """A node that needs no reboot gets no warning, even if it is in use."""
     site, updates = cloud(scripted, monkeypatch, EMPTY_NODE, ComputeNode("n2", "s"))
     updates["n2"].after_upgrade = {"updates": ""}
-    assert site.run(patch(nodes=["n1"], reboot=False)).exit_code == 0
+    assert site.run(patch(nodes=["n1"], reboot=False)).exit_code == 3
     assert site.run(patch(nodes=["n2"])).exit_code == 0
     assert site.changes == [*on("n1", UPGRADE), *on("n2", UPGRADE)]
     assert site.run(patch(nodes=["n1"])).exit_code == 0
