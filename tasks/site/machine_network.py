@@ -110,6 +110,8 @@ def _uplink_problem(host: Host, uplink: Uplink, network: MachineNetwork) -> str:
         return (
             f"{name} cannot be a port of a bridge. Name a wired NIC under 'uplinks', or let `init --cloud` choose the uplink."
         )
+    if uplink.mode != "bridged" and link.master not in {"", uplink.bridge}:
+        return f"{name} is a port of {link.master}. Set 'interface: {link.master}' under 'uplinks'."
     for address in uplink.addresses:
         if _links_with(address, state):
             return f"{address} is an address of the machine itself. Remove it from the machine, or from 'uplinks'."

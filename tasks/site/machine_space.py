@@ -10,7 +10,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, settings_of, sh
 from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT, format_gib
-from nornir_stack.tasks.ceph.settings import CEPH, Ceph
+from nornir_stack.tasks.ceph.settings import CEPH, SMALLEST_OSD, Ceph
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import sizes_of
@@ -40,11 +40,9 @@ class FileSystem:
     files: tuple[PlannedFile, ...]
 
     @property
-    def available(self) -> int:
-        """The free bytes, without those that the monitor of Ceph needs."""
-        if all(file.vm for file in self.files):
-            return self.free
-        return max(self.free - self.total * FREE_PERCENT // 100, 0)
+    def reserve(self) -> int:
+        """The bytes that must stay free for the monitor of Ceph."""
+        return 0 if all(file.vm for file in self.files) else self.total * FREE_PERCENT // 100
 
 
 def read_space(task: Task) -> Result[tuple[FileSystem, ...]]:
@@ -89,8 +87,8 @@ def space_blockers(host: str, systems: Sequence[FileSystem]) -> list[str]:
     """Name the file systems that the deployment would fill."""
     blockers = []
     for system in systems:
-        needed = sum(file.first for file in system.files)
-        if needed > system.available:
+        needed = sum(file.first for file in system.files) + system.reserve
+        if needed > system.free:
             blockers.append(f"{host}: the deployment needs {format_gib(needed)} {_describe(system)}")
     return blockers
 
@@ -99,8 +97,8 @@ def space_warnings(host: str, systems: Sequence[FileSystem]) -> list[str]:
     """Name the file systems that the new disks can fill later."""
     warnings = []
     for system in systems:
-        size = sum(file.size for file in system.files)
-        if size > system.available:
+        size = sum(file.size for file in system.files) + system.reserve
+        if size > system.free:
             warnings.append(f"{host}: full disks will need {format_gib(size)} {_describe(system)}")
     return warnings
 
@@ -111,6 +109,7 @@ def _describe(system: FileSystem) -> str:
     text = f"for {', '.join(owners)} in {' and '.join(folders)}, but only {format_gib(system.free)} are free."
     if any(file.vm for file in system.files):
         text += " Make room, or give the pool another 'path' under 'hypervisor: pools'."
-    if not all(file.vm for file in system.files):
-        text += f" Ceph also needs {FREE_PERCENT} % of the file system free. Reduce 'ceph: file_size', or set 'ceph: disks'."
+    if system.reserve:
+        text += f" Of the needed space, {format_gib(system.reserve)} must stay free for Ceph's monitor."
+        text += f" Set 'ceph: disks', or reduce 'ceph: file_size', down to {SMALLEST_OSD}."
     return text

@@ -57,6 +57,7 @@ DEPLOYED = [
         ([STATIC], "172.16.0.0/12", {}, "data (172.16.99.0/24) collides with 172.16.0.0/12 on wg0"),
         ([link("eno1", "198.51.100.7/26")], "", {}, "eth0 does not exist"),
         ([LEASED], "", {}, ""),
+        ([LinkState("eth0", master="br0")], "", {}, "eth0 is a port of br0. Set 'interface: br0'"),
         ([LEASED], "", {"mode": "routed"}, ""),
         ([LEASED], "", {"mode": "bridged"}, "br-public would take it over"),
         ([STATIC], "", {"mode": "bridged"}, ""),
