@@ -231,7 +231,8 @@ def render_file(chains: Sequence[InputChain], rules: RuleSet) -> str:
     """Render the file that nftables.service loads after the host's own rules, in the same transaction.
 
     `add` has no effect on an existing chain. If a chain was renamed, `add` lets the file still load. A rule that is inserted
-    without a position becomes the first one of its chain.
+    without a position becomes the first one of its chain, even before a list of banned addresses. So ours come last, unless a
+    rule would reject their packets before. A position would keep the whole firewall from loading after an edit of the main file.
 
     Args:
         chains: Chains that a boot creates. A program that creates its chain later would find rules of ours in it.
@@ -241,7 +242,8 @@ def render_file(chains: Sequence[InputChain], rules: RuleSet) -> str:
     for chain in chains:
         if desired := desired_rules(chain, rules):
             lines += [f"add table {chain.path.rpartition(' ')[0]}", f"add chain {chain.path}"]
-            lines += [f"insert rule {chain.path} {render_rule(rule, rules.comment)}" for rule in desired]
+            verb = "insert" if chain.first_reject < len(chain.rules) else "add"
+            lines += [f"{verb} rule {chain.path} {render_rule(rule, rules.comment)}" for rule in desired]
     return "".join(f"{line}\n" for line in lines)
 
 
