@@ -40,6 +40,7 @@ from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_sy
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.access import describe_access, read_access
 from nornir_stack.tasks.site.growth import growth_blockers
+from nornir_stack.tasks.site.lost_controller import refuse_lost_controllers
 from nornir_stack.tasks.site.machines import check_kvm_again, check_machines
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import require_strong
@@ -75,6 +76,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     if downloads:
         run.stage("images", downloads, CLOUD)
     deploy_machines(run, untried_kvm)
+    refuse_lost_controllers(run)  # a new VM answers only now
     deploy_storage(run, confirm)
     deploy_services(run)
     if instances:

@@ -3,6 +3,9 @@ dangerous:
   tasks/site/backup.py:
     danger: Deletes old backups, and decides whether a backup counts as complete.
     tests: [tests/unit/site/test_backup.py]
+  tasks/site/lost_controller.py:
+    danger: Keeps a deployment from starting an empty cloud on the disks of a lost one.
+    tests: [tests/unit/site/test_lost_controller.py]
   tasks/site/restore.py:
     danger: Replaces the files and the databases of a cloud.
     tests: [tests/unit/site/test_restore.py]

@@ -216,6 +216,7 @@ def test_a_lost_controller_comes_back(cloud: Cloud) -> None:
     boot = ask_instance(BOOT_ID, address=cloud.address(HELLO))
     younger = cloud.login("alice")(lambda c: c.create_volume(1, name="younger", timeout=300))
     lose(cloud, "control1")
+    assert "but not on host1 and host2. Run site.restore." in reasons(cloud.run(site.deploy_cloud()))
     report = well(cloud.run(site.restore()))
     measured(f"site.restore of the controller: {report.duration:.0f} s")
     assert f"younger than the backup: volumes/volume-{younger.id}." in report.to_json()

@@ -53,7 +53,10 @@ def host_blockers(states: Mapping[str, HostState], manifest: Manifest, controlle
         # Otherwise Nova would start the instance a second time, on the same disk.
         for uuid in state.running:
             if manifest.instances.get(uuid, host) != host:
-                blockers.append(f"{host}: the instance {uuid} has moved here since the backup. Stop it: virsh shutdown {uuid}")
+                blockers.append(
+                    f"{host}: the instance {uuid} has moved here since the backup. The restore starts it on"
+                    f" {manifest.instances[uuid]} again, with its present data. Stop it here first: virsh shutdown {uuid}"
+                )
     return blockers
 
 
