@@ -24,6 +24,7 @@ from nornir_stack.tasks.maintenance.outage.reboot import reboot_machines
 from nornir_stack.tasks.maintenance.patch_plan import (
     has_work,
     keep_virtual_ips,
+    left_out_warnings,
     manual_work_warnings,
     patch_blockers,
     patch_order,
@@ -92,6 +93,7 @@ def patch(
         notes = run.read(read_note, shell_hosts, name="hosts")
     survey = _read_updates(run, nodes, accept, notes)
     _refuse_all(run, patch_blockers(survey, accept))
+    run.warn(left_out_warnings(survey, nodes))
     _patch_all(run, survey, nodes=nodes, reboot=reboot, accept=accept, clusters=clusters)
 
 

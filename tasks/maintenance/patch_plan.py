@@ -13,9 +13,10 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
     VirtualIpStatus,
     failover_blockers,
 )
+from nornir_stack.tasks.maintenance.health.checks.packages import describe_unreachable
 from nornir_stack.tasks.maintenance.pending_updates import ROLE_ORDER, PendingUpdates
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, join_names
-from nornir_stack.text import join_words
+from nornir_stack.text import join_words, shorten_list
 
 
 def select_pending(survey: Survey[PendingUpdates], nodes: Sequence[str], *, reboot: bool) -> dict[str, PendingUpdates]:
@@ -37,6 +38,22 @@ def manual_work_warnings(pending: Mapping[str, PendingUpdates]) -> list[str]:
         for host, updates in pending.items()
         if updates.reboot_reason and updates.is_this_machine and not updates.needs_outage
     ]
+
+
+def left_out_warnings(survey: Mapping[str, PendingUpdates], nodes: Sequence[str]) -> list[str]:
+    """Name the updates that the run cannot see, or does not install. If `nodes` has names, only these hosts count."""
+    warnings = []
+    for host, updates in survey.items():
+        if nodes and host not in nodes:
+            continue
+        if updates.unreachable:
+            warnings.append(f"{host}: {describe_unreachable(updates.unreachable)}")
+        if updates.kept_back:
+            warnings.append(
+                f"{host}: apt keeps back the updates of {shorten_list(updates.kept_back)}. They are on hold (`apt-mark showhold`),"
+                " or would remove other packages."
+            )
+    return warnings
 
 
 def pending_reboot_warnings(survey: Mapping[str, PendingUpdates], nodes: Sequence[str]) -> list[str]:

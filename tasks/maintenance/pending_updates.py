@@ -49,6 +49,8 @@ class PendingUpdates:
         is_this_machine: The command runs on this host, so its reboot would end the run.
         has_no_substitute: The APIs, the routers, the objects or the disks of the cloud stop with this host.
         has_ceph: The host is a member of Ceph.
+        kept_back: Packages whose updates apt does not install, because they are on hold or would remove others.
+        unreachable: What apt could not fetch at the last refresh.
     """
 
     packages: tuple[str, ...] = ()
@@ -67,6 +69,8 @@ class PendingUpdates:
     is_this_machine: bool = False
     has_no_substitute: bool = False
     has_ceph: bool = False
+    kept_back: tuple[str, ...] = ()
+    unreachable: tuple[str, ...] = ()
 
     @property
     def may_reboot(self) -> bool:
@@ -153,6 +157,8 @@ def parse_pending_updates(text: str) -> PendingUpdates:
     packages += [f"{row[1].rpartition('.')[0]} {row[2]}" for row in rows if row[:1] == ["newer"] and len(row) == 4]  # noqa: PLR2004  columns
     return PendingUpdates(
         packages=tuple(dict.fromkeys(packages)),
+        kept_back=tuple(name for row in rows if row[:1] == ["Kept"] for name in row[1:]),
+        unreachable=tuple(row[1] for row in rows if row[:1] == ["Unreachable"]),
         reboot_reason=KERNEL.parse(sections).reboot_reason,
         boot_id=sections["boot-id"].strip(),
         failed_units=tuple(sections["failed"].split()),

@@ -4,7 +4,9 @@
 # by themselves, so they are not listed.
 section updates
 if has apt-get; then
-    apt-get -qq -s -o Debug::NoLocking=1 --with-new-pkgs upgrade </dev/null 2>&1 | grep -e '^Inst ' -e '^E: '
+    apt-get -q -s -o Debug::NoLocking=1 --with-new-pkgs upgrade </dev/null 2>&1 |
+        awk '/^[^ ]/ { kept = /kept back:$/ } kept && /^ / { print "Kept" $0 } /^(Inst|E:) /'
+    sed 's/^/Unreachable /' /var/cache/apt/nornir-stack-unreachable 2>/dev/null
 else dnf -q --cacheonly check-update </dev/null | sed 's/^/newer /'; fi
 section drained; if [ -e "$1" ]; then echo yes; fi
 section failed; systemctl list-units --all --plain --no-legend --no-pager --state=failed,auto-restart | cut -d ' ' -f 1

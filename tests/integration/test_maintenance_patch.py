@@ -70,6 +70,21 @@ def test_one_after_the_other(lab: Lab) -> None:
     assert again.changed == ()
 
 
+def test_updates_that_are_left_out_are_named(lab: Lab) -> None:
+    """One host has a package on hold, and the other a dead repository. The warnings end with their causes."""
+    source = "/etc/apt/sources.list.d/dead.list"
+    inside(lab, "look1", "apt-mark hold iputils-ping")
+    inside(lab, "look2", f"echo deb http://user:word@127.0.0.1:81/debian security main >{source}")
+    inside(lab, "look2", "touch -d yesterday /var/lib/apt/lists/partial")
+    report = run(lab)
+    inside(lab, "look1", "apt-mark unhold iputils-ping")
+    inside(lab, "look2", f"rm {source}")
+    held, dead = report.stage("updates").warnings
+    assert held.startswith("look1: apt keeps back the updates of iputils-ping.")
+    assert dead.startswith("look2: apt could not fetch http://127.0.0.1:81/debian/dists/security/InRelease,")
+    assert run(lab).stage("updates").warnings == ()
+
+
 def test_failed_service_stops_the_chain(lab: Lab) -> None:
     """If a service fails during an upgrade, the chain stops before the second host. The next run refuses to start."""
     before = versions(lab)

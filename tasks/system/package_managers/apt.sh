@@ -100,6 +100,11 @@ refresh)
     # The lists have the times of the server. So the time of their directory tells when they were fetched.
     retry apt-get -q -o Acquire::Retries=3 update
     status=$?
+    # apt keeps the old lists of a repository that fails, and forgets the failure. Patching and the health check read it here.
+    unreachable=/var/cache/apt/nornir-stack-unreachable
+    printf '%s\n' "$output" | sed -n -e 's|://[^/ ]*@|://|' -e 's/^[EW]: Failed to fetch \([^ ]*\) .*/\1/p' \
+        -e "s/^E: The repository '\([^ ]*\) .*/\1/p" >"$unreachable"
+    [ -s "$unreachable" ] || rm -f "$unreachable"
     if [ "$status" != 0 ] && ! others_answer; then exit "$status"; fi
     # apt-get only warns if it cannot connect to a repository.
     for uri; do

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from nornir_stack import read_script
@@ -22,6 +22,7 @@ class Updates:
         refreshed: When the package lists were last refreshed. 0 if never.
         problem: Why the package manager cannot list the updates.
         missing: Addresses of repositories that apt ignores, because it could not fetch their lists.
+        unreachable: What apt could not fetch at the library's last refresh. It goes on using the old lists.
     """
 
     security: tuple[str, ...] = ()
@@ -29,6 +30,7 @@ class Updates:
     refreshed: int = 0
     problem: str = ""
     missing: tuple[str, ...] = ()
+    unreachable: tuple[str, ...] = ()
 
 
 def parse_updates(text: str) -> Updates | None:
@@ -43,7 +45,17 @@ def parse_updates(text: str) -> Updates | None:
     new = [line for line in lines if line.startswith("Inst ")]
     security = {line.split()[1] for line in new if _is_from_security(line)}
     missing = tuple(line.split("'")[1].rpartition("/")[0] for line in lines if line.startswith("missing '"))
-    return replace(updates, security=tuple(sorted(security)), others=len(new) - len(security), missing=missing)
+    unreachable = tuple(line.partition(" ")[2] for line in lines if line.startswith("unreachable "))
+    others = len(new) - len(security)
+    return replace(updates, security=tuple(sorted(security)), others=others, missing=missing, unreachable=unreachable)
+
+
+def describe_unreachable(addresses: Sequence[str]) -> str:
+    """Say what it means that repositories failed at the last refresh."""
+    return (
+        f"apt could not fetch {shorten_list(addresses)}, so newer updates from there are unknown. Correct or remove this"
+        " repository, and run maintenance.refresh_lists."
+    )
 
 
 def find_package_error(text: str) -> str:
@@ -75,7 +87,9 @@ def update_problems(updates: Updates | None, context: Context) -> Iterator[Healt
     care, count, age = context.care, len(updates.security), (context.now - updates.refreshed) / DAY
     if updates.problem:
         yield HealthProblem("warning", "packages", f"The package manager cannot list updates: {updates.problem}.")
-    if updates.missing and updates.refreshed:
+    if updates.unreachable:
+        yield HealthProblem("warning", "packages", describe_unreachable(updates.unreachable))
+    elif updates.missing and updates.refreshed:
         text = f"apt has no lists of {shorten_list(updates.missing)}. Correct or remove this repository."
         yield HealthProblem("warning", "packages", text)
     if severity := severity_above(count, care.security_updates):

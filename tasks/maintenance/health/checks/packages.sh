@@ -6,6 +6,7 @@ if has apt-get; then
     apt-get --print-uris update 2>/dev/null | grep "InRelease " | while read -r uri name _; do
         for file in "/var/lib/apt/lists/${name%InRelease}"*; do [ -e "$file" ] || echo "missing $uri"; break; done
     done
+    sed 's/^/unreachable /' /var/cache/apt/nornir-stack-unreachable 2>/dev/null
     limit_all 60 apt-get -qq -s -o Debug::NoLocking=1 dist-upgrade | grep -e '^Inst ' -e '^E: '
 elif has dnf; then
     echo "refreshed $(stat -c %Y /var/cache/dnf/*/repodata/*primary.xml* 2>/dev/null | sort -rn | head -n 1)"
