@@ -11,7 +11,7 @@ networkd_text() {
         /etc/*/05-nornir-stack-*) cat "$file" ;;
         /*)
             # shellcheck disable=SC2046  # a list of paths
-            sed -s '$a\' "$file" $(sed -n 's/^NETWORK_FILE_DROPINS=//p' "$1" | tr '":' '  ') ;;
+            awk 1 "$file" $(sed -n 's/^NETWORK_FILE_DROPINS=//p' "$1" | tr '":' '  ') ;;
     esac 2>/dev/null
 }
 
