@@ -30,6 +30,7 @@ from nornir_stack.tasks.site.backups.resources import (
 )
 from nornir_stack.tasks.site.backups.space import require_space
 from nornir_stack.tasks.site.backups.store import (
+    READ_CONTENTS,
     SAVED_HOSTS,
     Store,
     get_store,
@@ -37,7 +38,6 @@ from nornir_stack.tasks.site.backups.store import (
     read_from,
     require_whole_cloud,
     run_restic,
-    store_contents,
 )
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.growth import machine_of
@@ -71,7 +71,7 @@ def backup(run: Run) -> None:
         run.stage("new store", [create_store], hosts(store.manager))
     run.include(_save_cloud(states))
 
-    backups = run.read(store_contents, hosts(store.manager), name="result").get(store.manager)
+    backups = run.read(READ_CONTENTS, hosts(store.manager), name="result").get(store.manager)
     is_elsewhere = _is_elsewhere(run, store)
     run.stage("record", [bind(record_backup, is_elsewhere=is_elsewhere)], CONTROLLER)
     if not is_elsewhere:

@@ -39,7 +39,9 @@ def read_complete_backups(run: Run) -> list[Backup]:
     store = get_store(run.inventory)
     backups = [backup for backup in open_store(run, hosts(store.manager)) or () if backup.is_complete]
     if not backups:
-        raise RefusedError(f"{store} has no backup. Check 'site_backup' in the inventory, or run site.backup.")
+        raise RefusedError(
+            f"{store} has no backup. Check 'site_backup' in the inventory and the store's disk, or run site.backup."
+        )
     return backups
 
 

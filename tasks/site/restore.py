@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any
 
 from nornir.core.task import Task
 
@@ -31,6 +33,7 @@ from nornir_stack.tasks.site.backups.restore_plan import (
     alive_blockers,
     begun_label,
     host_blockers,
+    list_idle_instances,
     loss_warnings,
     missing_host_warnings,
     mixed_backup_blockers,
@@ -45,6 +48,7 @@ from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 
 _CORE = CONTROLLER | CLOUD_DB
 _START_SECONDS = 300.0  # Nova starts the instances of a node one after the other
+_READ_SECONDS = 60.0
 
 
 @chain("site.restore", hosts=((HYPERVISORS | SAVED_HOSTS) - VMS) | CLOUD, needs=[DeviceClient, LibvirtClient, OpenStackClient])
@@ -79,7 +83,7 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     deploy_storage(run, confirm)
     _restore_data(run, states, chosen, manifest)
     deploy_services(run)
-    _report_losses(run, manifest)
+    _report_losses(run, manifest, states)
     run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
     run.conclude(f"The cloud is restored from the backup {chosen.label}. Run site.backup when you have checked it.")
 
@@ -116,8 +120,8 @@ def _restore_databases(run: Run, label: str) -> None:
     restore_cluster(run, RestoreRequest(backup=label, backup_first=False))
 
 
-def _report_losses(run: Run, manifest: Manifest) -> None:
-    """Compare the restored databases with Ceph and with the compute nodes."""
+def _report_losses(run: Run, manifest: Manifest, before: Mapping[str, HostState]) -> None:
+    """Compare the restored databases with Ceph and with the compute nodes. `before` has the hosts before their restore."""
     inventory = run.inventory
     contents = read_from(run, get_topology(inventory).controller, cloud_contents, name="resources")
     disks = read_from(run, get_store(inventory).manager, list_disks, name="Ceph")
@@ -126,12 +130,28 @@ def _report_losses(run: Run, manifest: Manifest) -> None:
 
     lost = lost_resources(contents.resources, disks)
     expected = [resource for resource in contents.resources if resource.is_active and resource not in lost]
-    states = run.read(bind(wait_for_instances, expected=expected), COMPUTE, name="instances")
+    if idle := list_idle_instances(expected, before):
+        run.stage("start instances", [bind(start_again, instances=idle)], CLOUD)
+    wait = bind(wait_for_instances, expected=expected).with_timeout(_START_SECONDS + _READ_SECONDS)
+    states = run.read(wait, COMPUTE, name="instances")
     run.warn(stopped_warnings(expected, states))
     run.warn(running_warnings(contents.resources, states))
     if cloud_settings(inventory, KeystoneSettings).ldap_domains:
         run.warn(["The dashboard does not ask for a domain yet. Run keystone.deploy_ldap."])
     run.explain([f"A host that was empty has its old /etc in {OLD_SYSTEM}, for anything that you had added by hand."])
+
+
+def start_again(task: Task, *, instances: Sequence[Resource]) -> Result[None]:
+    """Reboot these instances hard, which also defines their domains. Nova calls them ACTIVE, and would refuse a plain start."""
+    node = Node(task)
+    for instance in instances:
+        OpenStackClient(node).change(f"start the {instance}", partial(_reboot, instance=instance.id))
+    return node.result()
+
+
+def _reboot(cloud: Any, instance: str) -> None:
+    """Ignore a refusal of Nova. The chain names all instances that do not run at its end."""
+    cloud.compute.post(f"/servers/{instance}/action", json={"reboot": {"type": "HARD"}}, raise_exc=False)
 
 
 def wait_for_instances(task: Task, *, expected: Sequence[Resource]) -> Result[HostState]:

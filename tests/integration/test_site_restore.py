@@ -87,7 +87,7 @@ def health(cloud: Cloud) -> str:
 
 
 def test_people_use_the_cloud(cloud: Cloud) -> None:
-    """Alice has a volume with a snapshot, a stopped instance and an object. The operator has set an option by hand."""
+    """Alice has a volume with a snapshot, a running and a stopped instance, and an object. The operator has set an option by hand."""
 
     def attach(api: Any) -> None:
         volume = api.create_volume(1, name="data", timeout=300)
@@ -98,6 +98,7 @@ def test_people_use_the_cloud(cloud: Cloud) -> None:
         api.create_volume_snapshot(api.block_storage.find_volume("data").id, name="early", force=True, timeout=300)
         api.object_store.put("/letters")
         api.object_store.put("/letters/one", data=b"dear diary", headers={"X-Object-Meta-Mood": "calm"})
+        create_instance(api, "mover")
         spare = create_instance(api, "spare")
         api.compute.stop_server(spare)
         api.compute.wait_for_server(spare, "SHUTOFF", wait=300)
@@ -211,16 +212,22 @@ def assert_cloud_serves(cloud: Cloud, data: str) -> None:
 
 
 def test_a_lost_controller_comes_back(cloud: Cloud) -> None:
-    """The instance runs on, and keeps what it wrote after the backup. A younger volume is named, and stays in Ceph."""
+    """The instance runs on, and keeps what it wrote after the backup. A younger volume is named, and stays in Ceph.
+
+    Another instance is gone from its node, as after a migration. The restore starts it there again.
+    """
     write(cloud, "later")
+    mover = cloud.login("admin")(lambda c: c.compute.find_server("mover", all_projects=True))
     boot = ask_instance(BOOT_ID, address=cloud.address(HELLO))
     younger = cloud.login("alice")(lambda c: c.create_volume(1, name="younger", timeout=300))
     lose(cloud, "control1")
+    enter(cloud.lab, mover.compute_host, f"virsh destroy {mover.id} && virsh undefine --keep-nvram {mover.id}")
     assert "but not on host1 and host2. Run site.restore." in reasons(cloud.run(site.deploy_cloud()))
     report = well(cloud.run(site.restore()))
     measured(f"site.restore of the controller: {report.duration:.0f} s")
     assert f"younger than the backup: volumes/volume-{younger.id}." in report.to_json()
     assert_cloud_serves(cloud, "later")
+    wait_for_answer(cloud.address(HELLO), "echo 'hostname; exit' | nc mover 23", "mover")
     assert ask_instance(BOOT_ID, address=cloud.address(HELLO)) == boot
 
 

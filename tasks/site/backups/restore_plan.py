@@ -55,7 +55,8 @@ def host_blockers(states: Mapping[str, HostState], manifest: Manifest, controlle
             if manifest.instances.get(uuid, host) != host:
                 blockers.append(
                     f"{host}: the instance {uuid} has moved here since the backup. The restore starts it on"
-                    f" {manifest.instances[uuid]} again, with its present data. Stop it here first: virsh shutdown {uuid}"
+                    f" {manifest.instances[uuid]} again, with its present data. Stop it here first with `virsh shutdown {uuid}`,"
+                    f" and then run `virsh undefine --keep-nvram {uuid}`."
                 )
     return blockers
 
@@ -82,6 +83,13 @@ def loss_warnings(resources: Sequence[Resource], disks: Collection[str]) -> list
             " Copy what you need with `rbd export`, and then remove them with `rbd remove`."
         )
     return warnings
+
+
+def list_idle_instances(expected: Sequence[Resource], before: Mapping[str, HostState]) -> list[Resource]:
+    """List the instances that should run on a surviving compute node, but run nowhere. Only a new node starts its own."""
+    survivors = {host for host, state in before.items() if state.has_survived}
+    running = {uuid for state in before.values() for uuid in state.running}
+    return [instance for instance in expected if instance.host in survivors and instance.id not in running]
 
 
 def stopped_warnings(expected: Sequence[Resource], states: Mapping[str, HostState]) -> list[str]:

@@ -22,6 +22,7 @@ from nornir_stack import (
     Selector,
     TimedOutError,
     UsageError,
+    bind,
     hosts,
     read_script,
     sh,
@@ -45,6 +46,7 @@ _READ = "restic --no-lock --no-cache"  # it writes nothing, so a dry run may use
 _NO_REPOSITORY, _WRONG_PASSWORD = 10, 12  # restic's manual, "Exit codes"
 _NO_COMMAND = 127  # of the shell, in a dry run
 _READ_SECONDS = 120.0  # restic itself would try again for 15 minutes
+_ANSWER_SECONDS = 300.0  # for all reads of a task. A large cloud has many disks to list
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -151,7 +153,8 @@ def require_whole_cloud(run: Run, needed: Selector) -> None:
 
 def read_from(run: Run, host: str, task: Callable[..., Result[T]] | BoundTask[T], *, name: str) -> T:
     """Run a read-only task on one host, and return its value. End the chain if it fails."""
-    answers = run.read(task, hosts(host), name=name)
+    bound = task if isinstance(task, BoundTask) else bind(task)
+    answers = run.read(bound.with_timeout(_ANSWER_SECONDS), hosts(host), name=name)
     answers.require_all()
     return answers[host]
 
@@ -167,3 +170,6 @@ def backup_manifest(task: Task, *, snapshot: str) -> Result[Manifest]:
     node = Node(task)
     dump = restic(node, f'{_READ} dump "$1" /manifest.json', snapshot, label="read the manifest")
     return node.result(parse_manifest(node.read(dump, timeout=_READ_SECONDS).stdout))
+
+
+READ_CONTENTS = bind(store_contents).with_timeout(_ANSWER_SECONDS)

@@ -17,7 +17,7 @@ from nornir_stack.tasks.openstack.ssh_keys import derive_public_key, write_priva
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import Backup
-from nornir_stack.tasks.site.backups.store import SSH_CONFIG, SSH_FOLDER, get_store, read_from, store_contents
+from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SSH_CONFIG, SSH_FOLDER, get_store, read_from
 from nornir_stack.tasks.system.packages import packages
 
 USER = "cloud-backup"
@@ -48,7 +48,7 @@ def open_store(run: Run, clients: Selector) -> tuple[Backup, ...] | None:
         host_keys = read_from(run, store.host, read_host_keys, name="host keys")
         run.stage("storage host", [serve_store], hosts(store.host))
     run.stage("restic", [bind(install_client, host_keys=host_keys)], clients)
-    contents = run.read(store_contents, clients, name="store")
+    contents = run.read(READ_CONTENTS, clients, name="store")
     contents.require_all()
     return next(iter(contents.values()))
 

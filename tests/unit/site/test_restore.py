@@ -7,10 +7,11 @@ from dataclasses import replace
 from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import RefusedError, hosts
+from nornir_stack import OpenStackClient, RefusedError, hosts
 from nornir_stack.tasks import site
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER, HostState
@@ -127,6 +128,15 @@ def test_hosts_that_do_not_fit_the_backup(cloud: SavedCloud, state: str, manifes
     cloud.manifest = replace(MANIFEST, **manifest)
     assert reason in reasons(cloud.site.run(site.restore(backup=OLD.label)))
     assert cloud.changes("deploy_", *DATA) == []
+
+
+def test_an_instance_that_has_left_its_surviving_node_is_started(cloud: SavedCloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Nova does that only on a node that is new."""
+    api = Mock()
+    monkeypatch.setattr(OpenStackClient, "_connect", lambda *_: Mock(change=lambda change, **_: change(api)))
+    cloud.site["host1"].answer(READ_HOST, lambda _: "deployed yes\n" + "running s1\n" * api.compute.post.called)
+    assert cloud.site.run(site.restore()).exit_code == 0
+    assert [call.args for call in api.compute.post.call_args_list] == [("/servers/s1/action",)]
 
 
 def test_a_mounted_disk_is_accepted(cloud: SavedCloud) -> None:

@@ -44,7 +44,7 @@ def test_a_wrong_store(tmp_path: Path, capsys: pytest.CaptureFixture[str], setti
     [
         ("", ""),
         (f"{9 * DAY:.0f}\nelsewhere vault:/srv\n", ""),
-        ("0\n", "The cloud has no backup yet"),
+        ("0\n", "The cloud has no backup yet, or none since its restore"),
         (f"{7 * DAY:.0f}\nelsewhere vault:/srv\n", "The last backup of the cloud is 3 days old"),
         (f"{9 * DAY:.0f}\non-the-machine host1:/srv\n", "host1:/srv is lost with the machine"),
     ],

@@ -43,7 +43,7 @@ def cloud_backup_problems(backup: LastBackup | None, context: Context) -> Iterat
         return
     age = (context.now - backup.time) / DAY
     if not backup.time:
-        yield HealthProblem("warning", "backup", "The cloud has no backup yet. Run site.backup.")
+        yield HealthProblem("warning", "backup", "The cloud has no backup yet, or none since its restore. Run site.backup.")
     elif age > _MAX_DAYS:
         yield HealthProblem("warning", "backup", f"The last backup of the cloud is {format_days(age)} old. Run site.backup.")
     elif not backup.is_elsewhere:
