@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from difflib import unified_diff
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -129,7 +130,8 @@ def is_undone(lab: Lab, node: str, declared: dict[str, Any]) -> None:
     assert told.status is Status.FAILED
     assert "the network change was rolled back" in told.error
     assert report.exit_code == 1
-    assert state(lab, node) == before
+    after = state(lab, node)
+    assert after == before, "\n".join(unified_diff(before.splitlines(), after.splitlines()))
 
 
 def not_forwarding(lab: Lab, node: str) -> None:
