@@ -26,9 +26,6 @@ dangerous:
   tasks/openstack/nova/console.py:
     danger: Restarts the services of Nova, and stops the VNC proxy.
     tests: [tests/unit/openstack/nova/test_deploy_console.py]
-    survivors:
-      "deploy_console: no argument: serial=1 (2)":
-        Controllers share a group, so they take turns for their restarts anyway.
   tasks/openstack/nova/undeclared.py:
     danger: Deletes instances with their local disks and floating IPs.
     tests: [tests/unit/openstack/nova/test_delete_instances.py]

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import time
-from difflib import unified_diff
 from contextlib import contextmanager
+from difflib import unified_diff
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.chain import Chain, Stage, bind
