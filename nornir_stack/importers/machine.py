@@ -16,6 +16,7 @@ from nornir_stack.node import Node
 from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.networking.observe import read_network
 from nornir_stack.tasks.networking.uplink_settings import can_join_bridge, dhcp_addresses, list_wireless_nics
+from nornir_stack.tasks.site.machine_network import find_firewall
 from nornir_stack.tasks.vm.kvm import read_kvm
 
 if TYPE_CHECKING:
@@ -92,6 +93,7 @@ def _read(task: Task) -> Result[Machine]:
     node = Node(task)
     lines = node.read(sh(_READ, label="read the machine")).lines
     facts = dict(line.split("=", 1) for line in lines)
+    facts["firewall"] = find_firewall(node)
     return node.result(_describe(facts, read_network(node), kvm=read_kvm(node), wireless=list_wireless_nics(node)))
 
 

@@ -11,7 +11,3 @@ folder=/var/lib/ceph
 while ! [ -d "$folder" ]; do folder=${folder%/*}; done
 echo "size=$(df -k --output=size "$folder" | tail -n 1 | tr -d ' ')"
 if systemd-detect-virt -q 2>/dev/null; then echo virtual=yes; fi
-if grep -qsx ENABLED=yes /etc/ufw/ufw.conf; then echo firewall=ufw; fi
-for unit in firewalld nftables; do
-    if systemctl -q is-active $unit 2>/dev/null; then echo "firewall=$unit"; fi
-done

@@ -26,16 +26,24 @@ from nornir_stack.text import shorten_list
 
 _BRIDGE_KINDS = ("bridge", "openvswitch", "tun")  # the last is a bridge of Open vSwitch in userspace
 _FIND_NEIGHBOURS = read_script("find_neighbours.sh")
+_FIND_FIREWALL = read_script("find_firewall.sh")
 _MOST_ADDRESSES = 256  # that are asked for
 
 
 @dataclass(frozen=True)
 class MachineNetwork:
-    """The network of a machine, the names of its wireless NICs, and the public addresses that other machines have."""
+    """The network of a machine.
+
+    Attributes:
+        wireless: The names of its wireless NICs.
+        taken: The public addresses that other machines have.
+        firewall: The program that manages its firewall, or ''.
+    """
 
     state: NetworkState
     wireless: tuple[str, ...] = ()
     taken: tuple[str, ...] = ()
+    firewall: str = ""
 
 
 def read_machine_network(task: Task) -> Result[MachineNetwork]:
@@ -47,7 +55,12 @@ def read_machine_network(task: Task) -> Result[MachineNetwork]:
     taken = []
     for interface, addresses in new_public_addresses(task.nornir.inventory, task.host, state).items():
         taken += node.read(sh(_FIND_NEIGHBOURS, interface, *addresses, label="ask who has the public addresses")).lines
-    return node.result(MachineNetwork(state, list_wireless_nics(node), tuple(taken)))
+    return node.result(MachineNetwork(state, list_wireless_nics(node), tuple(taken), find_firewall(node)))
+
+
+def find_firewall(node: Node) -> str:
+    """Return the program that manages the firewall of a machine, or ''."""
+    return node.read(sh(_FIND_FIREWALL, label="find the firewall")).text
 
 
 def new_public_addresses(inventory: Inventory, host: Host, state: NetworkState) -> dict[str, list[str]]:

@@ -22,6 +22,10 @@ def check_machines(run: Run) -> list[str]:
     blockers += hardware_blockers(hardware)
     for name, network in run.read(read_machine_network, HYPERVISORS - VMS, name="networks").items():
         blockers += network_blockers(run.inventory.hosts[name], network)
+        if network.firewall:
+            run.explain(
+                [f"{name} has a firewall of {network.firewall}. Its rules stay, and the cloud's ports are opened in it."]
+            )
     warnings = []
     for name, systems in run.read(read_space, (HYPERVISORS | CLOUD_CEPH) - VMS, name="space").items():
         blockers += space_blockers(name, systems)

@@ -182,9 +182,11 @@ def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatc
     Kernel(site["ctl"])
     site["ctl"].answer("list the wireless NICs", "")
     site["ctl"].answer("ask who has the public addresses", "")
+    site["ctl"].answer("find the firewall", "ufw")
     monkeypatch.setattr(parts, "links", note_task("links"))
     site["ctl"].answer("read the state of packages", "ii \tnftables\t1\n")
-    assert site.run(deploy_cloud()).ok
+    report = site.run(deploy_cloud())
+    assert (report.ok, "ctl has a firewall of ufw" in report.to_json()) == (True, True)
     assert site.changes == [*first, "cloud1: deploy_vms", "cloud1: deploy_uplinks", *SERVICES]
 
 
@@ -214,6 +216,7 @@ def test_one_refusal_names_all_problems(scripted: Script, monkeypatch: pytest.Mo
     set_host_name(site["ctl"], "pve")
     site["ctl"].answer("list the wireless NICs", "")
     site["ctl"].answer("ask who has the public addresses", "")
+    site["ctl"].answer("find the firewall", "ufw")
     site["ctl"].answer("boot a kernel with KVM", "")
     site["ctl"].answer("read the free space", f"space 1 3 3 {1 << 30}")
     refusal = site.refusal(deploy_cloud(), dry_run=dry_run)
