@@ -8,14 +8,14 @@ from dataclasses import replace
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, bind, chain, hosts
+from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import ELSEWHERE, LAST_BACKUP, ON_THE_MACHINE
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
-from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Identity, Manifest, abandoned_parts, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_disks, remove_snapshots, save_disks, snapshot_disks
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files, service_paths
@@ -41,6 +41,7 @@ from nornir_stack.tasks.site.backups.store import (
 )
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.growth import machine_of
+from nornir_stack.tasks.site.list_backups import has_failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS
 from nornir_stack.text import shorten_list
@@ -62,7 +63,7 @@ def backup(run: Run) -> None:
     require_whole_cloud(run, SAVED_HOSTS)
     run.read(check_secret, CONTROLLER, name="secret").require_all()
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
-    states.require_all()
+    run.refuse(silent_host_blockers(states, run.inventory))
     controller = get_topology(run.inventory).controller
     run.refuse(unready_blockers(states, controller))
 
@@ -76,8 +77,19 @@ def backup(run: Run) -> None:
     run.stage("record", [bind(record_backup, is_elsewhere=is_elsewhere)], CONTROLLER)
     if not is_elsewhere:
         run.warn([f"{store} is lost with the machine. Set 'host' or 'bucket' under 'site_backup' in the inventory."])
+    if run.read(has_failed_check, hosts(store.manager), name="last check").get(store.manager):
+        run.warn([f"The last check of {store} has failed, so this backup may be damaged too. Run site.verify_backups."])
     if backups:
         run.conclude(f"The cloud is saved in {store} as {describe_backup(backups[-1])}.")
+
+
+def silent_host_blockers(states: Survey[HostState], inventory: Inventory) -> list[str]:
+    """Name the hosts without an answer. A backup can do without a host that only runs instances."""
+    blockers = states.missing_problems()
+    for host in (COMPUTE - CONTROLLER - NETWORK - STORAGE - CLOUD_CEPH).resolve(inventory):
+        if host in states.missing:
+            blockers.append(f"While {host} is down, take it out of the inventory. The disks of its instances are still saved.")
+    return blockers
 
 
 def unready_blockers(states: Mapping[str, HostState], controller: str) -> list[str]:

@@ -9,6 +9,8 @@ from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, 
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, read_from, run_restic
 from nornir_stack.tasks.site.backups.store_access import open_store
 
+_FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store
+
 
 @chain("site.list_backups", hosts=SAVED_HOSTS)
 def list_backups(run: Run) -> None:
@@ -64,6 +66,16 @@ def check_store(task: Task) -> Result[None]:
     try:
         run_restic(node, "restic unlock && restic check --read-data", description="read all data of the store")
     except CommandError as error:
+        node.make_directory(_FAILED_CHECK.rpartition("/")[0])
+        node.write_file(_FAILED_CHECK, str(get_store(task.nornir.inventory)))
         remedy = "If its data are damaged, move the store aside, and run site.backup to begin a new one."
         raise RefusedError(f"{node.name}: {error}\n{remedy}") from None
+    if not node.dry_run:  # it has checked nothing
+        node.remove_file(_FAILED_CHECK)
     return node.result()
+
+
+def has_failed_check(task: Task) -> Result[bool]:
+    """Show whether the last check of the store has failed. Later backups do not send damaged data again."""
+    node = Node(task)
+    return node.result(node.read_file(_FAILED_CHECK) == str(get_store(task.nornir.inventory)))

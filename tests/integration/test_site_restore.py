@@ -190,6 +190,8 @@ def test_the_drill_finds_a_damaged_store(cloud: Cloud) -> None:
     report = cloud.run(site.verify_backups())
     pack.write_bytes(content)
     assert (report.exit_code, "move the store aside" in reasons(report)) == (1, True)
+    assert enter(cloud.lab, "host1", "ls /var/lib/nornir-stack/failed-store-check")
+    well(cloud.run(site.verify_backups()))
 
 
 def test_a_living_cloud_is_not_overwritten(cloud: Cloud) -> None:

@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import nornir_stack
-from nornir_stack import Chain, Secret, Stage, UsageError, hosts
+from nornir_stack import Chain, Secret, Stage, Survey, UsageError, hosts
 from nornir_stack.secret import reveal
 from nornir_stack.tasks import site
 from nornir_stack.tasks.galera.list_backups import local_backups
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
 from nornir_stack.tasks.openstack.secret_record import RECORD
+from nornir_stack.tasks.site.backup import silent_host_blockers
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
 from nornir_stack.tasks.site.backups.files import WORK
 from nornir_stack.tasks.site.backups.store import SSH_CONFIG
@@ -28,6 +29,7 @@ from tests import ROOT
 from tests.unit.maintenance.models import note_task
 from tests.unit.scripted import Reply, reasons
 from tests.unit.site.scripted_site import LIST_BACKUPS, NEW, OLD, PARTS, READ_HOST, SavedCloud, complete, snapshots
+from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -294,8 +296,22 @@ def test_the_drill(new_cloud: NewCloud) -> None:
     assert cloud.site.run(site.verify_backups()).exit_code == 0
     cloud.site["host1"].answer("restic check", Reply(exit_code=1, err="repository contains errors"))
     assert "move the store aside" in reasons(cloud.site.run(site.verify_backups()))
+    assert "may be damaged too" in cloud.site.run(site.backup()).to_json()
+    cloud.site["host1"].answer("restic check")
+    assert cloud.site.run(site.verify_backups()).exit_code == 0
+    assert "may be damaged too" not in cloud.site.run(site.backup()).to_json()
     cloud.stored = complete(OLD)[1:]
     assert "has lost databases" in reasons(cloud.site.run(site.verify_backups()))
+
+
+@pytest.mark.parametrize(("host", "has_way_out"), [("host1", False), ("host2", True)])
+def test_a_backup_can_do_without_a_compute_node(tmp_path: Path, host: str, has_way_out: bool) -> None:
+    own = "host2: {hostname: 10.77.32.32, groups: [compute"
+    inventory = open_cloud(
+        tmp_path, changes={f"{own}, ceph, network], data: {{ceph: {{file_size: 20G}}}}": f"{own}]"}
+    ).inventory
+    blockers = silent_host_blockers(Survey(missing={host: "timed out"}), inventory)
+    assert ("take it out of the inventory" in blockers[-1]) == has_way_out
 
 
 def test_a_storage_host_that_cannot_serve(new_cloud: NewCloud) -> None:
