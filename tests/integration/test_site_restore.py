@@ -180,6 +180,8 @@ def test_users_delete_while_a_backup_runs(cloud: Cloud, monkeypatch: pytest.Monk
     monkeypatch.setattr(import_module("nornir_stack.tasks.site.backup"), "save_disks", delete_and_save)
     assert cloud.run(site.backup()).exit_code == 0
     assert enter(cloud.lab, "host1", list_disks) == before
+    monkeypatch.undo()
+    assert cloud.run(site.backup()).exit_code == 0  # the databases of that backup still have the three
 
 
 def test_the_drill_finds_a_damaged_store(cloud: Cloud) -> None:
