@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
-from typing import Any
 
 from nornir.core.task import Task
 
@@ -33,7 +31,6 @@ from nornir_stack.tasks.site.backups.restore_plan import (
     alive_blockers,
     begun_label,
     host_blockers,
-    list_idle_instances,
     loss_warnings,
     missing_host_warnings,
     mixed_backup_blockers,
@@ -44,6 +41,7 @@ from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, get_store, read_f
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.cloud import check_site, deploy_machines, deploy_services, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_complete_backups, read_manifest
+from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 
 _CORE = CONTROLLER | CLOUD_DB
@@ -83,7 +81,7 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     deploy_storage(run, confirm)
     _restore_data(run, states, chosen, manifest)
     deploy_services(run)
-    _report_losses(run, manifest, states)
+    _report_losses(run, manifest)
     run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
     run.conclude(f"The cloud is restored from the backup {chosen.label}. Run site.backup when you have checked it.")
 
@@ -107,6 +105,9 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
     has_files = bind(mark_restore, label=backup.label, phase=HAS_FILES)
     run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty))
+    # A surviving nova-compute has tokens of the lost Keystone. And only at its start does it start the instances that should run.
+    if survivors := [host for host in COMPUTE.resolve(inventory) if states[host].has_survived]:
+        run.stage("stop nova-compute", [bind(service, unit="nova-compute.service", state="stopped")], hosts(*survivors))
     run.stage("OVN's clients", [forget_old_databases], NETWORK | COMPUTE)
 
     member = CLOUD_DB.resolve(inventory)[0]
@@ -120,8 +121,8 @@ def _restore_databases(run: Run, label: str) -> None:
     restore_cluster(run, RestoreRequest(backup=label, backup_first=False))
 
 
-def _report_losses(run: Run, manifest: Manifest, before: Mapping[str, HostState]) -> None:
-    """Compare the restored databases with Ceph and with the compute nodes. `before` has the hosts before their restore."""
+def _report_losses(run: Run, manifest: Manifest) -> None:
+    """Compare the restored databases with Ceph and with the compute nodes."""
     inventory = run.inventory
     contents = read_from(run, get_topology(inventory).controller, cloud_contents, name="resources")
     disks = read_from(run, get_store(inventory).manager, list_disks, name="Ceph")
@@ -130,8 +131,6 @@ def _report_losses(run: Run, manifest: Manifest, before: Mapping[str, HostState]
 
     lost = lost_resources(contents.resources, disks)
     expected = [resource for resource in contents.resources if resource.is_active and resource not in lost]
-    if idle := list_idle_instances(expected, before):
-        run.stage("start instances", [bind(start_again, instances=idle)], CLOUD)
     wait = bind(wait_for_instances, expected=expected).with_timeout(_START_SECONDS + _READ_SECONDS)
     states = run.read(wait, COMPUTE, name="instances")
     run.warn(stopped_warnings(expected, states))
@@ -139,19 +138,6 @@ def _report_losses(run: Run, manifest: Manifest, before: Mapping[str, HostState]
     if cloud_settings(inventory, KeystoneSettings).ldap_domains:
         run.warn(["The dashboard does not ask for a domain yet. Run keystone.deploy_ldap."])
     run.explain([f"A host that was empty has its old /etc in {OLD_SYSTEM}, for anything that you had added by hand."])
-
-
-def start_again(task: Task, *, instances: Sequence[Resource]) -> Result[None]:
-    """Reboot these instances hard, which also defines their domains. Nova calls them ACTIVE, and would refuse a plain start."""
-    node = Node(task)
-    for instance in instances:
-        OpenStackClient(node).change(f"start the {instance}", partial(_reboot, instance=instance.id))
-    return node.result()
-
-
-def _reboot(cloud: Any, instance: str) -> None:
-    """Ignore a refusal of Nova. The chain names all instances that do not run at its end."""
-    cloud.compute.post(f"/servers/{instance}/action", json={"reboot": {"type": "HARD"}}, raise_exc=False)
 
 
 def wait_for_instances(task: Task, *, expected: Sequence[Resource]) -> Result[HostState]:

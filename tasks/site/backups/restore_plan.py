@@ -85,13 +85,6 @@ def loss_warnings(resources: Sequence[Resource], disks: Collection[str]) -> list
     return warnings
 
 
-def list_idle_instances(expected: Sequence[Resource], before: Mapping[str, HostState]) -> list[Resource]:
-    """List the instances that should run on a surviving compute node, but run nowhere. Only a new node starts its own."""
-    survivors = {host for host, state in before.items() if state.has_survived}
-    running = {uuid for state in before.values() for uuid in state.running}
-    return [instance for instance in expected if instance.host in survivors and instance.id not in running]
-
-
 def stopped_warnings(expected: Sequence[Resource], states: Mapping[str, HostState]) -> list[str]:
     """Name the instances that ran at the time of the backup and do not run now."""
     running = {uuid for state in states.values() for uuid in state.running}

@@ -7,11 +7,10 @@ from dataclasses import replace
 from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
-from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import OpenStackClient, RefusedError, hosts
+from nornir_stack import RefusedError, hosts
 from nornir_stack.tasks import site
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER, HostState
@@ -55,6 +54,7 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> 
     monkeypatch.setattr(module, "check_site", lambda *_: None)
     for name in ("ceph_access", "forget_old_databases"):
         stand_in(monkeypatch, getattr(module, name), note_task(name))
+    stand_in(monkeypatch, module.service, lambda task, **_: note_task("stop nova")(task))
     cloud.disks = []
     cloud.site["host1"].answer("rbd import", lambda command: cloud.disks.append(command.argv[8]))
     for name in ("host1", "control1"):
@@ -130,13 +130,12 @@ def test_hosts_that_do_not_fit_the_backup(cloud: SavedCloud, state: str, manifes
     assert cloud.changes("deploy_", *DATA) == []
 
 
-def test_an_instance_that_has_left_its_surviving_node_is_started(cloud: SavedCloud, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nova does that only on a node that is new."""
-    api = Mock()
-    monkeypatch.setattr(OpenStackClient, "_connect", lambda *_: Mock(change=lambda change, **_: change(api)))
-    cloud.site["host1"].answer(READ_HOST, lambda _: "deployed yes\n" + "running s1\n" * api.compute.post.called)
+@pytest.mark.parametrize(("state", "stops"), [("deployed yes\nrunning s1\n", 1), ("running s1\n", 0)])
+def test_a_surviving_nova_starts_again(cloud: SavedCloud, state: str, stops: int) -> None:
+    """It stops before the services return, and their deployment starts it."""
+    cloud.site["host1"].answer(READ_HOST, state)
     assert cloud.site.run(site.restore()).exit_code == 0
-    assert [call.args for call in api.compute.post.call_args_list] == [("/servers/s1/action",)]
+    assert cloud.changes("stop nova", "deploy_services") == ["host1: stop nova"] * stops + ["host1: deploy_services"]
 
 
 def test_a_mounted_disk_is_accepted(cloud: SavedCloud) -> None:
