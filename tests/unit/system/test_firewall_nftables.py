@@ -120,6 +120,19 @@ def test_the_file_restores_the_rules(case: dict[str, Any]) -> None:
 
 
 @pytest.mark.heavy
+def test_a_ban_list_stays_first_after_a_boot() -> None:
+    ruleset = DROP + "add set inet a banned { type ipv4_addr; }\nadd rule inet a b ip saddr @banned drop\n"
+    with namespace() as kernel:
+        kernel.load(ruleset)
+        chains = parse_chains(
+            kernel.run("nft", "-j", "list", "ruleset"), has_iptables=False, openings=list_openings(LESS).values()
+        )
+        kernel.load("flush ruleset\n" + ruleset + render_file(chains, LESS))
+        (chain,) = kernel.chains.values()
+        assert [rule.comment for rule in chain.rules] == ["", LESS.comment]
+
+
+@pytest.mark.heavy
 def test_the_file_loads_without_its_chain() -> None:
     """After a chain was renamed, nftables.service still loads the rules of the host."""
     with namespace() as kernel:
