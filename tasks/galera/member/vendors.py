@@ -47,7 +47,7 @@ class Vendor:
         oldest_release: Older ones are refused.
         only_release: True if newer ones are refused too.
         sst_methods: The values of `wsrep_sst_method`.
-        client: The command line client.
+        client: The command line client, with the options for a quick login by the socket.
         health_user: The system user that logs in by the socket without a password, and has the fewest rights.
         option_groups: With these arguments, my_print_defaults prints the options of the server.
         own_options: Our configuration file can have the options that only MariaDB knows.
@@ -113,7 +113,7 @@ _MARIADB = Vendor(
         ),
         tls_query="SELECT @@have_ssl AS tls",
     ),
-    client="mariadb",
+    client="mariadb --no-defaults --skip-ssl",  # since 11.4 it uses TLS even on a socket, which doubles its processor time
     health_user="mysql",
     option_groups="--mysqld",
     own_options=True,
@@ -149,7 +149,7 @@ _PERCONA = Vendor(
         validators_query="",
         tls_query="SELECT IF(@@ssl_cert <> '', 'YES', 'NO') AS tls",
     ),
-    client="mysql",
+    client="mysql --no-defaults",
     health_user="root",
     option_groups="mysql_cluster mysqld server mysqld-8.4",  # as `mysqld --verbose --help` lists them
     own_options=False,

@@ -106,7 +106,7 @@ def test_the_health_endpoint(tmp_path: Path, shell: str, rows: str, full_disk: i
 def test_the_health_endpoint_finds_the_socket(tmp_path: Path) -> None:
     """The check uses the socket that the library uses. Otherwise a member is healthy for `galera.status`, but gets no clients."""
     os.mknod(tmp_path / "s", stat.S_IFSOCK)
-    words = ["dash", "-c", health_script(tmp_path, f"[ \"$2\" = --socket={tmp_path}/s ] && printf '{SYNCED}'")]
+    words = ["dash", "-c", health_script(tmp_path, f"[ \"$1\" = --socket={tmp_path}/s ] && printf '{SYNCED}'")]
     done = subprocess.run(words, input=b"GET /\r\n\r\n", env={"REMOTE_ADDR": "10.0.0.9"}, capture_output=True, check=True)
     assert parse_answer(done.stdout) == HealthAnswer(200, "Synced")
 
