@@ -33,6 +33,7 @@ class Client:
 
     doors: Sequence[tuple[str, int]]
     number: int
+    pause: float
     acked: dict[int, float] = field(default_factory=dict)
     refused: int = 0
     end: threading.Event = field(default_factory=threading.Event)
@@ -72,16 +73,19 @@ class Client:
                     cursor.execute("INSERT INTO transfer VALUES (%s)", (transfer,))
                     cursor.execute("COMMIT")
                     yield transfer
-                    self.end.wait(0.01)  # the cluster runs on the same two cores
+                    self.end.wait(self.pause)
         finally:
             link.close()
 
 
 class Bank:
-    """Clients that write while the context is open. They try the addresses and ports in `doors` in this order."""
+    """Clients that write while the context is open. They try the addresses and ports in `doors` in this order.
 
-    def __init__(self, doors: Sequence[tuple[str, int]], clients: int = 3) -> None:
-        self.clients = [Client(doors, number + 1) for number in range(clients)]
+    Each waits `pause` seconds after a transfer, because the cluster runs on the same two cores.
+    """
+
+    def __init__(self, doors: Sequence[tuple[str, int]], clients: int = 3, pause: float = 0.01) -> None:
+        self.clients = [Client(doors, number + 1, pause) for number in range(clients)]
         self._threads = [threading.Thread(target=client.live, daemon=True) for client in self.clients]
 
     def __enter__(self) -> Bank:  # noqa: PYI034  Self is not in Python 3.10

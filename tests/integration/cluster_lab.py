@@ -41,9 +41,10 @@ PASSWORD = "it's a \\ secret"
 WAIT_SECONDS = 120.0
 MEASURED = "measured: "
 NO_CLUSTER = ("", "00000000-0000-0000-0000-000000000000")
+# TLS would double the processor time of the client, and `Watch` asks each member in each second.
 _STATUS = """
 systemctl show -p ActiveState --value mariadb
-mariadb -N -e "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'wsrep\\_%' OR Variable_name = 'Uptime'" 2>/dev/null
+mariadb --skip-ssl -N -e "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'wsrep\\_%' OR Variable_name = 'Uptime'" 2>/dev/null
 """
 # What makes a later start bootstrap a cluster: the traces of MariaDB's own script galera_new_cluster.
 _RESIDUE = f"""

@@ -10,6 +10,7 @@ import pytest
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.loadbalancer.deploy import deploy
+from tests.integration.bank import Bank
 from tests.integration.cluster_lab import CONFIG, DB, measured
 from tests.integration.killed import THIRDS, Controllers, chosen_in, in_shares
 from tests.integration.life import well
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
 
     from nornir_stack.lab import Lab
     from tests.integration.killed import Share
+
+PAUSE = 0.1  # seconds between two transfers. The usual load of two labs takes almost half of two cores
 
 
 @pytest.fixture(scope="module")
@@ -53,7 +56,7 @@ def survived(life: Balanced, folder: Path, number: int) -> str:
     controllers = Controllers(life, folder, "roll")
     begun, killed = time.monotonic(), "before it began"
     try:
-        with life.watched() as watch, life.writing() as bank:
+        with life.watched() as watch, Bank([(life.virtual, 3307)], pause=PAUSE) as bank:
             wait_for(lambda: len(bank.acked) > 10, 60, "10 transfers")
             killed = controllers.killed_at(number)
             serving(bank.acked, lambda: bank.acked)
