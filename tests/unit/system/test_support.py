@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Chain, Stage, all_hosts
+from nornir_stack.execution.dask import tokens
 from nornir_stack.tasks.system.facts import facts
 from scripts.reference import support_line
 from tests import ROOT
@@ -32,6 +33,7 @@ def test_the_first_stage_names_an_untested_system(scripted: Script, release: str
     site = scripted(fleet({"web": ["web1", "web2"]}))
     for name in ("web1", "web2"):
         site[name].files["/etc/os-release"] = release
+        site[name].answer(tokens._SCRIPT)  # a run through Dask creates and deletes their folder
     report = site.run(Chain("test", Stage("first", [facts], all_hosts), Stage("second", [facts], all_hosts)))
     first, second = report.stages
     assert [line.partition(" with ")[0] for line in first.decided] == named
