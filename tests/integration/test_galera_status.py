@@ -139,6 +139,19 @@ def test_the_relay_is_not_stopped(cluster: Twins) -> None:
         assert can_write(cluster)
 
 
+def test_two_connections_from_one_port(cluster: Twins) -> None:
+    """The kernel may give the same port to connections with different hosts. By chance, that happens once in 14,000 starts."""
+    ports = inside(cluster.lab, "db2", "sysctl -n net.ipv4.ip_local_port_range").strip()
+    inside(cluster.lab, "db2", "sysctl -w net.ipv4.ip_local_port_range='40000 40000'")
+    try:
+        inside(cluster.lab, "db2", "systemctl restart mariadb")
+    finally:
+        inside(cluster.lab, "db2", f"sysctl -w net.ipv4.ip_local_port_range='{ports}'")
+    assert inside(cluster.lab, "db2", "ss -Htn state established 'sport = :40000 and dport = :4567'").count(":40000") == 2
+    wait_for(lambda: cluster.run(galera.status(disk_free=0), dry_run=True).ok, 60, "a status without problems")
+    well(cluster.run(galera.rolling_restart(members=["db3"])))
+
+
 def test_a_member_that_was_left_desynced(cluster: Twins) -> None:
     """The recovery of another member does not wait for it."""
     inside(cluster.lab, "db1", "mariadb -e 'SET GLOBAL wsrep_desync = ON'")

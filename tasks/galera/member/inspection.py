@@ -41,9 +41,9 @@ def inspect_member(task: Task) -> Result[Member]:
     return node.result(replace(member, links=_read_links(node, member)))
 
 
-def _read_links(node: Node, member: Member) -> frozenset[tuple[int, int]]:
+def _read_links(node: Node, member: Member) -> tuple[tuple[int, int], ...]:
     lines = node.read(sh(_LINKS, str(member.main_pid), label="list the server's connections")).lines
-    return frozenset(map(parse_link, lines))
+    return tuple(map(parse_link, lines))
 
 
 def parse_link(line: str) -> tuple[int, int]:

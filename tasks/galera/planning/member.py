@@ -241,8 +241,10 @@ class Member:
     """Whether the server has stopped to apply writes. Only `inspect_member` reads this field and the next two."""
     sessions: tuple[Session, ...] = field(default=(), repr=False)
     """The busy sessions of a stalled server, the oldest first."""
-    links: frozenset[tuple[int, int]] = field(default=frozenset(), repr=False)
-    """The local and the remote port of the server's TCP connections, without those of its clients."""
+    links: tuple[tuple[int, int], ...] = field(default=(), repr=False)
+    """The local and the remote port of the server's TCP connections, without those of its clients. Connections with different hosts
+    can have the same ports.
+    """
     max_connections: int = 0
     """0: no server answered."""
     flush_log_at_commit: int | None = None

@@ -49,7 +49,7 @@ def _has_only_arbitrators(member: Member) -> bool:
 
 def _find_peers(members: Survey[Member], host: str) -> list[str]:
     other_ends = {(remote, local) for local, remote in members[host].links}
-    return [name for name, member in members.items() if name != host and member.links & other_ends]
+    return [name for name, member in members.items() if name != host and other_ends.intersection(member.links)]
 
 
 def stalled_members(members: Survey[Member]) -> list[str]:

@@ -87,7 +87,7 @@ def test_a_member_with_a_broken_link_may_leave(galera: NewCluster) -> None:
 @pytest.mark.parametrize(("leaving", "is_refused"), [("db1", False), ("db2", True), ("db3", False)])
 def test_only_the_links_of_the_remaining_members_count(leaving: str, is_refused: bool) -> None:
     """db2 relays between db1 and db3."""
-    members = changed(WELL, db1={"links": {(12, 21)}}, db2={"links": {(21, 12), (23, 32)}}, db3={"links": {(32, 23)}})
+    members = changed(WELL, db1={"links": [(12, 21)]}, db2={"links": [(21, 12), (23, 32)]}, db3={"links": [(32, 23)]})
     targets = Survey({host: RollingTarget(MemberMaintenance(member)) for host, member in members.items()})
     assert bool(stop_risks(members, [leaving])) is is_refused
     assert bool(eviction_blockers(members, leaving)) is is_refused
@@ -96,17 +96,30 @@ def test_only_the_links_of_the_remaining_members_count(leaving: str, is_refused:
 
 def test_a_member_without_its_arbitrator_may_leave() -> None:
     rows = dict.fromkeys(("db1", "db2"), "synced A 9 garbd")
-    assert link_problems(changed(rows, db1={"links": {(1, 2)}}, db2={"links": {(2, 1), (4, 9)}}), ["db1"]) == []
+    assert link_problems(changed(rows, db1={"links": [(1, 2)]}, db2={"links": [(2, 1), (4, 9)]}), ["db1"]) == []
 
 
 def test_a_server_that_stops_meanwhile_is_not_judged() -> None:
     """It still has connections, but no status."""
-    assert link_problems(changed({**WELL, "db3": "down A 9"}, db3={"links": {(3, 9)}})) == []
+    assert link_problems(changed({**WELL, "db3": "down A 9"}, db3={"links": [(3, 9)]})) == []
 
 
 def test_a_connection_of_a_server_to_itself_is_not_a_link() -> None:
     """So both ends of the others are unknown, as behind a NAT."""
-    assert link_problems(changed(WELL, db1={"links": {(1, 2), (2, 1)}}, db2={"links": {(3, 4), (4, 3)}})) == []
+    assert link_problems(changed(WELL, db1={"links": [(1, 2), (2, 1)]}, db2={"links": [(3, 4), (4, 3)]})) == []
+
+
+def test_two_connections_can_have_the_same_ports(galera: NewCluster) -> None:
+    """db2 connects to both others, and the kernel chooses the same port twice."""
+    model = galera()
+    listings = {
+        "db1": "0 0 db1:4567 db2:40000\n0 0 db1:4567 db3:50000\n",
+        "db2": "0 0 db2:40000 db1:4567\n0 0 db2:40000 db3:4567\n",
+        "db3": "0 0 db3:4567 db2:40000\n0 0 db3:50000 db1:4567\n",
+    }
+    for name, listing in listings.items():
+        model[name].host.answer("list the server's connections", listing)
+    model.succeed(commands.rolling_restart(members=["db3"]))
 
 
 def test_a_lost_member_does_not_prevent_a_stop() -> None:
@@ -116,14 +129,14 @@ def test_a_lost_member_does_not_prevent_a_stop() -> None:
 @pytest.mark.parametrize(
     ("first", "second", "problems"),
     [
-        ({(1, 2), (3, 9)}, {(2, 1), (4, 9)}, []),
-        ({(1, 2)}, {(2, 1), (4, 9)}, ["db1 and an arbitrator"]),
-        ({(3, 9)}, {(4, 9)}, ["db1 and db2"]),
-        ({(1, 7), (3, 9)}, {(2, 8), (4, 9)}, []),  # behind a NAT
-        (set(), set(), []),  # ss is not allowed to show them
+        ([(1, 2), (3, 9)], [(2, 1), (4, 9)], []),
+        ([(1, 2)], [(2, 1), (4, 9)], ["db1 and an arbitrator"]),
+        ([(3, 9)], [(4, 9)], ["db1 and db2"]),
+        ([(1, 7), (3, 9)], [(2, 8), (4, 9)], []),  # behind a NAT
+        ([], [], []),  # ss is not allowed to show them
     ],
 )
-def test_links_next_to_an_arbitrator(first: set[object], second: set[object], problems: list[str]) -> None:
+def test_links_next_to_an_arbitrator(first: list[object], second: list[object], problems: list[str]) -> None:
     members = changed(dict.fromkeys(("db1", "db2"), "synced A 9 garbd"), db1={"links": first}, db2={"links": second})
     assert [problem.partition(" do not reach")[0] for problem in link_problems(members)] == problems
 
