@@ -18,7 +18,9 @@ import multiprocessing
 import os
 import signal
 import sys
+import time
 from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from pathlib import Path
 from types import CodeType
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -27,6 +29,7 @@ import coverage
 import pytest
 from _pytest.runner import runtestprotocol
 
+from nornir_stack.inventory.json_schema import schema_text
 from tests import ROOT
 from tests.guards import list_dangerous
 from tests.guards.mutants import list_mutants
@@ -40,6 +43,11 @@ if TYPE_CHECKING:
 
 _HANG_SECONDS = 60  # for one test. A mutant that makes it hang is killed
 _COLLECTED: list[pytest.Item] = []  # forked processes inherit the tests, which cannot be pickled
+
+
+class _Reach(NamedTuple):
+    lines: dict[str, dict[int, list[str]]]  # for each line of each module, the numbers of the tests that reach it
+    seconds: dict[int, float]  # of each test
 
 
 class _Outcome(NamedTuple):
@@ -74,15 +82,30 @@ def _passes(test: pytest.Item, following: pytest.Item | None) -> bool:
     return not any(report.failed for report in runtestprotocol(test, log=False, nextitem=following))
 
 
-def _measure(path: str, tests: Sequence[pytest.Item]) -> dict[int, list[str]] | str:
-    """Run the tests on the unchanged module. Return the numbers of the tests that reach each line, or the test that fails."""
-    meter = coverage.Coverage(data_file=None, config_file=False, include=[str(ROOT / path)])
+def _measure(file: str, paths: Sequence[str]) -> _Reach | str:
+    """Run the tests of a file on the unchanged modules. Return what they reach, or the test that fails."""
+    numbers = [number for number, test in enumerate(_COLLECTED) if test.path == ROOT / file]
+    tests = [_COLLECTED[number] for number in numbers]
+    meter = coverage.Coverage(data_file=None, config_file=False, include=[str(ROOT / path) for path in paths])
+    seconds = {}
     with meter.collect():
-        for number, (test, following) in enumerate(zip(tests, [*tests[1:], None], strict=True)):
+        for number, test, following in zip(numbers, tests, [*tests[1:], None], strict=True):
             meter.switch_context(str(number))
+            started = time.process_time()
             if not _passes(test, following):
                 return test.nodeid
-    return meter.get_data().contexts_by_lineno(str(ROOT / path))
+            seconds[number] = time.process_time() - started
+    return _Reach({path: meter.get_data().contexts_by_lineno(str(ROOT / path)) for path in paths}, seconds)
+
+
+def _choose_tests(path: str, mutant: Mutant, measured: Sequence[_Reach]) -> list[pytest.Item]:
+    """Return the tests that reach a mutant. The tests of one file stay together, because they share fixtures."""
+    chosen = []
+    for reach in measured:
+        numbers = {int(number) for line in mutant.lines for number in reach.lines[path].get(line, ()) if number}
+        # A test of a refusal ends early, so the fastest tests are also the likeliest to kill the mutant.
+        chosen += sorted(numbers, key=reach.seconds.__getitem__)
+    return [_COLLECTED[number] for number in chosen]
 
 
 def _survives(path: str, mutant: Mutant, tests: Sequence[pytest.Item]) -> bool:
@@ -99,17 +122,15 @@ def _survives(path: str, mutant: Mutant, tests: Sequence[pytest.Item]) -> bool:
     return all(_passes(test, following) for test, following in zip(tests, [*tests[1:], None], strict=True))
 
 
-def _mutate(module: DangerousModule) -> _Outcome:
-    """Run the tests of a module on each of its mutants."""
-    tests = [test for file in module.tests for test in _COLLECTED if test.path == ROOT / file]
-    reached = _in_child(_measure, module.path, tests)
-    if not isinstance(reached, dict):
-        return _Outcome(0, 0, [f"{module.path}: {reached or 'a test'} fails without a mutant."])
+def _mutate(module: DangerousModule, measured: Sequence[Any]) -> _Outcome:
+    """Run the tests of a module on each of its mutants. `measured` has the result of `_measure` for each file of tests."""
+    for reach in measured:
+        if not isinstance(reach, _Reach):
+            return _Outcome(0, 0, [f"{module.path}: {reach or 'a test'} fails without a mutant."])
     survivors, problems = [], []
     mutants = list(list_mutants((ROOT / module.path).read_text()))
     for mutant in mutants:
-        numbers = {int(number) for line in mutant.lines for number in reached.get(line, ()) if number}
-        chosen = [tests[number] for number in sorted(numbers)]
+        chosen = _choose_tests(module.path, mutant, measured)
         if chosen and not _in_child(_survives, module.path, mutant, chosen):
             continue
         survivors.append(mutant.label)
@@ -133,9 +154,14 @@ class _Mutation:
             return True
         session.config._tmp_path_factory.getbasetemp()  # type: ignore[attr-defined]  # one folder for all children
         _COLLECTED.extend(session.items)
+        schema_text()  # builds the settings of all domains once, instead of in each child
         gc.freeze()
+        files = sorted({file for module in self.modules for file in module.tests})
+        paths = [[module.path for module in self.modules if file in module.tests] for file in files]
         with ProcessPoolExecutor(mp_context=multiprocessing.get_context("fork")) as pool:
-            for module, outcome in zip(self.modules, pool.map(_mutate, self.modules), strict=True):
+            reaches = dict(zip(files, pool.map(partial(_in_child, _measure), files, paths), strict=True))
+            measured = [[reaches[file] for file in module.tests] for module in self.modules]
+            for module, outcome in zip(self.modules, pool.map(_mutate, self.modules, measured), strict=True):
                 self.outcomes.append(outcome)
                 counts = f"{module.path}: {outcome.killed} of {outcome.mutants} killed"
                 print(counts, *outcome.problems, sep="\n  ", flush=True)  # noqa: T201
