@@ -18,7 +18,7 @@ job=$!
 read -r now _ </proc/uptime
 since=${now%.*} next=${now%.*} last=
 while kill -0 "$job" 2>/dev/null; do
-    sleep 0.05
+    sleep 0.1
     read -r now _ </proc/uptime
     now=${now%.*}
     [ "$now" -ge "$next" ] || continue

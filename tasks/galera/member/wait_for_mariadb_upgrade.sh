@@ -35,5 +35,5 @@ do
         before=$waiting
         next=$(($(date +%s) + $1))
     fi
-    sleep 0.05
+    sleep 0.2
 done
