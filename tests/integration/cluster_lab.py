@@ -18,7 +18,7 @@ from nornir_stack.tasks.galera.deploy import deploy
 from tests.integration import logins
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
     from nornir_stack.lab import Lab
@@ -42,10 +42,10 @@ WAIT_SECONDS = 120.0
 MEASURED = "measured: "
 NO_CLUSTER = ("", "00000000-0000-0000-0000-000000000000")
 # TLS would double the processor time of the client, and `Watch` asks each member in each second.
-_STATUS = """
-systemctl show -p ActiveState --value mariadb
+_WSREP = """
 mariadb --skip-ssl -N -e "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'wsrep\\_%' OR Variable_name = 'Uptime'" 2>/dev/null
 """
+_STATUS = f"systemctl show -p ActiveState --value mariadb{_WSREP}"
 # What makes a later start bootstrap a cluster: the traces of MariaDB's own script galera_new_cluster.
 _RESIDUE = f"""
 systemctl show-environment | grep _WSREP_NEW_CLUSTER=.
@@ -88,6 +88,12 @@ def status(lab: Lab, name: str) -> dict[str, str]:
         return {"unit": "off"}
     unit, *rows = lab.enter(name, "sh", "-c", _STATUS).stdout.splitlines() or [""]
     return {"unit": unit} | dict(row.split("\t", 1) for row in rows)
+
+
+def wsrep_status(lab: Lab, name: str) -> dict[str, str]:
+    """Return `status` without `unit`. Asking systemd costs as much processor time as asking the server."""
+    rows = lab.enter(name, "sh", "-c", _WSREP).stdout.splitlines() if lab.container(name).init else []
+    return dict(row.split("\t", 1) for row in rows)
 
 
 def primaries(seen: dict[str, dict[str, str]]) -> list[str]:
@@ -177,9 +183,9 @@ class Cluster:
 
     # reading the members
 
-    def seen(self) -> dict[str, dict[str, str]]:
+    def seen(self, read: Callable[[Lab, str], dict[str, str]] = status) -> dict[str, dict[str, str]]:
         with ThreadPoolExecutor(len(self.names)) as pool:
-            return dict(zip(self.names, pool.map(lambda name: status(self.lab, name), self.names), strict=True))
+            return dict(zip(self.names, pool.map(lambda name: read(self.lab, name), self.names), strict=True))
 
     def uuid(self, *, bootstrapped: str = "") -> str:
         """Assert that all members form one complete cluster, and return the cluster's UUID."""
@@ -260,7 +266,7 @@ class Watch:
 
     def _look(self) -> None:
         while not self.end.wait(1):
-            seen = self._cluster.seen()
+            seen = self._cluster.seen(wsrep_status)
             self.looks += 1
             whole = [said for said in seen.values() if said.get("wsrep_cluster_status") == "Primary"]
             if any(split(one, other) for one, other in itertools.combinations(whole, 2)):
