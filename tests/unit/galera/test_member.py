@@ -20,6 +20,7 @@ from nornir_stack.tasks.galera.planning.member import (
     Gvwstate,
     Member,
     Position,
+    ServerFiles,
     Wsrep,
     with_recovered_position,
 )
@@ -66,6 +67,11 @@ def test_options_of_a_member() -> None:
     assert member.uses_mariabackup
     assert not Member(options={"wsrep_sst_method": "rsync"}).uses_mariabackup
     assert "mariabackup" not in repr(member)
+
+
+def test_the_folder_of_the_binary_logs() -> None:
+    files = ServerFiles(binlog_prefix="/logs/mysql-bin")
+    assert files.binlog_folder == "/logs"
 
 
 def test_the_text_of_a_member_has_no_long_details() -> None:

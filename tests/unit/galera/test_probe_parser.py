@@ -329,12 +329,12 @@ def test_the_numbers_of_a_server() -> None:
         "wsrep_cluster_status": "Primary", "wsrep_cluster_size": "3", "wsrep_local_state": "4",
         "wsrep_local_state_comment": "Synced", "wsrep_ready": "on", "wsrep_connected": "ON", "wsrep_cluster_conf_id": "12",
         "wsrep_cluster_state_uuid": UUID, "wsrep_last_committed": "118", "wsrep_incoming_addresses": "a:1, b:1",
-        "wsrep_local_index": "1", "wsrep_local_recv_queue": "7", "wsrep_local_cached_downto": "4",
+        "wsrep_local_index": "1", "wsrep_local_recv_queue": "7", "wsrep_local_cached_downto": "4", "wsrep_cluster_weight": "5",
     }  # fmt: skip
     assert build_wsrep(status, {}) == Wsrep(
         on=True, primary=True, size=3, state=4, comment="Synced", ready=True, connected=True, conf_id=12,
         position=Position(UUID, 118), incoming_addresses=("a:1", "b:1"), local_index=1, receive_queue=7,
-        cached_from=4,
+        cached_from=4, weight=5,
     )  # fmt: skip
     assert build_wsrep({"wsrep_cluster_size": "many"}, {}) == Wsrep()
     assert build_wsrep({"wsrep_local_index": "18446744073709551615"}, {}).local_index == -1
