@@ -42,8 +42,9 @@ WAIT_SECONDS = 120.0
 MEASURED = "measured: "
 NO_CLUSTER = ("", "00000000-0000-0000-0000-000000000000")
 # TLS would double the processor time of the client, and `Watch` asks each member in each second.
+# A client that connects just before a member is Synced can wait for the end of its login forever (MariaDB 11.8.9).
 _WSREP = """
-mariadb --skip-ssl -N -e "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'wsrep\\_%' OR Variable_name = 'Uptime'" 2>/dev/null
+timeout 10 mariadb --skip-ssl -N -e "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'wsrep\\_%' OR Variable_name = 'Uptime'" 2>/dev/null
 """
 _STATUS = f"systemctl show -p ActiveState --value mariadb{_WSREP}"
 # What makes a later start bootstrap a cluster: the traces of MariaDB's own script galera_new_cluster.
