@@ -61,6 +61,7 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_power_guards.py
       - tests/unit/maintenance/test_power.py
+      - tests/unit/maintenance/test_outage.py
     survivors:
       "stop_order: never: not members":
         Without members there are no blockers, and the order is empty too.

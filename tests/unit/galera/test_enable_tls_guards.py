@@ -106,6 +106,17 @@ def test_a_certificate_is_renewed_with_the_provider_plugin(galera: NewCluster) -
     assert "db2: SET GLOBAL wsrep_provider_socket_ssl_reload = ON" in cluster.site.changes
 
 
+@pytest.mark.parametrize(("certificate", "is_reloaded"), [(LIBRARY_TLS.cert, True), ("/etc/ssl/shop.pem", False)])
+def test_only_the_own_certificate_for_clients_is_reloaded(galera: NewCluster, certificate: str, is_reloaded: bool) -> None:
+    """The operator may be in the middle of replacing another one."""
+    cluster = galera(*TWO)
+    cluster.encrypt()
+    cluster.site["db2"].answer_sql("AS encrypts", [{"encrypts": True, "for_clients": certificate}])
+    cluster.site["db2"].files[LIBRARY_TLS.cert] = "damaged"
+    cluster.succeed(rolling_restart())
+    assert ("db2: FLUSH LOCAL SSL" in cluster.site.changes) is is_reloaded
+
+
 def test_a_reload_that_fails_is_repeated(galera: NewCluster) -> None:
     """The new file looks valid, but the server would show its old certificate until that expires."""
 

@@ -66,6 +66,14 @@ def test_backends_must_answer_before_any_change(pair: Pair) -> None:
     assert "db1: no health endpoint answers lb1" in site.refusal(deploy())
 
 
+def test_a_host_outside_of_the_public_network_is_refused(pair: Pair) -> None:
+    """keepalived would give it an address that no user reaches."""
+    site, _, _ = pair
+    declare(site, name="api.shop.internal", public={"address": "203.0.113.9", "name": "cloud.example.org"})
+    site["lb2"].answer("route show match 203.0.113.9")
+    assert "no NIC is in the network of 203.0.113.9" in site.refusal(keepalived, on=hosts("lb2"))
+
+
 def test_the_owner_stays_unchanged_if_the_standby_loses_its_backends(pair: Pair) -> None:
     """Clients keep the load balancer that works."""
     site, _, standby = pair

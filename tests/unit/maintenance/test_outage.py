@@ -416,6 +416,15 @@ def test_a_second_run_finishes_the_first(machine: Machine) -> None:
     assert not machine.has_note
 
 
+def test_a_dry_run_does_not_ask_the_hosts_that_an_earlier_run_stopped(machine: Machine) -> None:
+    """It has not started them."""
+    machine.site["hv1"].answer("shutdown foreign")
+    machine.site.run(patch(reboot=True))
+    machine.site["ctl"].reachable = False
+    report = machine.site.run(patch(), dry_run=True)
+    assert (report.exit_code, "accept=ctl" in reasons(report)) == (3, False)
+
+
 @pytest.mark.parametrize(
     ("state", "words"),
     [({"ceph": CephState()}, "Ceph do not answer"), ({"node": ComputeNode("hv1", "s", up=False)}, "is down")],

@@ -153,10 +153,11 @@ def test_an_unknown_host_is_refused(scripted: Script) -> None:
 def test_a_silent_host_can_be_accepted(scripted: Script) -> None:
     """The refusal names the parameter. Another cause is not accepted with it."""
     site, *_ = two_hosts(scripted)
+    site["web1"].answer("age of the package lists", "")
     site["web2"].reachable = False
     assert "add accept=web2" in site.refusal(patch(accept=["web1"]))
     assert site.run(patch(accept=["web2"])).ok
-    assert site.changes == on("web1", UPGRADE, REBOOT)
+    assert site.changes == on("web1", "refresh the package lists", UPGRADE, REBOOT)
 
 
 def test_a_failed_unit_can_be_accepted(scripted: Script) -> None:

@@ -17,7 +17,7 @@ from nornir_stack.tasks.openstack.nova import capacity
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, note_task, plain_changes, stand_in
-from tests.unit.scripted import reasons
+from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
     from tests.unit.scripted import Script
@@ -233,6 +233,21 @@ def test_the_cloud_starts_without_its_instances(scripted: Script) -> None:
     report = site.run(startup())
     assert (report.exit_code, len(controller.running)) == (3, len(UNITS))
     assert "run maintenance.startup again" in report.stage("start").warnings[0]
+
+
+def test_an_instance_that_answers_is_not_a_warning(scripted: Script) -> None:
+    site = scripted(fleet({"instance": ["web1"]}))
+    Systemd(site["web1"])
+    assert site.run(startup()).stage("start").warnings == ()
+
+
+def test_message_queues_stop_one_after_the_other(scripted: Script) -> None:
+    """So the second one still runs if the first one does not stop."""
+    site = scripted(fleet({"controller": ["c1", "c2"]}))
+    _, second = (Systemd(site[name], "rabbitmq-server.service") for name in ("c1", "c2"))
+    site["c1"].answer("systemctl stop", Reply(exit_code=1))
+    assert not site.run(shutdown()).ok
+    assert second.running
 
 
 def test_site_without_a_database(scripted: Script) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+from dataclasses import replace
 from datetime import timedelta
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -10,12 +11,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import nornir_stack
-from nornir_stack import Chain, Node, Secret, Stage, hosts
+from nornir_stack import Chain, Node, RefusedError, Secret, Stage, hosts
 from nornir_stack.execution import chain_run
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.openstack import certificates, renew_certificates
 from nornir_stack.tasks.openstack.deployment import https
 from nornir_stack.tasks.openstack.secret_record import RECORD
+from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system import authority
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import note_task
@@ -154,6 +156,23 @@ def test_a_certificate_is_renewed_half_a_year_early(
         patch.setattr(authority, "_BROWSER_VALIDITY", timedelta(days=820 - days_used))
         site.run(write_for_qemu, on=hosts("host1"))
     assert bool(site.run(renew_certificates()).changed) is is_due
+
+
+def test_a_redundant_cloud_renews_one_host_at_a_time(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If services do not start again on the first host, the second one keeps them running."""
+    begun = []
+
+    def renew_on_host(task: Task) -> None:
+        begun.append(task.host.name)
+        raise RefusedError("HAProxy does not start")
+
+    write_old_certificates(site, monkeypatch)
+    topology = replace(get_topology(site.nr.inventory), controllers={"control1": "10.0.0.1", "control2": "10.0.0.2"})
+    monkeypatch.setattr(renewal, "get_topology", lambda _: topology)
+    monkeypatch.setattr(renewal, "check_inventory_is_deployed", lambda task: Node(task).result())
+    monkeypatch.setattr(renewal, "renew_on_host", renew_on_host)
+    assert "HAProxy does not start" in reasons(site.run(renew_certificates()))
+    assert len(begun) == 1
 
 
 def test_renewal_does_not_deploy_a_changed_inventory(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

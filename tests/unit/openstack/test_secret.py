@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -160,6 +161,21 @@ def test_a_change_ends_all_tokens_and_adds_no_service(site: Site, monkeypatch: p
     tokens = ["write the keys 0, 2 to /etc/keystone/fernet-keys", "restart memcached"]
     tokens += ["restart swift-proxy.service"] if parts else []
     assert site.changes[-len(tokens) - 1 : -1] == [f"control1: {change}" for change in tokens]
+
+
+@pytest.mark.parametrize("is_redundant", [False, True])
+def test_several_controllers_share_the_new_keys_before_their_caches_restart(
+    site: Site, monkeypatch: pytest.MonkeyPatch, is_redundant: bool
+) -> None:
+    """A controller with the old keys would accept an old token, and put it into the cache again."""
+    Deployment(monkeypatch)
+    module = import_module("nornir_stack.tasks.site.change_secret")
+    controllers = {"control1": "10.0.0.1", "control2": "10.0.0.2"} if is_redundant else {}
+    monkeypatch.setattr(module, "get_topology", lambda inventory: replace(get_topology(inventory), controllers=controllers))
+    monkeypatch.setattr(module, "share_newest_keys", lambda run, name: run.stage(name, [note_task("share")], CONTROL))
+    assert reasons(site.run(change_secret())) == ""
+    steps = ["write the keys 0, 2 to /etc/keystone/fernet-keys", *["share"] * is_redundant, "restart memcached"]
+    assert site.changes[-len(steps) - 1 : -1] == [f"control1: {step}" for step in steps]
 
 
 @pytest.mark.parametrize(

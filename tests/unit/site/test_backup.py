@@ -298,6 +298,7 @@ def test_the_drill(new_cloud: NewCloud) -> None:
     assert "move the store aside" in reasons(cloud.site.run(site.verify_backups()))
     assert "may be damaged too" in cloud.site.run(site.backup()).to_json()
     cloud.site["host1"].answer("restic check")
+    assert "remove /" not in cloud.site.run(site.verify_backups(), dry_run=True).to_json()
     assert cloud.site.run(site.verify_backups()).exit_code == 0
     assert "may be damaged too" not in cloud.site.run(site.backup()).to_json()
     cloud.stored = complete(OLD)[1:]
@@ -312,6 +313,13 @@ def test_a_backup_can_do_without_a_compute_node(tmp_path: Path, host: str, has_w
     ).inventory
     blockers = silent_host_blockers(Survey(missing={host: "timed out"}), inventory)
     assert ("take it out of the inventory" in blockers[-1]) == has_way_out
+
+
+def test_no_backup_is_taken_without_a_host(new_cloud: NewCloud) -> None:
+    """It would count as complete."""
+    cloud = new_cloud()
+    cloud.site["host1"].reachable = False
+    assert "No answer from host1" in cloud.site.refusal(site.backup())
 
 
 def test_a_storage_host_that_cannot_serve(new_cloud: NewCloud) -> None:

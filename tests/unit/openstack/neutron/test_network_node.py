@@ -194,3 +194,16 @@ def test_the_metadata_agent_starts_only_with_its_configuration(scripted: Script,
     site, _ = build(scripted, "ovn")
     site.run(ovn.metadata_agent, on=hosts("n1"))
     assert install.call_args.kwargs["no_start"]
+
+
+@pytest.mark.parametrize(("present", "changes"), [("60000", 0), ("30000", 1)])
+def test_the_probe_of_controllers_is_set_only_if_it_differs(scripted: Script, present: str, changes: int) -> None:
+    """A change of a listener ends its connections."""
+
+    def probe(task: Task) -> None:
+        ovn.probe_controllers(Node(task), "pssl:16642")
+
+    site, _ = build(scripted, "ovn")
+    site["c1"].answer("get connection", present)
+    assert site.run(probe, on=C1).ok
+    assert len(site.changes) == changes

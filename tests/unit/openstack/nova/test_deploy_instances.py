@@ -9,7 +9,8 @@ import pytest
 
 from nornir_stack import ConnectError, UsageError, bind
 from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.nova.instances import deploy_instances, instance
+from nornir_stack.tasks.openstack.nova.instances import deploy_instances, instance, missing_instances
+from tests.unit.maintenance.models import stand_in
 from tests.unit.openstack.cloud_hosts import cloud_fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import reasons
@@ -17,6 +18,8 @@ from tests.unit.scripted import reasons
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
+
+    from nornir.core.task import Task
 
     from tests.unit.scripted import Script, Site
 
@@ -276,3 +279,16 @@ def test_an_incomplete_inventory_is_a_usage_error(
 def test_a_run_that_can_create_nothing_is_refused(scripted: Script, data: dict[str, Any], reason: str) -> None:
     """Its success would mean that the instances exist."""
     assert reason in scripted(cloud_fleet({}, {"cloud1": data})).refusal(deploy_instances())
+
+
+@pytest.mark.usefixtures("cloud")
+def test_nothing_is_created_if_the_instances_are_unknown(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only the host keys of new instances may replace known ones."""
+
+    def fail(_: Task, **__: object) -> None:
+        raise ConnectError("Nova does not answer")
+
+    stand_in(monkeypatch, missing_instances, fail)
+    site = scripted(cloud_fleet({"instance": ["web"]}, {"web": {"instance": WEB}}))
+    report = site.run(deploy_instances())
+    assert ("No answer from cloud1" in reasons(report), site.changes) == (True, [])

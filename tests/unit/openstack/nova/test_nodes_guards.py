@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import socket
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import ConnectError, ConnectReason, UsageError, bind
+from nornir_stack import Chain, ConnectError, ConnectReason, Node, RefusedError, Stage, UsageError, bind, hosts
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.nova import nodes
 from nornir_stack.tasks.openstack.nova.deregister import deregister_node
 from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node, migrate_instances
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF
+from nornir_stack.tasks.openstack.topology import COMPUTE
+from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, has_firewall, unit_changes
 from tests.unit.openstack.memory_cloud import ComputeCloud
 from tests.unit.openstack.neutron.examples import PUBLIC
@@ -24,7 +29,9 @@ from tests.unit.scripted import Reply, reasons
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from nornir_stack import Chain
+    from nornir.core.task import Task
+
+    from nornir_stack import Result
     from tests.unit.scripted import Script, Site
 
 ROLES = {"controller": ["c1"], "compute": ["n1", "n2"]}
@@ -554,3 +561,56 @@ def test_a_new_node_without_its_provider_nic_stays_disabled(site: Site, cloud: C
     site["n1"].answer("read the device")
     assert "the device eno9 does not exist" in reasons(site.run(add_node(node="n1")))
     assert cloud.requests == []
+
+
+@pytest.fixture
+def growing(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
+    """Return an encrypted cloud with two controllers, whose tasks only note that they ran. n2 is up, n3 is down, and n1 is new."""
+    for name in (
+        *("trust_authority", "network_node", "compute_bridges", "compute_node", "protect_files"),
+        *("migration_access", "discover_hosts", "enable_node"),
+    ):
+        monkeypatch.setattr(nodes, name, note_task(name))
+    known = ComputeNodes((ComputeNode("n2", "id2"), ComputeNode("n3", "id3", up=False)), declared=("n1", "n2", "n3"))
+    stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(known))
+    monkeypatch.setattr(nodes, "get_topology", lambda _: SimpleNamespace(uses_iscsi=False, is_encrypted=True))
+    monkeypatch.setattr(nodes, "check_secret", lambda task: Node(task).result())
+    monkeypatch.setattr(nodes, "agent_status", lambda task: Node(task).result(()))
+    monkeypatch.setattr(nodes, "agent_problems", lambda *_, **__: [])
+    firewall = note_task("firewall")
+    monkeypatch.setattr(
+        nodes, "deploy_firewall", lambda lost: Chain("firewall", Stage("close", [firewall], COMPUTE - hosts(*lost)))
+    )
+    return scripted(cloud_fleet({"controller": ["c1", "c2"], "compute": ["n1", "n2", "n3"]}))
+
+
+def test_a_new_node_is_closed_and_trusts_the_cloud_before_its_services_start(growing: Site) -> None:
+    """The other nodes open their ports for it, except the one that is down."""
+    assert growing.run(add_node(node="n1")).ok
+    assert sorted(growing.changes[:2]) == ["n1: firewall", "n2: firewall"]
+    assert growing.changes[2:4] == ["n1: trust_authority", "n1: network_node"]
+
+
+def test_no_node_is_added_if_a_controller_cannot_confirm_the_secret(growing: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The node could get the passwords of another secret."""
+
+    def check_secret(task: Task) -> Result[None]:
+        if task.host.name == "c2":
+            raise ConnectError("the connection was lost")
+        return Node(task).result()
+
+    monkeypatch.setattr(nodes, "check_secret", check_secret)
+    assert "No answer from c2" in growing.refusal(add_node(node="n1"))
+
+
+def test_one_controller_at_a_time_adds_nodes_to_the_cell(growing: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Two would insert the same row. So the second one does not begin if the first one fails."""
+    asked = []
+
+    def discover_hosts(task: Task) -> None:
+        asked.append(task.host.name)
+        raise RefusedError("no")
+
+    monkeypatch.setattr(nodes, "discover_hosts", discover_hosts)
+    assert not growing.run(add_node(node="n1")).ok
+    assert asked == ["c1"]
