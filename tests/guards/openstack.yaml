@@ -134,7 +134,7 @@ dangerous:
     tests:
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/swift/test_rings.py
-      - tests/unit/site/test_growth.py
+      - tests/unit/openstack/swift/test_ring_growth.py
     survivors:
       "create_rings: never: not incomplete":
         A stage without hosts sends nothing.
@@ -211,11 +211,13 @@ dangerous:
     tests:
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_deploy.py
+      - tests/unit/openstack/test_deploy_redundant.py
   tasks/openstack/deployment/existing_cloud.py:
     danger: Refuses a change of shape, which would lose images, disks or queues.
     tests:
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_secret.py
+      - tests/unit/openstack/test_deploy.py
   tasks/openstack/gnocchi/archive_policies.py:
     danger: Shortens the time for which Gnocchi stores points.
     tests:

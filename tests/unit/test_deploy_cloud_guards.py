@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Node, Secret, Stage, Status, hosts
+from nornir_stack import Chain, Node, RefusedError, Run, Secret, Stage, Status, chain, hosts
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
 from nornir_stack.tasks.site import cloud as parts
@@ -21,6 +21,8 @@ from tests.unit.scripted import reasons
 from tests.unit.vm.test_uplinks_guards import Kernel
 
 if TYPE_CHECKING:
+    from nornir.core.task import Task
+
     from tests.unit.scripted import Script, ScriptedHost, Site
 
 CHAINS = """deploy_vms deploy_uplinks deploy_galera deploy_loadbalancer deploy_openstack deploy_s3 deploy_networks
@@ -232,3 +234,61 @@ def test_kvm_is_tried_between_qemu_and_the_vms(scripted: Script, monkeypatch: py
     site["ctl"].answer("boot a kernel with KVM", "")
     assert "a kernel does not boot" in reasons(site.run(deploy_cloud()))
     assert site.changes == ["ctl: libvirt"]
+
+
+def test_a_weak_secret_prevents_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]}, openstack={"secret": Secret(literal="open-stack")})
+    assert "easy to guess" in site.refusal(deploy_cloud())
+
+
+def test_a_cloud_that_cannot_grow_stays_unchanged(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = new_site(scripted, monkeypatch, {})
+    monkeypatch.setattr(parts, "growth_blockers", lambda *_: ["The uplink is routed."])
+    assert "The uplink is routed." in site.refusal(deploy_cloud())
+
+
+def test_a_lost_controller_gets_no_empty_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = new_site(scripted, monkeypatch, {})
+    monkeypatch.setattr(parts, "refuse_lost_controllers", lambda run: run.refuse(["Run site.restore."]))
+    assert "Run site.restore." in reasons(site.run(deploy_cloud()))
+    assert site.changes == []
+
+
+@chain("machines", hosts=hosts("ctl", "st1", "cloud1"))
+def deploy_machines(run: Run) -> None:
+    parts.deploy_machines(run, [])
+
+
+@pytest.fixture
+def two_machines(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
+    """Return two hypervisors with a public network."""
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl", "st1"]})
+    stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ())))
+    monkeypatch.setattr(parts, "has_public_network", lambda _: True)
+    for name in ("packages", "uplink_rules", "links"):
+        monkeypatch.setattr(parts, name, note_task(name))
+    return site
+
+
+def test_a_public_network_without_an_uplink_is_isolated_too(two_machines: Site) -> None:
+    assert reasons(two_machines.run(deploy_machines())) == ""
+    assert [change.split()[1] for change in two_machines.changes] == ["deploy_vms", *["packages"] * 2, *["uplink_rules"] * 2]
+
+
+@pytest.mark.parametrize("task", ["links", "uplink_rules"])
+def test_a_network_change_that_fails_reaches_no_second_machine(
+    two_machines: Site, monkeypatch: pytest.MonkeyPatch, task: str
+) -> None:
+    begun = []
+
+    def fail(task: Task) -> None:
+        begun.append(task.host.name)
+        raise RefusedError("the change was rolled back")
+
+    monkeypatch.setattr(parts, task, fail)
+    if task == "links":
+        uplinks = {"networks": {"public": {"mode": "bridged", "interface": "eth0", "bridge": "br-ex"}}}
+        for name in ("ctl", "st1"):
+            two_machines.nr.inventory.hosts[name].data["uplinks"] = uplinks
+    assert "rolled back" in reasons(two_machines.run(deploy_machines()))
+    assert len(begun) == 1

@@ -84,8 +84,8 @@ def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Scri
     steps = import_module("nornir_stack.tasks.openstack.deploy")
     for name in ("write_access_files", "ceph_access", "api_proxy", "prepare_rabbitmq", "prepare_ovn", "open_ovn_databases"):
         stand_in(monkeypatch, getattr(steps, name), note_task(name))
-    for quiet in (steps.node_packages, steps.trust_authority):
-        stand_in(monkeypatch, quiet, lambda task: nornir_stack.Node(task).result())
+    stand_in(monkeypatch, steps.trust_authority, note_task("trust_authority"))
+    stand_in(monkeypatch, steps.node_packages, lambda task: nornir_stack.Node(task).result())
 
     def noting(name: str) -> Mock:
         return Mock(return_value=Chain(name, Stage("note", [note_task(name)], hosts("control1"))))
@@ -101,6 +101,7 @@ def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Scri
     site = scripted(nr)
     assert reasons(site.run(foundation())) == ""
     assert [change.partition(": ")[2] for change in site.changes] == [
+        *["trust_authority"] * 2,
         "write_access_files",
         "databases",
         "ceph_access",
@@ -174,6 +175,13 @@ def test_a_rejected_configuration_of_haproxy_is_not_written(nr: Nornir, scripted
     site["control1"].answer("haproxy -c", Reply(exit_code=1, err="[ALERT] (1) : config : wrong"))
     assert "HAProxy rejects" in reasons(site.run(api_proxy.api_proxy, on=hosts("control1")))
     assert api_proxy.CONFIG not in site["control1"].files
+
+
+def test_the_package_does_not_start_its_own_haproxy(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    install = Mock(side_effect=nornir_stack.RefusedError("no mirror"))
+    monkeypatch.setattr(api_proxy, "packages", install)
+    assert "no mirror" in scripted(nr).refusal(api_proxy.api_proxy, on=hosts("control1"))
+    assert install.call_args.kwargs["no_start"]
 
 
 def test_haproxy_is_set_up_once_and_only_for_virtual_ips(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Node, Stage, Status, hosts
+from nornir_stack import Chain, Node, Secret, Stage, Status, hosts
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.deployment import https
+from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF
 from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, SERVERS
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import note_task, stand_in
@@ -118,6 +119,30 @@ def test_a_small_cloud_gets_only_its_services(scripted: Script, monkeypatch: pyt
     assert report.ok
     assert [stage.name for stage in report.stages if "storage" in stage.name] == []
     assert cloud.site.changes == [*STEPS[:3], "cloud1: register_services", STEPS[-1]]
+
+
+def test_ports_are_closed_first_and_files_last(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The controller records its secret before any password is derived from it."""
+    cloud = new_cloud(scripted, monkeypatch, {})
+    firewall = Chain("firewall", Stage("close", [note_task("firewall")], hosts("ctl")))
+    monkeypatch.setattr(steps, "deploy_firewall", lambda: firewall)
+    for name in ("record_secret", "protect_files"):
+        monkeypatch.setattr(steps, name, note_task(name))
+    assert cloud.site.run(deploy()).ok
+    assert cloud.site.changes[:3] == ["ctl: firewall", "ctl: record_secret", STEPS[0]]
+    assert cloud.site.changes[-2:] == ["ctl: protect_files", STEPS[-1]]
+
+
+def test_a_weak_secret_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    cloud = new_cloud(scripted, monkeypatch, {}, openstack={"secret": Secret(literal="open-stack")})
+    assert "easy to guess" in cloud.site.refusal(deploy())
+
+
+def test_a_cloud_keeps_its_network_driver(whole: Cloud) -> None:
+    """Its networks exist only in the old one."""
+    whole.site["ctl"].files[ML2_CONF] = "[ml2]\nmechanism_drivers = openvswitch\n"
+    whole.site["ctl"].files[NEUTRON_CONF] = "[database]\nconnection = mysql+pymysql://neutron@ctl/neutron\n"
+    assert "openvswitch" in whole.site.refusal(deploy())
 
 
 def test_https_ends_after_the_endpoints_moved_away(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ import pytest
 from nornir_stack import ConnectError, Node, bind, hosts
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.openstack import databases as databases_module
-from nornir_stack.tasks.openstack.databases import databases, local_database
+from nornir_stack.tasks.openstack.databases import databases, local_database, read_database_authority
 from nornir_stack.tasks.openstack.deployment import first_start, register
 from nornir_stack.tasks.openstack.deployment.https import SITE, check_client, https_site
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
@@ -21,7 +21,7 @@ from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
 from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from tests.unit.maintenance.models import Systemd, plain_changes, set_host_name
 from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import Reply, reasons
@@ -175,6 +175,29 @@ def test_a_complete_database_server_stays_unchanged(scripted: Script, monkeypatc
         assert site.run(local_database, on=hosts("ctl")).ok
         assert site.run(databases, on=hosts("ctl")).ok
     assert site.changes[1:] == ["ctl: systemctl restart -- mariadb.service", "ctl: set the password of keystone@%"]
+
+
+@pytest.mark.parametrize(("ssl_type", "is_changed"), [("", True), ("ANY", False), ("X509", False)])
+def test_the_users_of_an_encrypted_cloud_need_tls(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, ssl_type: str, is_changed: bool
+) -> None:
+    """A stricter rule of the operator stays."""
+    site = Cloud(scripted, monkeypatch).site
+    monkeypatch.setattr(Topology, "is_encrypted", True)
+    site["ctl"].answer_sql("SCHEMATA", [{"SCHEMA_NAME": "keystone"}])
+    site["ctl"].answer_sql("mysql.db", [{"n": 1}])
+    site["ctl"].answer_sql("mysql.user", [{"hash": "*OTHER", "ssl_type": ssl_type}])
+    assert site.run(databases, on=hosts("ctl")).ok
+    assert ("ctl: require TLS from keystone@%" in site.changes) is is_changed
+
+
+@pytest.mark.parametrize("path", [None, "/etc/mysql/damaged.pem"])
+def test_a_member_without_a_ca_is_refused(scripted: Script, monkeypatch: pytest.MonkeyPatch, path: str | None) -> None:
+    """The services could not check their database."""
+    site = Cloud(scripted, monkeypatch).site
+    site["ctl"].files["/etc/mysql/damaged.pem"] = "damaged"
+    site["ctl"].answer_sql("@@ssl_ca", [{"path": path}])
+    assert "Run galera.enable_tls" in site.refusal(read_database_authority, on=hosts("ctl"))
 
 
 @pytest.mark.parametrize(("exit_code", "changes"), [(0, []), (1, ["ctl: the user openstack of RabbitMQ, in place of guest"])])

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import Secret, UsageError, bind, hosts
+from nornir_stack import Run, Secret, UsageError, bind, chain, hosts
 from nornir_stack.secret import reveal
 from nornir_stack.tasks.openstack.keystone.fernet_keys import (
     _INSTALL_KEYS,
     _READ_KEYS,
     FOLDER,
     add_primary_key,
+    give_keys,
     install_keys,
     rotate_keys,
 )
@@ -123,3 +125,17 @@ def test_old_keys_are_removed_after_the_new_ones_arrived(
         (keys / name).write_text("old")
     run_script(_INSTALL_KEYS, keys, folder=tmp_path, stdin="12 b\n0 c\n", **programs)
     assert {path.name: path.read_text() for path in keys.iterdir()} == contents
+
+
+def test_a_new_controller_gets_the_keys_before_its_keystone_starts(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise it would create its own, and reject the tokens of the others."""
+
+    @chain("grow", hosts=hosts("ctl1", "ctl2"))
+    def grow(run: Run) -> None:
+        give_keys(run, ["ctl2"])
+
+    install = Mock()
+    monkeypatch.setattr("nornir_stack.tasks.openstack.keystone.fernet_keys.packages", install)
+    site, (_, new) = controllers(scripted, OLD, {})
+    assert site.run(grow()).ok
+    assert (new.keys, install.call_args.kwargs["no_start"]) == (OLD, True)

@@ -1,0 +1,99 @@
+"""The steps of `openstack.deploy` that only a cloud on several machines has. Their tasks only note that they ran."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from types import SimpleNamespace
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import Chain, ConnectError, Node, Run, Stage, chain, hosts
+from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys
+from nornir_stack.tasks.openstack.swift.rings import get_layout
+from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
+from tests.unit.maintenance.models import note_task
+from tests.unit.openstack.keystone.test_fernet_keys import OLD
+from tests.unit.scripted import reasons
+from tests.unit.site.three_machines import open_cloud
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from pathlib import Path
+
+    from nornir.core.task import Task
+
+    from nornir_stack import Result
+    from tests.unit.scripted import Script, Site
+
+steps = import_module("nornir_stack.tasks.openstack.deploy")
+
+
+@pytest.fixture
+def site(scripted: Script, tmp_path: Path) -> Site:
+    return scripted(open_cloud(tmp_path))
+
+
+def reading(answers: dict[str, object]) -> Callable[[Task], Result[object]]:
+    """Return a task that reads these values. Other hosts lose their connection."""
+
+    def read(task: Task) -> Result[object]:
+        if task.host.name not in answers:
+            raise ConnectError("the connection was lost")
+        return Node(task).result(answers[task.host.name])
+
+    return read
+
+
+@chain("keystone", hosts=CONTROLLER)
+def deploy_keystone(run: Run) -> None:
+    steps._deploy_keystone(run, get_topology(run.inventory), 1)
+
+
+@chain("swift", hosts=STORAGE)
+def deploy_swift(run: Run) -> None:
+    steps._deploy_object_storage(run, get_layout(run.inventory), 1)
+
+
+def test_only_new_controllers_get_keys(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """They start first. Nothing starts while it is unknown whether a controller has keys."""
+
+    def give_keys(run: Run, new: Sequence[str]) -> None:
+        run.stage("keys", [note_task("keys")], hosts(*new), serial=1)
+
+    keys: dict[str, object] = {"control1": OLD, "control2": FernetKeys()}
+    monkeypatch.setattr(steps, "read_fernet_keys", reading(keys))
+    monkeypatch.setattr(steps, "give_keys", give_keys)
+    monkeypatch.setattr(steps, "deploy_service", note_task("deploy"))
+    monkeypatch.setattr(steps, "_apis_answer", lambda *_: None)
+    assert "No answer from control3" in site.refusal(deploy_keystone())
+    keys["control3"] = FernetKeys()
+    assert reasons(site.run(deploy_keystone())) == ""
+    assert site.changes == ["control2: keys", "control3: keys", *(f"control{number}: deploy keystone" for number in (2, 3, 1))]
+
+
+def test_all_controllers_trust_the_database_before_it_has_their_users(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Nothing changes without its CA."""
+    controllers = CONTROLLER.resolve(site.nr.inventory)
+    authorities: dict[str, object] = {}
+    monkeypatch.setattr(steps, "member_status", reading(dict.fromkeys(controllers, SimpleNamespace(synced=True))))
+    monkeypatch.setattr(steps, "read_database_authority", reading(authorities))
+    monkeypatch.setattr(steps, "trust_database", note_task("trust"))
+    monkeypatch.setattr(steps, "databases", note_task("databases"))
+    assert "No answer from control1" in site.refusal(steps._databases_in_cluster())
+    authorities["control1"] = "CA"
+    assert reasons(site.run(steps._databases_in_cluster())) == ""
+    assert sorted(site.changes[:-1]) == [f"{name}: trust CA" for name in controllers]
+
+
+def test_rings_grow_after_the_new_servers_run(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Before that, Swift would send objects to hosts that do not answer."""
+    first = hosts(get_layout(site.nr.inventory).nodes[0])
+    for name in ("prepare_storage", "storage_node"):
+        monkeypatch.setattr(steps, name, note_task(name))
+    monkeypatch.setattr(steps, "service_status", lambda task: Node(task).result())
+    monkeypatch.setattr(steps, "proxy_problems", lambda *_, **__: [])
+    monkeypatch.setattr(steps, "create_rings", lambda **_: Chain("create"))
+    monkeypatch.setattr(steps, "grow_rings", lambda **_: Chain("grow", Stage("grow", [note_task("grow")], first)))
+    assert reasons(site.run(deploy_swift())) == ""
+    assert [change.partition(": ")[2] for change in site.changes[-2:]] == ["storage_node", "grow"]
