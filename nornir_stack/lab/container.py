@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 _POWEROFF = signal.SIGRTMIN + 4  # systemd(1): power off
 _BOOT_SECONDS, _STOP_SECONDS = 60.0, 60.0
+_UNIT_START_SECONDS = 90  # systemd's default
 
 
 @dataclass(frozen=True)
@@ -135,10 +136,11 @@ class Container:
             argv.append(f"--bind={disk}")
         if Path("/dev/net/tun").exists():
             argv.append("--bind=/dev/net/tun")  # for Open vSwitch's userspace datapath, tunnels and QEMU
-        return argv
+        # The rest is for the host's systemd. On an emulated processor, it would give up units that only need more time.
+        return [*argv, f"systemd.default_timeout_start_sec={_UNIT_START_SECONDS * host_system.slowdown_factor():.0f}"]
 
     def wait_ready(self) -> None:
-        """Wait until sshd answers. Raise LabError with the end of the console if the host stops, or does not answer in time."""
+        """Wait until sshd answers. Raise LabError with the host's last messages if it stops, or does not answer in time."""
 
         def ready() -> bool:
             if not self.running:
@@ -148,6 +150,9 @@ class Container:
         try:
             wait_for(ready, _BOOT_SECONDS, f"sshd on {self.host.name} ({self.address})")
         except LabError as error:
+            if self.init:  # a host that runs writes nothing to its console
+                warnings = self.enter("journalctl", "--boot", "--priority=warning", "--lines=20", "--no-pager").stdout
+                raise LabError(f"{error} The last warnings in its journal:\n{warnings}") from None
             tail = self.log.read_text(errors="replace")[-800:] if self.log.exists() else ""
             raise LabError(f"{error} End of its console, {self.log}: {tail}") from None
 

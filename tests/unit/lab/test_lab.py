@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import asyncssh
 import pytest
@@ -91,17 +92,19 @@ def test_cleaning_up_removes_only_the_hosts_own_link(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize(("is_running", "reason"), [(True, "Timeout after"), (False, "n1 stopped while booting")])
-def test_a_failed_boot_shows_the_console(
+def test_a_failed_boot_shows_its_messages(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, is_running: bool, reason: str
 ) -> None:
-    """The file may be gone when somebody reads the error, such as with the VM or the runner of CI that had the lab."""
+    """The host may be gone when somebody reads the error, such as with the VM or the runner of CI that had the lab."""
     monkeypatch.setattr(container, "_BOOT_SECONDS", 0)
     monkeypatch.setattr(container.Container, "running", is_running)
     monkeypatch.setattr(container.Container, "answers_ssh", lambda _: False)
     monkeypatch.setattr(container.Container, "log", tmp_path / "console.log")
-    (tmp_path / "console.log").write_text("Failed to start ssh.service")
+    monkeypatch.setattr(container.Container, "init", int(is_running))
+    monkeypatch.setattr(container.Container, "enter", lambda *_: Mock(stdout="Failed to start ssh.service"))
+    (tmp_path / "console.log").write_text("" if is_running else "Failed to start ssh.service")
     lab = Lab(LabSpec("unit", IPv4Network("10.99.0.0/24"), (HostSpec("n1", "10.99.0.11/24"),)))
-    with pytest.raises(LabError, match=f"{reason}.*Failed to start ssh"):
+    with pytest.raises(LabError, match=f"(?s){reason}.*Failed to start ssh"):
         lab.hosts["n1"].wait_ready()
 
 
