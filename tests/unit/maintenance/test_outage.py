@@ -422,7 +422,7 @@ def test_a_dry_run_does_not_ask_the_hosts_that_an_earlier_run_stopped(machine: M
     machine.site.run(patch(reboot=True))
     machine.site["ctl"].reachable = False
     report = machine.site.run(patch(), dry_run=True)
-    assert (report.exit_code, "accept=ctl" in reasons(report)) == (3, False)
+    assert (report.exit_code, "accept=ctl" in report.to_json()) == (3, False)
 
 
 @pytest.mark.parametrize(
