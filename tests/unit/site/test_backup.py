@@ -24,6 +24,7 @@ from nornir_stack.tasks.site.backups.catalog import parse_manifest
 from nornir_stack.tasks.site.backups.files import WORK
 from nornir_stack.tasks.site.backups.store import SSH_CONFIG
 from nornir_stack.tasks.site.backups.store_access import with_login
+from nornir_stack.tasks.site.list_backups import _FAILED_CHECK
 from nornir_stack.tasks.system.master_secret import next_secret
 from tests import ROOT
 from tests.unit.maintenance.models import note_task
@@ -298,7 +299,7 @@ def test_the_drill(new_cloud: NewCloud) -> None:
     assert "move the store aside" in reasons(cloud.site.run(site.verify_backups()))
     assert "may be damaged too" in cloud.site.run(site.backup()).to_json()
     cloud.site["host1"].answer("restic check")
-    assert "remove /" not in cloud.site.run(site.verify_backups(), dry_run=True).to_json()
+    assert _FAILED_CHECK not in cloud.site.run(site.verify_backups(), dry_run=True).to_json()
     assert cloud.site.run(site.verify_backups()).exit_code == 0
     assert "may be damaged too" not in cloud.site.run(site.backup()).to_json()
     cloud.stored = complete(OLD)[1:]
@@ -319,7 +320,8 @@ def test_no_backup_is_taken_without_a_host(new_cloud: NewCloud) -> None:
     """It would count as complete."""
     cloud = new_cloud()
     cloud.site["host1"].reachable = False
-    assert "No answer from host1" in cloud.site.refusal(site.backup())
+    report = cloud.site.run(site.backup())
+    assert ("No answer from host1" in reasons(report), report.stages[-1].name) == (True, "hosts")
 
 
 def test_a_storage_host_that_cannot_serve(new_cloud: NewCloud) -> None:
