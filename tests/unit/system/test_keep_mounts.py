@@ -89,6 +89,16 @@ def test_the_mounts_of_other_programs_may_go(site: Site) -> None:
     assert reasons(site.run(bind(change, script="umount /mnt/scratch /run/media"))) == ""
 
 
+def test_a_rollback_only_restores_what_was_lost(scripted: Script) -> None:
+    """The announced disk was mounted before, so it stays. /etc/fstab has not changed, so systemd need not read it again."""
+    data, other = "2 1 8:1 / /mnt/data rw - ext4 /dev/vdb rw\n", "3 1 8:2 / /mnt/other rw - ext4 /dev/vdc rw\n"
+    site = scripted(fleet({"db": ["db1"]}))
+    site["db1"].files["/etc/fstab"] = FSTAB
+    site["db1"].answer("list the mounts", lambda _: data if len(site.changes) == 1 else data + other)
+    assert "was rolled back" in reasons(site.run(bind(change, script="umount /mnt/other")))
+    assert site.changes[1:] == ["db1: mount -t ext4 -o rw -- /dev/vdc /mnt/other"]
+
+
 def test_an_automatic_mount_may_expire() -> None:
     idle = "2 1 0:2 / /nas rw - autofs systemd-1 rw\n"
     lines = ["nas:/ /nas nfs x-systemd.automount 0 0"]
