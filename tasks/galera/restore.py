@@ -176,7 +176,7 @@ def replace_chain(plan: RestorePlan, members: Survey[Member], lost: Sequence[str
     """Stop all members, and replace the data of one. The first Ctrl-C does not interrupt this."""
     old = {host: one for host, one in members.items() if host not in lost and has_data(one)}
     stops = [Stage(f"stop {host}", [bind(stop_and_discard, seen=one.position)], hosts(host)) for host, one in old.items()]
-    all_stopped = Check(member_status, running_problems, DB)
+    all_stopped = Check(member_status, partial(running_problems, lost=lost), DB)
     swap = Stage("replace data directory", [swap_datadir], hosts(plan.member), before=all_stopped)
     # Otherwise the logs of the new cluster could continue a backup of the old one.
     end_streams = Stage("stop streams", [stop_stream], members_except(lost))
@@ -184,9 +184,10 @@ def replace_chain(plan: RestorePlan, members: Survey[Member], lost: Sequence[str
     return Chain("replace", *stops, end_streams, swap, uninterruptible=True, unfinished=unfinished)
 
 
-def running_problems(survey: Survey[Member]) -> list[str]:
-    """Return a problem for each member that still runs."""
-    return [f"{describe_state(host, one)}. It must stop before the restore." for host, one in survey.items() if one.running]
+def running_problems(survey: Survey[Member], *, lost: Sequence[str] = ()) -> list[str]:
+    """Return a problem for each member that still runs, or may run because it does not answer and is not lost."""
+    running = [f"{describe_state(host, one)}. It must stop before the restore." for host, one in survey.items() if one.running]
+    return running + [survey.describe_missing(host) for host in survey.unreachable if host not in lost]
 
 
 def _start_cluster(run: Run, plan: RestorePlan, members: Survey[Member], lost: tuple[str, ...]) -> None:

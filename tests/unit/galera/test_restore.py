@@ -162,6 +162,12 @@ def test_all_members_stop_first() -> None:
     assert running_problems(cluster(DOWN)) == []
 
 
+def test_a_silent_member_may_still_run() -> None:
+    members = cluster({**DOWN, "db3": "gone"})
+    assert running_problems(members) == ["No answer from db3: unreachable"]
+    assert running_problems(members, lost=["db3"]) == []
+
+
 def test_a_private_restore() -> None:
     """A member without writes restores the newest backup, or a named one. An unfinished galera.restore keeps its data."""
     plan = choose_private_restore(seen())
