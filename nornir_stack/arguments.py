@@ -31,6 +31,14 @@ def check_texts(function: Callable[..., Any], arguments: Mapping[str, Any]) -> N
             raise UsageError(f"{where}: expected {' or '.join(map(repr, choices))}, found {text!r}.")
 
 
+def type_of_default(parameter: inspect.Parameter) -> Any:
+    """Return the type of a parameter without an annotation, as in most Nornir tasks: that of its default, or else text."""
+    kind = type(parameter.default)
+    if kind in {list, tuple} and all(isinstance(one, str) for one in parameter.default):
+        return list[str] if kind is list else tuple[str, ...]
+    return kind if kind in {bool, int, float, dict, list, tuple} else str
+
+
 def _choices(function: Callable[..., Any], name: str) -> tuple[object, ...]:
     """List the values of a parameter whose type is a Literal, perhaps with None. Return none for any other type."""
     annotation = inspect.signature(function).parameters[name].annotation
@@ -52,7 +60,7 @@ def _choices(function: Callable[..., Any], name: str) -> tuple[object, ...]:
 
 def _kinds(parameter: inspect.Parameter) -> set[str]:
     """List the types of a parameter, except None. The annotation is not evaluated: its names may exist only for type checkers."""
-    annotation = parameter.annotation
+    annotation = type_of_default(parameter) if parameter.annotation is parameter.empty else parameter.annotation
     text = annotation if isinstance(annotation, str) else inspect.formatannotation(annotation)
     return {
         kind.strip().removeprefix("nornir_stack.settings.").removeprefix("collections.abc.") for kind in text.split("|")

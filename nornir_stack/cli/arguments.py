@@ -12,6 +12,7 @@ import types
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
+from nornir_stack.arguments import type_of_default
 from nornir_stack.cli.registry import import_object, search_current_folder
 from nornir_stack.cluster import Cluster
 from nornir_stack.errors import SecretError, UsageError
@@ -78,7 +79,7 @@ def parameters(function: Callable[..., Any]) -> tuple[Parameter, ...]:
     if found and found[0].name == "task":
         found = found[1:]
     named = [one for one in found if one.kind in {one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY}]
-    return tuple(Parameter(one.name, hints.get(one.name, str), one.default) for one in named)
+    return tuple(Parameter(one.name, hints.get(one.name, type_of_default(one)), one.default) for one in named)
 
 
 def arguments(function: Callable[..., Any], words: Sequence[str], *, name: str = "") -> dict[str, Any]:

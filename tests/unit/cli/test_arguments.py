@@ -69,6 +69,14 @@ def test_words_become_values_of_the_annotated_types(words: list[str], expected: 
     assert expected == arguments(form, words)
 
 
+def test_without_an_annotation_the_default_gives_the_type() -> None:
+    def wipe(task: Task, disk, force=False, count=3, keep=()) -> None:  # type: ignore[no-untyped-def]  # noqa: ANN001
+        """Wipe a disk."""
+
+    parsed = arguments(wipe, ["disk=1", "force=False", "count=5", "keep=a,b"])
+    assert parsed == {"disk": "1", "force": False, "count": 5, "keep": ("a", "b")}
+
+
 def test_types_keep_their_kind() -> None:
     """`count=5` becomes an int, neither a text nor a float."""
     assert int is type(arguments(form, ["count=5"])["count"])
