@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlias, overload
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlia
 from typing_extensions import TypeVar
 
 from nornir_stack.arguments import check_texts
-from nornir_stack.errors import UsageError
+from nornir_stack.errors import UsageError, as_sentences
 from nornir_stack.node import Node
 from nornir_stack.results import function_name
 from nornir_stack.selection import require_selector
@@ -138,15 +139,33 @@ class Check(Generic[T]):
         find_problems: Returns the problems in the answers, as sentences. Without a problem the check passes.
         hosts: The hosts to read.
         timeout: Seconds during which the check is repeated until it passes. A dry run checks once.
+        allow_missing: The check is only about the hosts that answer. Without this, a host that does not answer is a problem if
+            `find_problems` would pass even without any answer.
     """
 
     observe: Callable[..., Result[T]] | BoundTask[T]
     find_problems: Callable[[Survey[T]], Sequence[str]]
     hosts: Selector
     timeout: float = 0.0
+    allow_missing: bool = False
 
     def __post_init__(self) -> None:
         require_selector(f"Check({function_name(to_bound_task(self.observe).function)})", self.hosts)
+
+    def judge(self, survey: Survey[T]) -> tuple[str, ...]:
+        """Return the problems in the answers, and those hosts without an answer that `find_problems` overlooks."""
+        problems = self._problems_in(survey)
+        if problems or self.allow_missing or not survey.unreachable:
+            return problems
+        no_answers = replace(survey, answers={}, missing=dict.fromkeys(survey.hosts, "no answer"))
+        with suppress(Exception):  # a function that cannot do without answers does not pass without them
+            if not self._problems_in(no_answers):
+                return tuple(survey.describe_missing(host) for host in survey.unreachable)
+        return ()
+
+    def _problems_in(self, survey: Survey[T]) -> tuple[str, ...]:
+        function = self.find_problems.func if isinstance(self.find_problems, partial) else self.find_problems
+        return as_sentences(self.find_problems(survey), f"the result of {function_name(function)}")
 
 
 @dataclass(frozen=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import Enum
 from typing import TYPE_CHECKING
 
@@ -66,15 +67,28 @@ class RefusedError(NornirStackError):
         self.run = run
 
 
-def refuse(blockers: Sequence[str], *, run: str = "") -> None:
+def refuse(blockers: Iterable[str], *, run: str = "") -> None:
     """Raise RefusedError if there are blockers. Without any, do nothing.
 
     Args:
         blockers: Sentences that say what is wrong, and what the operator can do. Each gets a line.
         run: The command that solves them, as for RefusedError.
     """
-    if blockers:
-        raise RefusedError(blockers if isinstance(blockers, str) else "\n".join(blockers), run=run)
+    if sentences := as_sentences(blockers, "the blockers"):
+        raise RefusedError("\n".join(sentences), run=run)
+
+
+def as_sentences(sentences: Iterable[str], what: str) -> tuple[str, ...]:
+    """Accept any iterable of sentences, and one sentence too. As an iterable, that would be a list of letters.
+
+    Raises:
+        UsageError: The value is something else, such as True or None. `what` names it.
+    """
+    if isinstance(sentences, str):
+        return (sentences,) if sentences else ()
+    if not isinstance(sentences, Iterable):
+        raise UsageError(f"Expected a list of sentences as {what}, found {sentences!r}. An empty list means that all is well.")
+    return tuple(sentences)
 
 
 class DryRunUnknownError(NornirStackError):

@@ -604,6 +604,6 @@ class ChainRun:
         """Return the problems, and whether an unexpected error caused them. Pending changes would not solve that."""
         try:
             survey, hosts = self.runner.observe(check.observe, check.hosts)
-            return tuple(check.find_problems(survey)), _has_unexpected_error(hosts)
+            return check.judge(survey), _has_unexpected_error(hosts)
         except Exception as error:  # noqa: BLE001  a bug in a check counts as a problem
             return (format_error(error),), is_unexpected(error)

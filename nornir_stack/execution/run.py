@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from nornir_stack.chain import Chain, Stage, to_bound_task
-from nornir_stack.errors import StoppedError, UsageError, refuse
+from nornir_stack.errors import StoppedError, UsageError, as_sentences, refuse
 from nornir_stack.execution.requirements import require_installed
 from nornir_stack.redaction import redact
 from nornir_stack.selection import require_selector
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from nornir.core.inventory import Inventory
 
@@ -74,7 +74,7 @@ class Run:
         survey, self._decision.hosts = self._engine.runner.observe(bound, hosts)
         return survey
 
-    def refuse(self, blockers: Sequence[str], *, run: str = "") -> None:
+    def refuse(self, blockers: Iterable[str], *, run: str = "") -> None:
         """End the chain if there are blockers. Without any, do nothing.
 
         Args:
@@ -103,12 +103,12 @@ class Run:
 
     def explain(self, reasons: Sequence[str]) -> None:
         """Add sentences to the report that explain why the chain takes the next steps, or none."""
-        self._current_decision().reasons += _as_sentences(reasons)
+        self._current_decision().reasons += as_sentences(reasons, "the reasons")
 
     def warn(self, warnings: Sequence[str]) -> None:
         """Report what an operator should fix, and continue. The run then has exit code 3 if nothing fails."""
-        if warnings:
-            self._current_decision().warnings += _as_sentences(warnings)
+        if sentences := as_sentences(warnings, "the warnings"):
+            self._current_decision().warnings += sentences
 
     def conclude(self, answer: str, *, is_outage: bool = False, down: Sequence[str] = ()) -> None:
         """Say in one sentence what the user now has, or what a problem means. It is the first line of the summary and of an alert.
@@ -192,13 +192,6 @@ class Run:
         if error:
             self._current_decision()
         self._end_decision(error)
-
-
-def _as_sentences(sentences: Sequence[str]) -> tuple[str, ...]:
-    """Accept one sentence too. As a sequence, it would be a list of letters."""
-    if isinstance(sentences, str):
-        return (sentences,) if sentences else ()
-    return tuple(sentences)
 
 
 def _unreported_error(error: BaseException | None) -> Exception | None:

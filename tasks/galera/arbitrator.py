@@ -48,9 +48,11 @@ def deploy_arbitrator(run: Run) -> None:
     authority = find_authority(run.read(observe_certificates, DB, name="certificates"))
     arbitrators = run.read(observe_garbd, ARBITRATOR, name="arbitrators")
     for name, votes in expected_votes(arbitrators).items():
-        is_counted = Check(member_status, partial(missing_arbitrators, votes=votes), DB, timeout=AGREE_SECONDS)
+        is_counted = Check(
+            member_status, partial(missing_arbitrators, votes=votes), DB, timeout=AGREE_SECONDS, allow_missing=True
+        )
         # New settings restart garbd, which may be the relay between two members.
-        may_restart = Check(inspect_member, member_link_problems, DB) if arbitrators.get(name) else None
+        may_restart = Check(inspect_member, member_link_problems, DB, allow_missing=True) if arbitrators.get(name) else None
         run.stage(name, [bind(deploy_garbd, authority=authority)], hosts(name), before=may_restart, after=is_counted)
 
 

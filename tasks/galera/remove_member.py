@@ -82,7 +82,7 @@ def removal_chain(survey: Survey[RollingTarget], name: str) -> Chain:
     balancers = [
         host for host, one in survey.items() if one.haproxy and name in {backend.name for backend in one.haproxy.backends}
     ]
-    is_removed = Check(member_status, partial(removal_problems, name=name), DB, timeout=AGREE_SECONDS)
+    is_removed = Check(member_status, partial(removal_problems, name=name), DB, timeout=AGREE_SECONDS, allow_missing=True)
     safe = safe_to_stop(name)
     return Chain(
         name,

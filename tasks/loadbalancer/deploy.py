@@ -44,7 +44,9 @@ def deploy(run: Run, *, timeout: float = 60.0) -> None:
     for host in change_order(balancers):
         others_serve = None
         if len(balancers.hosts) > 1:
-            others_serve = Check(virtual_ip_status, partial(change_blockers, host=host, before=balancers), LOADBALANCER)
+            others_serve = Check(
+                virtual_ip_status, partial(change_blockers, host=host, before=balancers), LOADBALANCER, allow_missing=True
+            )
         backends_are_up = Check(backend_status, backend_problems, hosts(host), timeout=timeout)
         run.stage(host, tasks, hosts(host), before=others_serve, after=backends_are_up)
 

@@ -231,7 +231,7 @@ def guard(names: Sequence[str]) -> Check[VirtualIpStatus]:
         owners = [name for name in names if name in survey and survey[name].has_address]
         return [why for name in owners for why in failover_blockers(survey, name)]
 
-    return Check(virtual_ip_status, problems, LOADBALANCER, timeout=_GUARD_SECONDS)
+    return Check(virtual_ip_status, problems, LOADBALANCER, timeout=_GUARD_SECONDS, allow_missing=True)
 
 
 def _is_serving(survey: Survey[VirtualIpStatus], host: str) -> bool:

@@ -124,7 +124,7 @@ def redundancy_problems(states: Survey[CephState]) -> list[str]:
 def guard(names: Sequence[str]) -> Check[CephState]:
     """Check that a host of Ceph may be interrupted. The only host always may, because waiting would not help."""
     del names
-    return Check(cluster_state, _interruption_problems, CEPH, timeout=_RECOVERY_SECONDS)
+    return Check(cluster_state, _interruption_problems, CEPH, timeout=_RECOVERY_SECONDS, allow_missing=True)
 
 
 def _interruption_problems(states: Survey[CephState]) -> list[str]:

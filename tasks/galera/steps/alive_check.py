@@ -33,7 +33,9 @@ def lost_member_stages(lost: Sequence[str], *, confirm: str | None = None) -> li
     if not lost:
         return []
     members = Check(bind(member_status, ask=lost), partial(_lost_member_problems, lost=lost, confirm=confirm), DB)
-    backends = Check(served_members, partial(served_problems, lost=lost), LOADBALANCER, timeout=DOWN_SECONDS)
+    backends = Check(
+        served_members, partial(served_problems, lost=lost), LOADBALANCER, timeout=DOWN_SECONDS, allow_missing=True
+    )
     return [Stage("lost members", [], members_except(lost), before=backends, after=members)]
 
 

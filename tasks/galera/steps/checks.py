@@ -33,7 +33,9 @@ def is_complete(lost: Sequence[str] = (), *, timeout: float = AGREE_SECONDS) -> 
 
 def guard(names: Sequence[str]) -> Check[Member]:
     """Check that these members may be cut off for a moment, one after the other. The engine asks this (`interrupts_host`)."""
-    return Check(inspect_member, partial(interruption_problems, names=tuple(names)), DB, timeout=AGREE_SECONDS)
+    return Check(
+        inspect_member, partial(interruption_problems, names=tuple(names)), DB, timeout=AGREE_SECONDS, allow_missing=True
+    )
 
 
 def has_joined(*names: str) -> Check[Member]:

@@ -145,14 +145,14 @@ def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
 def eviction_stage(name: str) -> Stage:
     """Stop a member that holds up the others, if they can continue without it."""
     is_safe = Check(inspect_member, partial(eviction_blockers, name=name), DB)
-    has_left = Check(member_status, partial(removal_problems, name=name), DB, timeout=EXPEL_SECONDS)
+    has_left = Check(member_status, partial(removal_problems, name=name), DB, timeout=EXPEL_SECONDS, allow_missing=True)
     return Stage(f"evict {name}", [actions.evict_member], hosts(name), before=is_safe, after=has_left)
 
 
 def _wait_stage(plan: Wait, survey: Survey[Member]) -> Stage:
     has_primary = bool(_primary_members(survey))
     find_problems = transition_problems if has_primary else settling_problems
-    settled = Check(member_status, find_problems, DB, timeout=SETTLE_SECONDS)
+    settled = Check(member_status, find_problems, DB, timeout=SETTLE_SECONDS, allow_missing=True)
     wait = bind(actions.wait_until_settled, has_primary=has_primary)
     return Stage("wait for members", [wait], hosts(*plan.members), after=settled)
 
@@ -294,7 +294,7 @@ def _build_start_chain(plan: StartPlan, survey: Survey[Member], context: PlanCon
     # In a split brain each side lists only its own members.
     joins_running_cluster = plan.target is None and not plan.discard and bool(others)
     if joins_running_cluster and (problems := stale_membership_problems(survey)):
-        agreed = Check(member_status, stale_membership_problems, DB, timeout=EXPEL_SECONDS)
+        agreed = Check(member_status, stale_membership_problems, DB, timeout=EXPEL_SECONDS, allow_missing=True)
         wait = Stage("wait for membership", [], hosts(*others), after=agreed)
         return Chain("wait", wait, context.plan_next(Wait(others, problems[0])), reasons=problems)
 
@@ -317,7 +317,7 @@ def _discarded_members(plan: StartPlan, survey: Survey[Member], *, keeps_data: b
 def _archive_space_stages(names: Sequence[str]) -> list[Stage]:
     stages = []
     for name in names:
-        has_space = Check(read_disk_space, partial(archive_blockers, name=name), DB)
+        has_space = Check(read_disk_space, partial(archive_blockers, name=name), DB, allow_missing=True)
         stages.append(Stage(f"disk space for the archive on {name}", [], hosts(name), before=has_space))
     return stages
 
@@ -379,12 +379,12 @@ def _join_stages(names: Sequence[str], plan: StartPlan, survey: Survey[Member]) 
     found = []
     for name in names:
         if _needs_sst(plan, name, survey):
-            has_space = Check(read_disk_space, partial(sst_space_problems, name=name), DB)
+            has_space = Check(read_disk_space, partial(sst_space_problems, name=name), DB, allow_missing=True)
             found.append(Stage(f"disk space on {name}", [], hosts(name), before=has_space))
     if len(names) > 1:
         enough = Check(member_status, partial(donor_problems, names=names), DB)
         found.append(Stage(f"donors for {join_words(names)}", [], hosts(*names), before=enough))
     position = UNDEFINED if names[0] in plan.discard else survey[names[0]].position  # the same in the whole group
-    settled = Check(member_status, transition_problems, DB, timeout=SETTLE_SECONDS)
+    settled = Check(member_status, transition_problems, DB, timeout=SETTLE_SECONDS, allow_missing=True)
     join = bind(actions.join, seen=position)
     return [*found, Stage(f"join {join_words(names)}", [join], hosts(*names), before=settled, after=has_joined(*names))]

@@ -49,4 +49,6 @@ def capacity_problems(survey: Survey[ComputeService], *, names: Sequence[str]) -
 
 def guard(names: Sequence[str]) -> Check[ComputeService]:
     """Check that the other compute nodes are up. The engine asks this (`interrupts_host`)."""
-    return Check(compute_service, partial(capacity_problems, names=tuple(names)), COMPUTE, timeout=_RETURN_SECONDS)
+    return Check(
+        compute_service, partial(capacity_problems, names=tuple(names)), COMPUTE, timeout=_RETURN_SECONDS, allow_missing=True
+    )
