@@ -30,6 +30,7 @@ from nornir_stack.execution.turns import Turns
 from nornir_stack.peers import explain_turns, separate_peers
 from nornir_stack.redaction import escape_controls
 from nornir_stack.results import HostReport, StageReport, Status, worst_status
+from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -197,6 +198,12 @@ class ChainRun:
         """Whether the run's limit has kept a stage from one of its hosts."""
         staged = {host.host for stage in self.stages if stage.kind == "stage" for host in stage.hosts}
         return self._limited is not None and not staged <= self._limited
+
+    def require_hosts_in_limit(self) -> None:
+        """Raise UsageError if the limit has kept the stages from all their work, because it names other hosts."""
+        used = {host.host: None for stage in self.stages for host in stage.hosts}
+        if self.has_left_out_work and not used.keys() & (self._limited or ()):
+            raise UsageError(f"Nothing was done: the run is limited to {self.limit}, but it works on {join_words(used)}.")
 
     # Locks
 

@@ -72,7 +72,8 @@ def execute(
         try:
             with inventory_lock(nr.inventory, owner, wait, state.stop.is_set) if run.takes_locks else nullcontext():
                 run.lock(acting)
-                run.run_chain(chain, "")
+                if run.run_chain(chain, ""):
+                    run.require_hosts_in_limit()
         except Exception as problem:  # the report of what was done is more important than the error
             if not isinstance(problem, NornirStackError) and not run.stages:
                 raise  # a bug, before there is anything to report
