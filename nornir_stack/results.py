@@ -259,7 +259,9 @@ else:
 
         host = exception = stdout = stderr = None
         diff = ""
-        __str__ = object.__str__
+
+        def __str__(self) -> str:
+            return _text_of(self)
 
         @property
         def name(self) -> str:
