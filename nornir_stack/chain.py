@@ -87,6 +87,11 @@ def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
     signature = inspect.signature(function)
     if taken := _RESERVED_PARAMETERS.intersection(signature.parameters):
         raise UsageError(f"{function_name(function)}: Nornir reserves the parameter name '{min(taken)}'. Choose another name.")
+    if "dry_run" in arguments:  # the report would count changes that were not made, or a plugin would write in a dry run
+        raise UsageError(
+            f"{function_name(function)}: a step cannot have its own 'dry_run'."
+            " Use CHAIN.run(nr, dry_run=True), or `nornir-stack check`."
+        )
     try:
         signature.bind(None, **arguments)
     except TypeError as error:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from nornir.core.exceptions import NornirSubTaskError
 from nornir.core.task import Result as NornirResult
 
+from nornir_stack.chain import Chain, Stage
 from nornir_stack.changes import (
     Change,
     ChangeLog,
@@ -45,6 +46,7 @@ if TYPE_CHECKING:
     from nornir_stack.execution.events import Emitter
 
 _MAX_PAUSE = 8.0
+_ONLY_CHAINS_INCLUDE = "A task cannot run a chain or a stage. Write a chain function, and call run.include()."
 
 
 @dataclass
@@ -181,19 +183,21 @@ def call_with_changes(task: Task, call: Callable[[], object]) -> NornirResult:
     """Call the function of a task. Nornir's results then have all changes, even if it returns a plain value or raises."""
     try:
         value = call()
+        if isinstance(value, (Chain, Stage)):
+            raise UsageError(f"{task.name} returned '{value.name}' without running it. {_ONLY_CHAINS_INCLUDE}")  # noqa: TRY301
     except BaseException:  # Nornir makes the result of the error, without changes
         if change_log_of(task).changes:
             before = Result(task.host, None)
             before.name = "changes before the error"  # type: ignore[assignment]  # Nornir declares only None
-            _count_changes(task, before)
+            count_changes(task, before)
             task.results.append(before)
         raise
     result = value if isinstance(value, NornirResult) else NornirResult(task.host, value)
-    _count_changes(task, result)
+    count_changes(task, result)
     return result
 
 
-def _count_changes(task: Task, result: NornirResult) -> None:
+def count_changes(task: Task, result: NornirResult) -> None:
     """Add the changes of the log to a result. If subtasks have diffs, they are not shown twice."""
     changes = change_log_of(task).changes
     if not changes:
@@ -226,12 +230,23 @@ def innermost_error(error: BaseException | None) -> BaseException | None:
     return _first_failure(error.result).exception if isinstance(error, NornirSubTaskError) else error
 
 
+def mark_as_unknown(task: Task, cause: DryRunUnknownError) -> None:
+    """Correct the subtasks that needed the outcome of a pending change. They have not failed."""
+    subtasks = [result for result in list_results(task.results) if innermost_error(result.exception) is cause]
+    for subtask in subtasks:
+        subtask.failed = False
+        subtask.exception = None
+        subtask.result = f"unknown: {cause}"
+        subtask.severity_level = task.severity_level
+
+
 def _list_changes(task: Task) -> tuple[Change, ...]:
     """List the changes that passed the gate, and those that subtasks of Nornir's plugins report."""
     changes = list(change_log_of(task).changes)
     for result in list_results(task.results[1:]):
         is_logged = isinstance(result, Result) and bool(changes)
-        if result.changed and not is_logged:
+        is_preview = getattr(result, "is_preview", False)  # see `execution.subtasks`
+        if result.changed and not is_logged and not is_preview:
             changes.append(Change(str(result.name), str(result.diff or "")))
     return tuple(changes)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -18,9 +17,10 @@ from nornir_stack.errors import CancelledError, DryRunUnknownError, Interrupted,
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_run import ChainRun
 from nornir_stack.execution.events import Emitter
-from nornir_stack.execution.host_tasks import call_with_changes, innermost_error, list_results, task_report
+from nornir_stack.execution.host_tasks import call_with_changes, innermost_error, list_results, mark_as_unknown, task_report
 from nornir_stack.execution.nesting import require_no_outer_run
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
+from nornir_stack.execution.subtasks import accepts_dry_run
 from nornir_stack.execution.threads import MAX_WORKERS, DeadlineRunner, HostRunner
 from nornir_stack.execution.turns import Turns
 from nornir_stack.results import HostReport, Report, Result, StageReport, Status
@@ -63,7 +63,7 @@ class StackRunner:
         whole = unfiltered(task.nornir)
         arguments = dict(task.params)
         state = RunState(dry_run=task.global_dry_run or bool(arguments.get("dry_run")))
-        if not _accepts_dry_run(task.task):
+        if not accepts_dry_run(task.task):
             arguments.pop("dry_run", None)
         require_no_chain(task.task)
         check_texts(task.task, arguments)
@@ -87,11 +87,6 @@ class StackRunner:
             hide_traceback()
             raise Interrupted(_report_of(results, dry_run=state.dry_run))
         return results
-
-
-def _accepts_dry_run(function: Callable[..., Any]) -> bool:
-    parameters = inspect.signature(function).parameters.values()
-    return any(one.name == "dry_run" or one.kind is one.VAR_KEYWORD for one in parameters)
 
 
 def _report_of(results: AggregatedResult, *, dry_run: bool) -> Report:
@@ -139,7 +134,7 @@ class _Calls:
             cause = innermost_error(error)
             if not isinstance(cause, DryRunUnknownError):
                 raise
-            _mark_as_unknown(task, cause)
+            mark_as_unknown(task, cause)
             return Result(task.host, None, unknown=str(cause))
 
     def _lock(self, host: Host) -> None:
@@ -156,13 +151,3 @@ class _Calls:
         succeeded = self.succeeded - turns.failed
         failed = [name for name in self.hosts if name in turns.admitted and name not in succeeded]
         self.engine.give_turns(turns, "", self.hosts, failed=failed, is_stopping=self.engine.state.stop.is_set())
-
-
-def _mark_as_unknown(task: Task, cause: DryRunUnknownError) -> None:
-    """Correct the subtasks that needed the outcome of a pending change. They have not failed."""
-    subtasks = [result for result in list_results(task.results) if innermost_error(result.exception) is cause]
-    for subtask in subtasks:
-        subtask.failed = False
-        subtask.exception = None
-        subtask.result = f"unknown: {cause}"
-        subtask.severity_level = task.severity_level

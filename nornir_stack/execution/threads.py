@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import queue
 import threading
 import time
@@ -11,6 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from nornir.core import Nornir
+from nornir.core.processor import Processors
 from nornir.core.task import AggregatedResult, MultiResult
 from nornir.core.task import Result as NornirResult
 from nornir.plugins.runners import SerialRunner
@@ -25,6 +27,7 @@ from nornir_stack.execution.nesting import IS_IN_RUN, NESTED_RUN
 from nornir_stack.execution.placement import placement_of
 from nornir_stack.execution.signals import hide_traceback
 from nornir_stack.execution.slots import Slots
+from nornir_stack.execution.subtasks import DrySubtasks
 from nornir_stack.results import HostReport, Report, Result, StageReport, Status, Survey
 from nornir_stack.selection import require_selector
 from nornir_stack.unfiltered import filter_of, unfiltered
@@ -34,7 +37,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
 
     from nornir.core.inventory import Host
-    from nornir.core.processor import Processors
     from nornir.core.task import Task
 
     from nornir_stack.chain import BoundTask
@@ -297,7 +299,7 @@ class _WorkerPool:
                 continue
             try:
                 result = self._run_host(host)
-            except BaseException as error:  # noqa: BLE001  the host boundary: SystemExit in a task is a failure of its host
+            except BaseException as error:  # noqa: BLE001  the host boundary: the thread must go on to the next host
                 result = _failed_result(self._task.name, host, error)
             self._done.put((host, result))
             if self._slots.is_abandoned(host.name):
@@ -305,6 +307,7 @@ class _WorkerPool:
 
     def _run_host(self, host: Host) -> MultiResult:
         copy = self._task.copy()
+        copy.processors = Processors([DrySubtasks(), *copy.processors])
         running = _RunningHost(host, self._start_deadline())
         set_deadline(copy, running.deadline)
         IS_IN_RUN.set(True)
@@ -315,6 +318,8 @@ class _WorkerPool:
         SLOT.set(Slot(partial(self._leave_slot, host.name), partial(self._take_slot, running)))
         try:
             return copy.start(host)
+        except BaseException as error:  # noqa: BLE001  from `sys.exit` or a processor. The results so far have the changes
+            return _failed_result(copy.name, host, error, copy.results)
         finally:
             self._take_slot(running)  # if the task has opened a connection with Nornir's own method
 
@@ -368,7 +373,8 @@ class _WorkerPool:
                     self._running.pop(host.name, None)
 
 
-def _failed_result(name: str, host: Host, error: BaseException) -> MultiResult:
+def _failed_result(name: str, host: Host, error: BaseException, earlier: Iterable[NornirResult] = ()) -> MultiResult:
+    failure = NornirResult(host, result=str(error), failed=True, exception=error, severity_level=logging.ERROR, name=name)
     results = MultiResult(name)
-    results.append(NornirResult(host, result=str(error), failed=True, exception=error))
+    results.extend([failure, *earlier])
     return results

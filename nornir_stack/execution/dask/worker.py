@@ -26,6 +26,7 @@ from nornir_stack.execution import locks
 from nornir_stack.execution.dask.messages import Outcome, Parcel
 from nornir_stack.execution.dask.tokens import BEGAN, claim_token
 from nornir_stack.execution.host_tasks import format_error
+from nornir_stack.execution.subtasks import DrySubtasks
 from nornir_stack.execution.turns import Turns
 from nornir_stack.secret import RESOLVER
 from nornir_stack.watching import FORBIDS_CHANGES
@@ -190,7 +191,8 @@ class _Call:
         state = self._state
         state.dry_run, state.run, state.overlays = request.dry_run, request.run, {request.host.name: request.overlay}
         state.turns = None if request.batch_age is None else _Turns(self, self._started - request.batch_age)
-        task = Task(request.function, _Nornir(self, state), request.dry_run, Processors(), request.name, **request.arguments)
+        processors = Processors([DrySubtasks()])
+        task = Task(request.function, _Nornir(self, state), request.dry_run, processors, request.name, **request.arguments)
         task.host = request.host
         end = None if request.timeout is None else self._started + request.timeout
         set_deadline(task, Deadline(deadline=end, aborted=state.aborted, read_only=request.read_only, on_change=self._announce))
