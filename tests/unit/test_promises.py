@@ -552,9 +552,66 @@ def test_a_dry_run_of_one_call(site: Site) -> None:
     assert changed_hosts(site) == list(HOSTS)
 
 
+def test_a_dry_subtask_of_a_real_run(site: Site, route: Route, tmp_path: Path) -> None:
+    """Nothing below the subtask changes anything, and the task goes on."""
+    previews: list[str] = []
+
+    def own(task: Task, dry_run: bool | None = None) -> None:
+        task.run(write_file, filename=str(tmp_path / "out"), content="x")
+        Node(task).change("start")
+        task.run(health)
+
+    def preview_first(task: Task) -> None:
+        task.run(own, dry_run=True)
+        task.run(restart_service, unit="app", dry_run=True)
+        previews.extend(task.run(mark, dry_run=True).diff for _ in range(2))
+        by_nornir(task)
+
+    assert route.run(site.nr.filter(name="app1"), preview_first).failed == set()
+    assert (site.changes, (tmp_path / "out").exists()) == ([], False)
+    assert ["+marked" in diff for diff in previews] == [True, True]
+    assert len(site["app1"].commands("health")) == 1
+
+
+def test_a_report_does_not_count_a_dry_subtask(site: Site) -> None:
+    report = site.run(lambda task: task.run(mark, dry_run=True)[0].diff)
+    assert (report.changed, report.exit_code) == ((), 0)
+
+
+def test_only_the_task_that_takes_dry_run_keeps_its_connections(site: Site, route: Route) -> None:
+    def compare(task: Task, dry_run: bool = False) -> None:
+        by_nornir(task)
+
+    survey(site.nr, bind(service, unit="app"), APP)
+    assert route.run(site.nr, lambda task: task.run(compare, dry_run=True)[0].result).failed == set()
+    assert "only_reads" in route.run(site.nr, lambda task: task.run(by_nornir, dry_run=True)).text
+    assert len(site["app1"].commands("health")) == 1
+
+
+def test_the_default_gives_the_type_of_a_parameter_without_an_annotation(site: Site, route: Route) -> None:
+    def wipe(task: Task, force=False) -> None:  # type: ignore[no-untyped-def]  # noqa: ANN001
+        if force:
+            mark(task)
+
+    assert "expected True or False" in refusal_of(lambda: route.run(site.nr, wipe, force="False"))
+    assert site.changes == []
+
+
+def test_a_limit_without_a_host_of_the_chain_is_an_error(site: Site) -> None:
+    work = Chain("mark", Stage("mark", [mark], nornir_stack.hosts("app1", "app2")))
+    report = work.run(site.nr.filter(name="app3"))
+    assert (report.exit_code, report.error) == (
+        1,
+        "Nothing was done: the run is limited to app3, but it works on app1 and app2.",
+    )
+
+
 @pytest.mark.parametrize(
     ("mistake", "text"),
     [
+        (lambda _: bind(write_file, filename="a", content="", dry_run=False), "cannot have its own 'dry_run'"),
+        (lambda nr: nr.run(lambda _: galera.status()).raise_on_error(), "without running it"),
+        (lambda _: Check(health, all, APP).judge(nornir_stack.Survey()), "list of sentences as the result of builtins.all"),  # type: ignore[arg-type]
         (lambda nr: nr.run(galera.status), "this is a chain, not a task"),
         (lambda nr: nr.run(galera.status()), "this is a chain, not a task"),
         (lambda _: Stage("status", [galera.status()], APP), "this is a chain, not a task"),  # type: ignore[list-item]
@@ -590,6 +647,54 @@ def test_a_caught_failure_of_a_restart_ends_the_turns(site: Site, route: Route) 
     outcome = route.run(site.nr, tolerant)
     assert changed_hosts(site) == ["app1"]
     assert outcome.failed == {"app2", "app3"}
+
+
+def unwell(answers: Survey[str]) -> list[str]:
+    return [f"{host} is {answer}." for host, answer in answers.items() if answer != "ok"]
+
+
+@pytest.mark.parametrize(
+    ("check", "passes"),
+    [
+        (Check(health, unwell, APP), False),
+        (Check(health, unwell, APP, allow_missing=True), True),
+        (Check(health, lambda answers: [] if len(answers) > 1 else ["No quorum."], APP), True),
+        (Check(health, lambda answers: [] if answers["app1"] == "ok" else ["app1 is down."], APP), True),
+    ],
+    ids=["overlooks it", "allows it", "counts the answers", "needs another host"],
+)
+def test_a_check_does_not_overlook_a_host_without_an_answer(site: Site, check: Check[str], passes: bool) -> None:
+    site["app3"].answer("health", Reply(exit_code=1))
+    report = Chain("test", Stage("mark", [mark], APP, before=check)).run(site.nr.filter(name="app1"))
+    assert (report.ok, bool(site.changes)) == (passes, passes)
+    assert passes or report.stage("mark").problems[0].startswith("app3: ")
+
+
+def test_a_generator_without_blockers_does_not_refuse(site: Site) -> None:
+    @chain(hosts=APP)
+    def careful(run: Run) -> None:
+        run.refuse(host for host, answer in run.read(health, APP).items() if answer != "ok")
+
+    assert careful().run(site.nr).exit_code == 0
+
+
+def test_a_change_counts_even_if_the_task_exits(site: Site, route: Route) -> None:
+    def mark_and_exit(task: Task) -> None:
+        mark(task)
+        sys.exit("fatal")
+
+    outcome = route.run(site.nr, mark_and_exit)
+    assert outcome.changed == outcome.failed == set(HOSTS)
+
+
+def test_a_change_counts_even_if_a_processor_fails(site: Site) -> None:
+    processor = Mock(task_instance_completed=Mock(side_effect=KeyError("audit")))
+    result = site.nr.with_processors([processor]).run(mark)["app1"]
+    assert (result.changed, result.failed, str(result[0].name)) == (True, True, "mark")
+
+
+def test_print_shows_the_summary_of_a_report(site: Site) -> None:
+    assert "3 changed on 3 hosts" in str(site.run(mark))
 
 
 @pytest.mark.parametrize("read", [lambda _: {"a": 1}["b"], mark], ids=["KeyError", "a change"])
