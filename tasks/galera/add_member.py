@@ -55,6 +55,8 @@ def replace_member(run: Run, *, member: str, backup_first: bool = True, folder: 
     _check_cluster(run, member)
     if backup_first:
         members = run.read(member_status, DB, name="old data")
+        if member in members.missing:
+            run.refuse([members.describe_missing(member)])
         if has_old_data(members, member):
             run.explain([f"{member} has old data that an SST would replace. First take a backup."])
             run.include(backup_before_change(folder=folder, storage_host=storage_host, avoid=[member]))

@@ -21,14 +21,14 @@ import time
 from collections.abc import Callable
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 from nornir.core import Nornir
 
-from nornir_stack import Chain, Stage, all_hosts, connections
+from nornir_stack import Chain, Run, Selector, Stage, Survey, all_hosts, connections
 from nornir_stack.changes import ChangeGate, SignalEvent
 from nornir_stack.commands import Command, Output
 from nornir_stack.errors import ConnectError, ConnectReason
@@ -269,6 +269,21 @@ class Site:
 
 
 Script = Callable[[Nornir], Site]
+
+
+def lose_answer(monkeypatch: pytest.MonkeyPatch, step: str, host: str) -> str:
+    """Let a host miss the read of a chain with this name, although it answers before and after. Return the sentence about it."""
+    read = Run.read
+
+    def without_host(run: Run, task: Any, selector: Selector, *, name: str = "") -> Survey[Any]:
+        survey = read(run, task, selector, name=name)
+        if (name or task.__name__) != step:
+            return survey
+        answers = {other: answer for other, answer in survey.items() if other != host}
+        return replace(survey, answers=answers, missing={**survey.missing, host: "lost"})
+
+    monkeypatch.setattr(Run, "read", without_host)
+    return f"No answer from {host}: lost"
 
 
 def reasons(report: Report) -> str:

@@ -103,7 +103,9 @@ def start_stream(run: Run, stream: BinlogStream) -> None:
     """Let a member stream its binary logs after a backup, if the backup has any and their receiver is free."""
     host = stream.storage_host
     read = bind(read_logs, folder=stream.folder, label=stream.label)
-    source = run.read(read, hosts(host), name="binary logs")[host]
+    sources = run.read(read, hosts(host), name="binary logs")
+    sources.require_all()
+    source = sources[host]
     if not source.logs:
         return
     if source.other_cluster and not stream.to_bucket:

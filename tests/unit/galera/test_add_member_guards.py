@@ -10,6 +10,7 @@ from nornir_stack.tasks.galera.add_member import add_member, replace_member
 from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from tests.unit.galera.model_server import GIB
+from tests.unit.scripted import lose_answer
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -121,3 +122,9 @@ def test_a_member_that_has_joined(galera: NewCluster) -> None:
     cluster = galera("synced A 9", "synced A 9")
     cluster.succeed(replace_member(member="db2"))
     assert cluster.actions == []
+
+
+def test_a_silent_member_may_have_old_data(galera: NewCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It would be overwritten without a backup."""
+    cluster = galera("synced A 9", "down A 7")
+    assert lose_answer(monkeypatch, "old data", "db2") in cluster.refuse(replace_member(member="db2"))
