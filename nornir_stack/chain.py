@@ -165,7 +165,7 @@ class Check(Generic[T]):
         no_answers = replace(survey, answers={}, missing=dict.fromkeys(survey.hosts, "no answer"))
         with suppress(Exception):  # a function that cannot do without answers does not pass without them
             if not self._problems_in(no_answers):
-                return tuple(survey.describe_missing(host) for host in survey.unreachable)
+                return tuple(survey.unreachable_problems())
         return ()
 
     def _problems_in(self, survey: Survey[T]) -> tuple[str, ...]:

@@ -612,6 +612,10 @@ class Survey(Mapping[str, T]):
         """List the hosts without an answer, a sentence for each. For checks."""
         return [self.describe_missing(host) for host in self.missing]
 
+    def unreachable_problems(self) -> list[str]:
+        """Like `missing_problems`, without the hosts that the inventory skips."""
+        return [self.describe_missing(host) for host in self.unreachable]
+
     def describe_missing(self, host: str) -> str:
         """Say in a sentence why a host of `missing` has no answer."""
         why = self.missing[host]

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import TypeVar
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run, hosts
+from nornir_stack import Node, Result, Run, Selector, Survey, hosts
 from nornir_stack.tasks.openstack.hardware import hardware_blockers, read_hardware
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK
 from nornir_stack.tasks.site.machine_network import network_blockers, read_machine_network
@@ -14,20 +15,22 @@ from nornir_stack.tasks.site.machine_space import read_space, space_blockers, sp
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.install import libvirt
 
+T = TypeVar("T")
+
 
 def check_machines(run: Run) -> list[str]:
     """Refuse machines whose name, hardware, network or free space does not fit. Return those that cannot try KVM yet."""
-    blockers = hostname_blockers(run.read(read_hostname, (NETWORK | COMPUTE) - VMS, name="host names"))
-    hardware = run.read(read_hardware, (HYPERVISORS | COMPUTE) - VMS, name="hardware")
+    blockers = hostname_blockers(_read_all(run, read_hostname, (NETWORK | COMPUTE) - VMS, name="host names"))
+    hardware = _read_all(run, read_hardware, (HYPERVISORS | COMPUTE) - VMS, name="hardware")
     blockers += hardware_blockers(hardware)
-    for name, network in run.read(read_machine_network, HYPERVISORS - VMS, name="networks").items():
+    for name, network in _read_all(run, read_machine_network, HYPERVISORS - VMS, name="networks").items():
         blockers += network_blockers(run.inventory.hosts[name], network)
         if network.firewall:
             run.explain(
                 [f"{name} has a firewall of {network.firewall}. Its rules stay, and the cloud's ports are opened in it."]
             )
     warnings = []
-    for name, systems in run.read(read_space, (HYPERVISORS | CLOUD_CEPH) - VMS, name="space").items():
+    for name, systems in _read_all(run, read_space, (HYPERVISORS | CLOUD_CEPH) - VMS, name="space").items():
         blockers += space_blockers(name, systems)
         warnings += space_warnings(name, systems)
     run.refuse(blockers)
@@ -35,11 +38,18 @@ def check_machines(run: Run) -> list[str]:
     return [name for name, machine in hardware.items() if machine.kvm == "untried"]
 
 
+def _read_all(run: Run, task: Callable[..., Result[T]], machines: Selector, *, name: str) -> Survey[T]:
+    """Read machines, and refuse if one has no answer. It would pass every check."""
+    answers = run.read(task, machines, name=name)
+    run.refuse(answers.unreachable_problems())
+    return answers
+
+
 def check_kvm_again(run: Run, untried: list[str]) -> None:
     """Install QEMU on the hypervisors that could not try KVM without it, and try KVM before they get a VM."""
     if names := [name for name in HYPERVISORS.resolve(run.inventory) if name in untried]:
         run.stage("QEMU", [libvirt], hosts(*names))
-        run.refuse(hardware_blockers(run.read(read_hardware, hosts(*names), name="KVM")))
+        run.refuse(hardware_blockers(_read_all(run, read_hardware, hosts(*names), name="KVM")))
 
 
 def read_hostname(task: Task) -> Result[str]:

@@ -17,7 +17,7 @@ from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
 from tests.unit.openstack.nova.test_instance_hosts import PUBLIC
 from tests.unit.openstack.scripted_cloud import Cloud
-from tests.unit.scripted import reasons
+from tests.unit.scripted import lose_answer, reasons
 from tests.unit.vm.test_uplinks_guards import Kernel
 
 if TYPE_CHECKING:
@@ -119,9 +119,9 @@ def test_services_wait_for_all_vms(
 
 def test_services_wait_for_all_hypervisors(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The VMs of a hypervisor that does not answer are unknown."""
-    site = new_site(scripted, monkeypatch, {"hypervisor": ["st1"]})
-    site["st1"].reachable = False
-    assert "st1: not ready" in reasons(site.run(deploy_cloud()))
+    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]})
+    lose_answer(monkeypatch, "VMs", "ctl")
+    assert "ctl: not ready" in reasons(site.run(deploy_cloud()))
     assert site.changes == ["cloud1: deploy_vms"]
 
 
@@ -292,3 +292,8 @@ def test_a_network_change_that_fails_reaches_no_second_machine(
             two_machines.nr.inventory.hosts[name].data["uplinks"] = uplinks
     assert "rolled back" in reasons(two_machines.run(deploy_machines()))
     assert len(begun) == 1
+
+
+def test_a_machine_without_an_answer_does_not_pass_its_checks(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    site = new_site(scripted, monkeypatch, {})
+    assert lose_answer(monkeypatch, "hardware", "ctl") in site.refusal(deploy_cloud())

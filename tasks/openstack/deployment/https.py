@@ -220,7 +220,9 @@ def moved_endpoints(inventory: Inventory) -> tuple[MovedEndpoint, ...]:
 @chain("public endpoints", hosts=CLOUD)
 def move_public_endpoints(run: Run, *, moved: Sequence[MovedEndpoint]) -> None:
     """Set the public endpoints after the setting `https` or the public name changed. URLs that an operator chose stay."""
-    for cloud, current in run.read(catalog, CLOUD).items():
+    catalogs = run.read(catalog, CLOUD)
+    run.refuse(catalogs.unreachable_problems())
+    for cloud, current in catalogs.items():
         if changes := endpoint_changes(current, moved):
             run.stage("endpoints", changes, hosts(cloud))
 

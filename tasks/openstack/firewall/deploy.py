@@ -81,6 +81,7 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
     """
     remaining = CLOUD_HOSTS - hosts(*lost)
     survey = run.read(read_addresses, remaining, name="addresses")
+    run.refuse(survey.unreachable_problems())
     for name, addresses in survey.items():
         run.refuse(source_blockers(run.inventory, name, addresses))
         run.explain(operator_notes(run.inventory, name, addresses))

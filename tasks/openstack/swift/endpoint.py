@@ -55,6 +55,7 @@ def probe_keystone(run: Run, catalog: Catalog, region: str, lost: Sequence[str])
 def configure_proxies(run: Run, task: BoundTask) -> None:
     """Run a task on one proxy after the other. Each must answer again before the next one starts."""
     proxies = run.read(proxy_status, SERVICE_HOSTS, name="proxies")
+    run.refuse(proxies.unreachable_problems())
     ports = {host: proxy.port for host, proxy in proxies.items() if proxy}
     if not ports:
         raise RefusedError(f"Swift's proxy is not enabled on any of {', '.join(proxies)}. Install it, or enable its service.")

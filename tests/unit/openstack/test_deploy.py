@@ -19,7 +19,7 @@ from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, 
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.scripted_cloud import KEYSTONE, Cloud
-from tests.unit.scripted import Reply, reasons
+from tests.unit.scripted import Reply, lose_answer, reasons
 
 if TYPE_CHECKING:
     from nornir_stack.commands import Command
@@ -340,3 +340,7 @@ def test_changed_rings_that_all_nodes_have_are_accepted(two_nodes: Cloud) -> Non
         rings.checksums["object"] = "aa"
     two_nodes.site.run(deploy())
     assert [command.argv[4] for command in two_nodes.site["st2"].commands(_CREATE_RING)] == ["account", "container"]
+
+
+def test_endpoints_do_not_count_as_moved_without_the_catalog(whole: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert lose_answer(monkeypatch, "catalog", "cloud1") in whole.site.refusal(vars(steps)["move_public_endpoints"](moved=()))

@@ -18,7 +18,7 @@ from nornir_stack.tasks.system.nft_tables import reload_drop_in
 from tests import ROOT
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.openstack.cloud_hosts import ADDRESSES, cloud_fleet
-from tests.unit.scripted import _CLOCK, reasons
+from tests.unit.scripted import _CLOCK, lose_answer, reasons
 from tests.unit.vm.rollbacks import accept_network_change, saved_files, sent_script, start_script
 
 if TYPE_CHECKING:
@@ -195,3 +195,7 @@ def test_other_firewalls_get_the_ports_of_openstack(site: Site, monkeypatch: pyt
     site.run(close_ports, on=hosts("host1"))
     assert opened["os-control"] == (["5900-6299/tcp"], [f"{CONTROL}/32", "192.168.10.11/32"])
     assert sorted(opened) == ["os-compute", "os-control", "os-nodes"]
+
+
+def test_no_rules_for_a_host_whose_addresses_are_unknown(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert lose_answer(monkeypatch, "addresses", "control1") in site.refusal(deploy_firewall())

@@ -15,7 +15,7 @@ from nornir_stack.tasks.openstack.swift.s3 import check_s3, deploy_s3
 from nornir_stack.tasks.openstack.swift.stat import account_problems, account_status
 from tests.unit.maintenance.models import Systemd, plain_changes, stand_in
 from tests.unit.openstack.scripted_cloud import Cloud
-from tests.unit.scripted import reasons
+from tests.unit.scripted import lose_answer, reasons
 
 if TYPE_CHECKING:
     from tests.unit.scripted import Script
@@ -125,3 +125,7 @@ def test_s3_that_does_not_work_fails_the_run(cloud: Cloud, monkeypatch: pytest.M
     assert "answers a false secret key with HTTP 200" in reasons(cloud.site.run(deploy_s3()))
     cloud.api.session.auth.get_access().service_catalog.get_urls.return_value = []
     assert "does not have an endpoint of Swift" in reasons(cloud.site.run(deploy_s3()))
+
+
+def test_a_silent_proxy_is_not_left_out(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert lose_answer(monkeypatch, "proxies", "st2") in cloud.site.refusal(fix_endpoint())
