@@ -32,6 +32,9 @@ dangerous:
   nornir_stack/watching.py:
     danger: Hands out connections in a dry run.
     tests: [tests/unit/test_promises.py]
+  nornir_stack/execution/subtasks.py:
+    danger: Keeps a dry subtask of a real run from changing its host.
+    tests: [tests/unit/test_promises.py]
   nornir_stack/execution/turns.py:
     danger: Decides when a host may stop a running service.
     tests: [tests/unit/execution/test_peers.py, tests/unit/execution/test_turns.py]

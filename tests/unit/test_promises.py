@@ -573,9 +573,10 @@ def test_a_dry_subtask_of_a_real_run(site: Site, route: Route, tmp_path: Path) -
     assert len(site["app1"].commands("health")) == 1
 
 
-def test_a_report_does_not_count_a_dry_subtask(site: Site) -> None:
-    report = site.run(lambda task: task.run(mark, dry_run=True)[0].diff)
-    assert (report.changed, report.exit_code) == ((), 0)
+@pytest.mark.parametrize(("dry_run", "changes"), [(False, 0), (True, 3)])
+def test_only_the_report_of_a_dry_run_counts_a_dry_subtask(site: Site, dry_run: bool, changes: int) -> None:
+    report = site.run(lambda task: task.run(mark, dry_run=True)[0].diff, dry_run=dry_run)
+    assert (len(report.changed), report.ok) == (changes, True)
 
 
 def test_only_the_task_that_takes_dry_run_keeps_its_connections(site: Site, route: Route) -> None:

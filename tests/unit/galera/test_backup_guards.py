@@ -28,7 +28,7 @@ from tests.unit.galera.backed_up_cluster import (
 )
 from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.test_backup import TOLD, seen
-from tests.unit.scripted import Reply, reasons
+from tests.unit.scripted import Reply, lose_answer, reasons
 from tests.unit.system.models import Apt
 
 if TYPE_CHECKING:
