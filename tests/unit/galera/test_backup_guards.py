@@ -334,3 +334,7 @@ def test_the_tools_start_no_server_on_a_storage_host(cluster: Cluster) -> None:
     apt = Apt(cluster.site["store"])
     assert cluster.site.run(install_tools, on=hosts("store")).ok
     assert "mariadb-backup" in apt.not_started
+
+
+def test_a_silent_storage_host_is_named(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert lose_answer(monkeypatch, "binary logs", "store") in reasons(cluster.site.run(backup(storage_host="store")))
