@@ -233,7 +233,7 @@ def test_a_dump_on_the_disk_of_the_data_is_refused(filled: Lab) -> None:
     """The chain finds the disk through the lock file of the running server. The collectors continue to write."""
     before = looks(filled)
     report = run(filled, compact_mongodb(node="ctl1", drop=True), dump="/srv/dump")
-    assert "The dump would be on the disk of the data" in str(report)
+    assert "The dump would be on the disk of the data" in repr(report)
     assert looks(filled) == before
 
 

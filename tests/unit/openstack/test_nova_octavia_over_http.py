@@ -65,7 +65,7 @@ def test_a_compute_node_is_drained(pretend: Pretend) -> None:
     state.boot("old", "n1", "SHUTOFF")
     state.boot("other", "n2")
     plan = drain_node(node="n1").run(site(), dry_run=True)
-    assert "were not tried" in str(plan)
+    assert "were not tried" in repr(plan)
     assert (plan.exit_code, state.asked) == (3, [])
     report = drain_node(node="n1").run(site())
     assert report.ok, report
