@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import time
 import urllib.request
 from contextlib import ExitStack
 from importlib import import_module
@@ -312,6 +313,23 @@ def test_a_member_out_of_the_primary_component_is_out(deployed: Nornir, lab: Lab
         assert "component is non-Primary" in value(deployed, "db3", check_health).message
     finally:
         lab.reconnect()
+    wait_all_up(deployed)
+
+
+def test_a_client_that_connects_to_a_silent_writer_is_not_forgotten(deployed: Nornir, lab: Lab) -> None:
+    """Without a filter, HAProxy 3.0 neither answers nor closes the clients that were connecting when it marked the member down."""
+    virtual = str(lab.spec.network[20])
+    assert through(deployed, "writes", tries=1).answered == ("db1",)
+    with ExitStack() as held:
+        held.callback(lab.reconnect)
+        lab.partition(["db2", "db3", "lb1", "web1"], ["db1"])
+        clients = []
+        while servers(deployed)["writes", "db1"].status != "DOWN":
+            clients.append(held.enter_context(socket.create_connection((virtual, 3307), timeout=60)))
+            assert len(clients) < 60
+            time.sleep(1)
+        greetings = [client.recv(100) for client in clients]  # a forgotten client raises TimeoutError
+    assert b"" in greetings
     wait_all_up(deployed)
 
 
