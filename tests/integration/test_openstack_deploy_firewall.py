@@ -6,12 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack.lab.host_system import wait_for
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
 from nornir_stack.tasks import openstack
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_site import SETTINGS
 from tests.integration.conftest import nornir
 from tests.integration.docker import start_docker
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -88,3 +90,25 @@ def test_the_rules_survive_other_firewalls_and_a_boot(lab: Lab) -> None:
     listen(lab)
     assert find_clients(lab) == EXPECTED
     assert well(openstack.deploy_firewall().run(site(lab))).changed == ()
+
+
+def test_a_member_of_the_database_keeps_its_clients(lab: Lab) -> None:
+    """The stranger becomes a member, and has a client outside of the declared network. That client is not cut off in silence."""
+    member, outside = address(lab, "stranger"), "192.0.2.7"
+    enter(lab, "stranger", f"{LISTEN}; ip route add {outside} via {address(lab, 'c1')}", "3306")
+    enter(lab, "c1", f"ip address add {outside}/32 dev lo; systemd-run --quiet --unit=client nc -d -s {outside} {member} 3306")
+    wait_for(lambda: outside in enter(lab, "stranger", "ss -Htn"), 10, "the client")
+    data = {"openstack": SETTINGS, "galera": {"cluster_name": "t"}, "networks": {"data": {"cidr": str(lab.spec.network)}}}
+    balancer = {"virtual_address": str(lab.spec.network[20]), "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
+    nr = nornir(
+        lab, {**ROLES, "db": ["stranger"], "loadbalancer": ["stranger"]}, {"defaults": {**data, "loadbalancer": balancer}}
+    )
+    assert f"would deny these clients of the database: {outside} (port 3306)" in reasons(openstack.deploy_firewall().run(nr))
+
+    enter(lab, "c1", "systemctl stop client")
+    well(openstack.deploy_firewall().run(nr))
+    connects = [
+        lab.enter("c1", "nc", "-z", "-w", "2", "-s", source, member, "3306").returncode
+        for source in (address(lab, "c1"), outside)
+    ]
+    assert connects == [0, 1]

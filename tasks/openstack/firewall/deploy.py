@@ -29,6 +29,7 @@ from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import (
     CLIENTS,
     CLOUD_HOSTS,
+    DATABASE_HOSTS,
     ROLES,
     Address,
     HostPorts,
@@ -40,7 +41,8 @@ from nornir_stack.tasks.openstack.firewall.ports import (
 from nornir_stack.tasks.openstack.firewall.rules import TABLE, render_rules
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
-from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
 from nornir_stack.tasks.system.packages import packages
@@ -50,8 +52,18 @@ UNIT = "nornir-stack-ports.service"
 _UNIT_FILE, _UNIT_LINK = f"/etc/systemd/system/{UNIT}", f"/etc/systemd/system/sysinit.target.wants/{UNIT}"
 _UNIT_SOURCE = Path(__file__).with_name("templates") / "ports.service"
 _READ = read_script("read_sources.sh")
-_OWN_OPENINGS = frozenset({"any", "ceph", "db", "loadbalancer"})  # their domains open the ports in other firewalls
+_DATABASE_ROLES = frozenset({"db", "loadbalancer"})
+_OWN_OPENINGS = frozenset({"any", "ceph", *_DATABASE_ROLES})  # their domains open the ports in other firewalls
 _ROLLBACK_SECONDS = 120.0
+
+
+@dataclass(frozen=True)
+class Connection:
+    """An open TCP connection. `address` and `port` are its end on this host."""
+
+    peer: Address
+    address: Address
+    port: int
 
 
 @dataclass(frozen=True)
@@ -62,11 +74,13 @@ class HostAddresses:
         devices: The device of each address.
         sources: For each service address of the cloud, the address from which this host connects to it.
         operator: The address of the SSH client, if the host knows it.
+        connections: The open connections, as long as the host does not have rules.
     """
 
     devices: Mapping[Address, str]
     sources: Mapping[Address, Address]
     operator: Address | None = None
+    connections: tuple[Connection, ...] = ()
 
 
 @chain("openstack.deploy_firewall", hosts=CLOUD_HOSTS)
@@ -76,16 +90,23 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
     `openstack.deploy` and `nova.add_node` include this chain. The rules are a table of nftables that only denies, so other ports and
     other firewalls stay as they are. If a host has ufw, firewalld or its own rules, the needed ports are opened there.
 
+    The database cluster may serve more than the cloud. So the chain refuses its first rules if they would deny a client that is connected.
+
     Args:
         lost: Hosts that are down. They keep their old rules.
     """
     remaining = CLOUD_HOSTS - hosts(*lost)
     survey = run.read(read_addresses, remaining, name="addresses")
-    run.refuse(survey.unreachable_problems())
+    # The cloud works without one member of its database. No rule of such a host names a node, so its old rules harm no new one.
+    optional = (DATABASE_HOSTS - OPENSTACK_HOSTS - CLOUD_CEPH).resolve(run.inventory)
+    silent = [name for name in survey.unreachable if name in optional and name not in survey.failed]
+    run.refuse(survey.describe_missing(name) for name in survey.unreachable if name not in silent)
+    run.warn([f"{name} does not answer, and keeps its rules. Run openstack.deploy_firewall later." for name in silent])
     for name, addresses in survey.items():
         run.refuse(source_blockers(run.inventory, name, addresses))
+        run.refuse(client_blockers(run.inventory, name, addresses))
         run.explain(operator_notes(run.inventory, name, addresses))
-    run.stage("firewall", [close_ports], remaining)
+    run.stage("firewall", [close_ports], remaining - hosts(*silent))
 
 
 def read_addresses(task: Task) -> Result[HostAddresses]:
@@ -93,16 +114,41 @@ def read_addresses(task: Task) -> Result[HostAddresses]:
     node, inventory = Node(task), task.nornir.inventory
     others = [inventory.hosts[name] for name in CLOUD_HOSTS.resolve(inventory) if name != node.name]
     targets = sorted(str(address) for host in others for address in service_addresses(host))
-    lines = node.read(sh(_READ, *targets, label="read addresses and routes"), ignore_pending=True).lines
-    devices, sources, operator = {}, {}, None
+    lines = node.read(sh(_READ, RULES, *targets, label="read addresses and routes"), ignore_pending=True).lines
+    devices, sources, connections, operator = {}, {}, [], None
     for kind, name, text in map(str.split, lines):
         if kind == "device":
             devices[parse_address(text)] = name
         elif kind == "source":
             sources[parse_address(name)] = parse_address(text)
+        elif kind == "connection":
+            address, port = _parse_socket(name)
+            peer, _ = _parse_socket(text)
+            connections.append(Connection(peer, address, port))
         else:
             operator = parse_address(text)
-    return node.result(HostAddresses(devices, sources, operator))
+    return node.result(HostAddresses(devices, sources, operator, tuple(connections)))
+
+
+def _parse_socket(text: str) -> tuple[Address, int]:
+    """Parse an end of a connection as `ss` prints it: `10.0.0.1:3306`, `[::ffff:10.0.0.1]:3306` or `[fe80::1]%eth0:22`."""
+    address, _, port = text.rpartition(":")
+    return parse_address(address.partition("%")[0].strip("[]").removeprefix("::ffff:")), int(port)
+
+
+def client_blockers(inventory: Inventory, name: str, addresses: HostAddresses) -> list[str]:
+    """Report the clients of the database on this host that its rules would deny."""
+    ports = host_ports(inventory, inventory.hosts[name])
+    denied = set()
+    for connection in addresses.connections:
+        is_local = connection.peer.is_loopback or connection.peer in addresses.devices
+        is_database = any(port.on in _DATABASE_ROLES for port in ports.find("tcp", connection.address, connection.port))
+        if is_database and not is_local and not ports.allows(connection.peer, connection.address, connection.port):
+            denied.add(f"{connection.peer} (port {connection.port})")
+    if not denied:
+        return []
+    problem = f"{name}: the firewall would deny these clients of the database: {', '.join(sorted(denied))}."
+    return [f"{problem} Declare their addresses as a private network under 'networks', or stop them."]
 
 
 def source_blockers(inventory: Inventory, name: str, addresses: HostAddresses) -> list[str]:
@@ -111,7 +157,7 @@ def source_blockers(inventory: Inventory, name: str, addresses: HostAddresses) -
     for other in CLOUD_HOSTS.resolve(inventory):
         for target in service_addresses(inventory.hosts[other]):
             source = addresses.sources.get(target)
-            if source and source not in declared:
+            if source and source not in declared and not _is_enough_to_be_private(inventory, (name, other), source):
                 problem = (
                     f"{name} reaches {other} from {source}, which the inventory does not declare. So {other} would deny it."
                 )
@@ -119,12 +165,20 @@ def source_blockers(inventory: Inventory, name: str, addresses: HostAddresses) -
     return []
 
 
+def _is_enough_to_be_private(inventory: Inventory, ends: tuple[str, str], source: Address) -> bool:
+    """Tell whether a source is in a private network, and that suffices. Only OpenStack's own ports admit single hosts."""
+    client, server = (inventory.hosts[name] for name in ends)
+    if OPENSTACK_HOSTS.matches(client) and OPENSTACK_HOSTS.matches(server):
+        return False
+    return host_ports(inventory, server).is_private(source)
+
+
 def operator_notes(inventory: Inventory, name: str, addresses: HostAddresses) -> list[str]:
     """Say if the internal endpoints would deny this machine."""
     operator = addresses.operator
     if operator is None or operator.is_loopback or not CONTROLLER.matches(inventory.hosts[name]):
         return []
-    if any(operator in network for network in host_ports(inventory, inventory.hosts[name]).sources["private"]):
+    if host_ports(inventory, inventory.hosts[name]).is_private(operator):
         return []
     problem = (
         f"This machine ({operator}) is not in a private network of the inventory, so it can use only the public endpoints."

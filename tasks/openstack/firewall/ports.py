@@ -41,7 +41,8 @@ from nornir_stack.tasks.system.firewall_backends.rules import Network
 from nornir_stack.tasks.system.transfer import PORT as TRANSFER_PORT
 
 Address = IPv4Address | IPv6Address
-CLOUD_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH
+DATABASE_HOSTS = CLOUD_DB | CLOUD_BALANCERS
+CLOUD_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | DATABASE_HOSTS
 CLIENTS: tuple[Clients, ...] = get_args(Clients)
 PUBLIC_PORTS = (80, 443, OBJECT_STORE.https_port)
 ROLES: Mapping[str, Selector] = {
@@ -76,6 +77,10 @@ class HostPorts:
         """Return the declarations of a port. The list is empty if the port belongs to others."""
         same = [port for port in self.ports if port.protocol == protocol and number in port.range]
         return [port for port in same if port.all_addresses or address in self.addresses]
+
+    def is_private(self, source: Address) -> bool:
+        """Tell whether an address may use the ports that have a login, such as those of the APIs and the database."""
+        return any(source in network for network in self.sources["private"])
 
     def allows(self, source: Address, address: Address, number: int) -> bool:
         """Tell whether the firewall is meant to let a TCP connection pass."""
@@ -158,6 +163,8 @@ def service_addresses(host: Host) -> set[Address]:
         addresses.add(settings_of(host, Ceph).address)
     if CLOUD_DB.matches(host):
         addresses.add(settings_of(host, Galera).address)
+    if CLOUD_BALANCERS.matches(host) and (balancer := settings_of(host, LoadBalancer)).keepalived:
+        addresses.add(balancer.address)
     return {address for address in addresses if address}
 
 

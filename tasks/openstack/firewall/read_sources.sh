@@ -1,5 +1,11 @@
 # shellcheck shell=sh
-# Print the addresses of all devices, the address of the SSH client, and from which address this host reaches each argument.
+# Print the addresses of all devices, the address of the SSH client, and from which address this host reaches each target.
+# Print the open connections too, unless the file with the rules exists. Arguments: that file, and the targets.
+if [ ! -e "$1" ]; then
+    connections=$(ss -Htn state established) || exit
+    echo "$connections" | awk 'NF { print "connection", $(NF - 1), $NF }'
+fi
+shift
 ip -o address show scope global | awk '{ sub("/.*", "", $4); print "device", $2, $4 }'
 [ -z "$SSH_CONNECTION" ] || echo "client - ${SSH_CONNECTION%% *}"
 for target; do

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -18,7 +18,7 @@ from nornir_stack.tasks.system.nft_tables import reload_drop_in
 from tests import ROOT
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.openstack.cloud_hosts import ADDRESSES, cloud_fleet
-from tests.unit.scripted import _CLOCK, lose_answer, reasons
+from tests.unit.scripted import _CLOCK, Reply, lose_answer, reasons
 from tests.unit.vm.rollbacks import accept_network_change, saved_files, sent_script, start_script
 
 if TYPE_CHECKING:
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 
 MACHINE, CONTROL, INTERNAL, PUBLIC = "172.16.99.1", "172.16.99.11", "172.16.99.10", "203.0.113.10"
 INSTANCE, NEIGHBOUR, LATER_HOST = "203.0.113.14", "198.51.100.9", "172.16.99.2"
+MEMBER = "192.0.2.31"
 CONTROL1 = hosts("control1")
 
 
@@ -199,3 +200,65 @@ def test_other_firewalls_get_the_ports_of_openstack(site: Site, monkeypatch: pyt
 
 def test_no_rules_for_a_host_whose_addresses_are_unknown(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     assert lose_answer(monkeypatch, "addresses", "control1") in site.refusal(deploy_firewall())
+
+
+@pytest.fixture
+def own_database(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
+    """A cloud whose database and load balancer have hosts of their own."""
+    monkeypatch.setattr("nornir_stack.rollback.apply.time", _CLOCK)
+    balancer = {"virtual_address": "192.0.2.50", "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
+    data: dict[str, dict[str, Any]] = {
+        "db1": {"galera": {"cluster_name": "t", "address": MEMBER}},
+        "lb1": {"loadbalancer": balancer},
+    }
+    site = scripted(cloud_fleet({"controller": ["c1"], "db": ["db1"], "loadbalancer": ["lb1"]}, data))
+    site.nr.inventory.defaults.data["networks"] = {"data": {"cidr": "192.0.2.0/24"}}
+    for name in ("c1", "db1", "lb1"):
+        answer_firewall(site[name])
+    return site
+
+
+def test_hosts_of_the_database_get_rules(own_database: Site) -> None:
+    assert reasons(own_database.run(deploy_firewall())) == ""
+    assert f"ip daddr {{ {MEMBER} }} tcp dport 3306 reject" in rules_of(own_database["db1"])
+    assert "ip daddr { 192.0.2.50 } tcp dport 3307 reject" in rules_of(own_database["lb1"])
+
+
+@pytest.mark.parametrize(
+    ("host", "connection", "is_refused"),
+    [
+        ("db1", f"{MEMBER}:3306 {NEIGHBOUR}:40000", True),
+        ("db1", f"[::ffff:{MEMBER}]:3306 [::ffff:{NEIGHBOUR}]:40000", True),
+        ("lb1", f"192.0.2.50:3307 {NEIGHBOUR}:40000", True),
+        ("db1", f"{MEMBER}:3306 192.0.2.99:40000", False),
+        ("db1", f"{MEMBER}:22 {NEIGHBOUR}:40000", False),
+        ("db1", "[fe80::1]%eth0:22 [fe80::2]:40000", False),
+        ("db1", "127.0.0.1:4567 127.0.0.1:40000", False),
+        ("db1", f"{MEMBER}:3306 {NEIGHBOUR}:40000\ndevice eth1 {NEIGHBOUR}", False),
+        ("c1", f"{ADDRESSES['c1']}:5672 {NEIGHBOUR}:40000", False),  # an intruder must not keep the rules away
+    ],
+)
+def test_a_client_of_the_database_is_not_cut_off(own_database: Site, host: str, connection: str, is_refused: bool) -> None:
+    own_database[host].answer("read addresses and routes", f"connection {connection}\n")
+    report = own_database.run(deploy_firewall())
+    assert (f"would deny these clients of the database: {NEIGHBOUR} (port 330" in reasons(report)) is is_refused
+    assert bool(report.changed) is not is_refused
+
+
+@pytest.mark.parametrize(("source", "is_refused"), [("192.0.2.77", False), (NEIGHBOUR, True)])
+def test_any_private_address_may_reach_the_database(own_database: Site, source: str, is_refused: bool) -> None:
+    own_database["c1"].answer("read addresses and routes", f"source {MEMBER} {source}\n")
+    assert (f"c1 reaches db1 from {source}" in reasons(own_database.run(deploy_firewall()))) is is_refused
+
+
+def test_a_silent_member_keeps_its_rules(own_database: Site) -> None:
+    """The cloud must be repairable while one member is down."""
+    own_database["db1"].reachable = False
+    report = own_database.run(deploy_firewall())
+    assert (report.ok, bool(rules_of(own_database["lb1"]))) == (True, True)
+    assert "db1 does not answer, and keeps its rules" in report.to_json()
+
+
+def test_a_member_whose_read_fails_is_refused(own_database: Site) -> None:
+    own_database["db1"].answer("read addresses and routes", Reply("", 1, "ip: not found"))
+    assert "ip: not found" in own_database.refusal(deploy_firewall())
