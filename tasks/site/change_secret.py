@@ -49,8 +49,8 @@ def change_secret(run: Run) -> None:
     APIs and the dashboard pause for some minutes. Instances keep running. All tokens become invalid, and users must import the CA
     again. After an interruption, run the chain again: it continues with the same new secret.
 
-    Values on which stored data depend stay: Swift's hash values, Keystone's keys for credentials, Octavia's passphrases, the ID and the
-    keys of Ceph, and Erlang's cookie. The password of the user admin is a separate secret.
+    Values on which stored data depend stay: Swift's hash values, Keystone's keys for credentials, Octavia's passphrases, and the ID and
+    the keys of Ceph. The password of the user admin is a separate secret.
     """
     topology = get_topology(run.inventory)
     file = secret_file(topology.secret)

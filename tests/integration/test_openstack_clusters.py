@@ -6,15 +6,16 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Chain, Stage
+from nornir_stack import Chain, Secret, Stage
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import galera, system
 from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, prepare_rabbitmq
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.topology import CONTROLLER
+from nornir_stack.tasks.system.master_secret import next_secret
 from tests.integration.cloud_lab import address, enter, well
-from tests.integration.cloud_site import SETTINGS
+from tests.integration.cloud_site import MASTER, SETTINGS
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
@@ -32,6 +33,7 @@ CLUSTERS = Chain(
     RABBITMQ.form(),
     OVN.form(),
 )
+COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 DECLARE_QUEUE = """rabbitmqctl -q eval 'rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"q">>), true, false,
     [{<<"x-queue-type">>, longstr, <<"quorum">>}], none, <<"test">>), ok.' </dev/null"""
 NORTHBOUND = 'ovn-nbctl --timeout=20 --db="$1" -p "$2" -c "$2" -C /etc/nornir-stack/ovn/authorities.pem $3 || echo refused'
@@ -84,10 +86,28 @@ def test_a_second_member_ends_the_bootstrap(lab: Lab) -> None:
     assert enter(lab, "c1", """mariadb -Ne "SHOW STATUS LIKE 'wsrep_cluster_size'" """).split()[1] == "2"
 
 
-def test_three_members_survive_the_first(lab: Lab) -> None:
+def test_two_members_join(lab: Lab) -> None:
     nr = nornir(lab, {"controller": list(HOSTS)}, DATA)
     well(CLUSTERS.run(nr))
     assert well(CLUSTERS.run(nr)).changed == ()
+
+
+def test_a_new_secret_locks_out_the_old_cookie(lab: Lab) -> None:
+    """Each member restarts with its new certificate. The queue keeps its three copies."""
+    old = enter(lab, "c1", f"cat {COOKIE}")
+    data = {"defaults": {"openstack": {**SETTINGS, "secret": next_secret(Secret(literal=MASTER))}}}
+    nr = nornir(lab, {"controller": list(HOSTS)}, data)
+    well(CLUSTERS.run(nr))
+    assert well(CLUSTERS.run(nr)).changed == ()
+    for host in HOSTS:
+        assert lab.enter(host, "rabbitmqctl", "--erlang-cookie", old, "ping").returncode != 0
+    wait_for(lambda: lab.enter("c2", "rabbitmq-queues", "quorum_status", "q").stdout.count("follower") == 2, 120, "all copies")
+
+    enter(lab, "c3", f"printf changed >{COOKIE}")  # by hand, while the server runs
+    well(CLUSTERS.run(nr))
+
+
+def test_three_members_survive_the_first(lab: Lab) -> None:
     lab.kill("c1")
     wait_for(lambda: ask_northbound(lab, "c2", "--may-exist ls-add later") == "", 120, "a write to OVN")
     assert "(kept)" in ask_northbound(lab, "c3", "ls-list")

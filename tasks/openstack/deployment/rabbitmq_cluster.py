@@ -6,9 +6,9 @@ import json
 
 from nornir.core.task import Task
 
-from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, read_script, sh
+from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, Secret, read_script, sh
 from nornir_stack.tasks.openstack.certificates import RABBITMQ_CERTIFICATE, write_service_certificate
-from nornir_stack.tasks.openstack.topology import CONTROLLER, RABBITMQ_TLS_PORT, address_of, cloud_secret, lasting_password
+from nornir_stack.tasks.openstack.topology import CONTROLLER, RABBITMQ_TLS_PORT, address_of, cloud_secret, derive_password
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
@@ -17,6 +17,8 @@ _UNIT = "rabbitmq-server.service"
 _FOLDER = "/etc/rabbitmq/conf.d"
 _CONFIG = f"{_FOLDER}/50-nornir-stack.conf"
 _HEADER = "# Written by nornir_stack (openstack.deploy). Add your own options in another file of this folder.\n"
+_COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
+_REPLACE_COOKIE = read_script("replace_cookie.sh")
 _READ = read_script("read_rabbitmq.sh")
 _READ_SECONDS = 180.0
 
@@ -50,8 +52,20 @@ def prepare_rabbitmq(task: Task) -> Result[None]:
     node.make_directory(_FOLDER)
     node.write_file(_CONFIG, _HEADER + "".join(f"{option}\n" for option in options), ignore_pending=True)
     if has_data:
+        _replace_cookie(node)
         node.run_task(restart_if_stale, unit=_UNIT, files=[_CONFIG, RABBITMQ_CERTIFICATE])
     return node.result()
+
+
+def _derive_cookie(task: Task) -> Secret:
+    """Return the password with which the members log in to each other. It lets its owner run any code there."""
+    return derive_password(cloud_secret(task.nornir.inventory), "erlang cookie")
+
+
+def _replace_cookie(node: Node) -> None:
+    cookie = _derive_cookie(node.task)
+    if node.read_file(_COOKIE, ignore_pending=True) != cookie.reveal():
+        node.change(sh(_REPLACE_COOKIE, _COOKIE, stdin=cookie), description="replace Erlang's cookie", idempotent=True)
 
 
 def rabbitmq_state(task: Task) -> Result[MemberState]:
@@ -79,8 +93,7 @@ def has_critical_queue(node: Node) -> bool:
 def bootstrap_rabbitmq(task: Task) -> Result[None]:
     """Start RabbitMQ for the first time."""
     node = Node(task)
-    cookie = lasting_password(cloud_secret(task.nornir.inventory), "erlang cookie")  # later members need the same one
-    node.write_file("/var/lib/rabbitmq/.erlang.cookie", cookie, mode="0400", owner="rabbitmq:rabbitmq", ignore_pending=True)
+    node.write_file(_COOKIE, _derive_cookie(task), mode="0400", owner="rabbitmq:rabbitmq", ignore_pending=True)
     node.run_task(service, unit=_UNIT, state="started", enabled=True)
     return node.result()
 

@@ -13,12 +13,13 @@ import nornir_stack
 from nornir_stack import Chain, MemberState, Run, Stage, UsageError, chain, hosts
 from nornir_stack.tasks.openstack.deployment import api_proxy, https
 from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import prepare_rabbitmq
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import bootstrap_rabbitmq, prepare_rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, format_options, parse_ovn, prepare_ovn
 from nornir_stack.tasks.openstack.services import glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.master_secret import next_secret
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.installed_host import InstalledHost
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
@@ -223,6 +224,22 @@ def test_only_a_former_member_starts_before_its_cluster_is_read(
     site["control1"].files |= {data: "", "/etc/default/ovn-central": format_options(CONTROLLER, [CONTROLLER], "")}
     assert reasons(site.run(prepare, on=hosts("control1"))) == ""
     assert unit in host.running_units
+
+
+def test_a_member_gets_the_cookie_of_a_new_secret(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(import_module(prepare_rabbitmq.__module__), "packages", Mock())
+    site = scripted(nr)
+    host = site["control1"]
+    InstalledHost(host)
+    set_host_name(host, "control1")
+    host.answer("read the start of")
+    site.run(prepare_rabbitmq, on=hosts("control1"))
+    site.run(bootstrap_rabbitmq, on=hosts("control1"))
+    host.files["/var/lib/rabbitmq/mnesia/rabbit@control1/x"] = ""
+    assert "cookie" not in " ".join(site.run(prepare_rabbitmq, on=hosts("control1")).changed)
+    settings = nr.inventory.defaults.data["openstack"]
+    settings["secret"] = next_secret(settings["secret"])
+    assert "replace Erlang's cookie" in " ".join(site.run(prepare_rabbitmq, on=hosts("control1")).changed)
 
 
 def test_options_and_names_of_others_stay(nr: Nornir, scripted: Script) -> None:
