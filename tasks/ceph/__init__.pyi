@@ -1,5 +1,8 @@
 from .deploy import deploy as deploy
 from .pools import pool as pool
+from .replace import replace_disk as replace_disk
+from .replace import replace_host as replace_host
+from .rolling_restart import rolling_restart as rolling_restart
 from .settings import CEPH as CEPH
 from .settings import Ceph as Ceph
 from .status import status as status

@@ -21,7 +21,7 @@ from nornir_stack.tasks.ceph.pools import raise_copies
 from nornir_stack.tasks.ceph.settings import CEPH, ceph_hosts, count_copies
 
 _START_SECONDS = 300.0
-_COPY_SECONDS = 24 * 3600.0  # a terabyte needs three hours at one gigabit
+COPY_SECONDS = 24 * 3600.0  # a terabyte needs three hours at one gigabit
 
 
 @chain("ceph.deploy", hosts=CEPH)
@@ -29,13 +29,20 @@ def deploy(run: Run, *, confirm: str = "") -> None:
     """Create the Ceph cluster, or complete it. The chain also starts stopped daemons, and adds declared disks and hosts.
 
     Each host gets a monitor, a manager, and an OSD on each of its disks or in a file. Data have one copy on each host, up to three.
-    A file grows to its declared size, and its OSD stops for some seconds meanwhile. No OSD is ever removed. The hosts need Debian 13.
+    A file grows to its declared size, and its OSD stops for some seconds meanwhile. The chain removes no OSD. The hosts need Debian 13.
 
     Args:
         confirm: The token that the refusal printed. Necessary if a new disk is not empty: all its data are deleted.
     """
-    first = hosts(next(iter(ceph_hosts(run.inventory))))
     storage = check_hosts(run)
+    for host in storage.values():
+        run.warn(undeclared_osd_warnings(host))
+    complete_cluster(run, storage, confirm)
+
+
+def complete_cluster(run: Run, storage: Survey[HostStorage], confirm: str) -> None:
+    """Create and start what is missing, and wait until all data have their copies. `storage` is the result of `check_hosts`."""
+    first = hosts(next(iter(ceph_hosts(run.inventory))))
     to_wipe = list_disks_to_wipe(storage, confirm)
 
     have_quorum = Check(monitor_state, quorum_problems, CEPH, timeout=_START_SECONDS)
@@ -49,7 +56,7 @@ def deploy(run: Run, *, confirm: str = "") -> None:
 
     # With three copies Ceph accepts writes only if two exist. So the second copy must be complete first.
     copies = count_copies(run.inventory)
-    is_copied = Check(cluster_state, redundancy_problems, CEPH, timeout=_COPY_SECONDS)
+    is_copied = Check(cluster_state, redundancy_problems, CEPH, timeout=COPY_SECONDS)
     for number in range(2, copies + 1):
         run.stage(f"{number} copies", [bind(raise_copies, copies=number)], first, after=is_copied)
 
@@ -65,7 +72,6 @@ def check_hosts(run: Run) -> Survey[HostStorage]:
     storage.require_all()
     for host in storage.values():
         check_storage(host, derive_uuid(run.inventory, "fsid"))
-        run.warn(undeclared_osd_warnings(host))
     return storage
 
 

@@ -2,6 +2,15 @@ dangerous:
   tasks/ceph/deploy.py:
     danger: Decides in which order disks are taken and data are copied.
     tests: [tests/unit/ceph/test_deploy.py, tests/unit/ceph/test_status.py]
+  tasks/ceph/replace.py:
+    danger: Removes OSDs and monitors, and deletes the file of an OSD.
+    tests: [tests/unit/ceph/test_replace.py]
+  tasks/ceph/parts/members.py:
+    danger: Decides whether the other OSDs have all data.
+    tests: [tests/unit/ceph/test_replace.py]
+  tasks/ceph/rolling_restart.py:
+    danger: Stops monitors and OSDs.
+    tests: [tests/unit/ceph/test_replace.py]
   tasks/ceph/unfreeze.py:
     danger: Uses up the reserve, without which a full Ceph cannot recover.
     tests: [tests/unit/ceph/test_status.py]

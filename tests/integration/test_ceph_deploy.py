@@ -35,10 +35,8 @@ def lab(boot: Callable[..., Lab]) -> Lab:
     return boot(*HOSTS, disk_mib=20 << 10, offered=(*MIRRORED_PACKAGES, *CLOUD_PACKAGES))
 
 
-@pytest.fixture(scope="module")
-def declare(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Callable[..., Path]:
+def declaring(lab: Lab, folder: Path) -> Callable[..., Path]:
     """Return a function that writes the inventory, with the settings of each host. It returns the folder for commands."""
-    folder = tmp_path_factory.mktemp("ceph")
     (folder / "secret").write_text(SECRET)
 
     def write(**settings: str) -> Path:
@@ -52,6 +50,11 @@ def declare(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Callable[...,
         return folder
 
     return write
+
+
+@pytest.fixture(scope="module")
+def declare(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Callable[..., Path]:
+    return declaring(lab, tmp_path_factory.mktemp("ceph"))
 
 
 def has_status(folder: Path, exit_code: int) -> bool:

@@ -16,7 +16,7 @@ _ALMOST_FULL = frozenset({"OSD_BACKFILLFULL", "POOL_BACKFILLFULL"})
 _FILLING = frozenset({"OSD_NEARFULL", "POOL_NEARFULL"})
 # These are only warnings for Ceph, but one more failure may stop it, or its space is unknown.
 _SEVERE = frozenset({"MGR_DOWN", "MON_DOWN", "OSD_DOWN", "PG_AVAILABILITY"})
-_RECOVERY_SECONDS = 900.0
+RECOVERY_SECONDS = 900.0
 
 
 def answering_state(states: Survey[CephState]) -> CephState | None:
@@ -68,7 +68,10 @@ def all_problems(states: Survey[CephState]) -> list[str]:
     if states:
         problems += cluster_problems(answering_state(states) or CephState())
     for host, state in states.items():
-        problems += [f"{problem} To start it, run ceph.deploy." for problem in osd_problems(host, state)]
+        problems += [
+            f"{problem} To start it, run ceph.deploy. If its disk is broken, run ceph.replace_disk."
+            for problem in osd_problems(host, state)
+        ]
     return problems
 
 
@@ -124,7 +127,7 @@ def redundancy_problems(states: Survey[CephState]) -> list[str]:
 def guard(names: Sequence[str]) -> Check[CephState]:
     """Check that a host of Ceph may be interrupted. The only host always may, because waiting would not help."""
     del names
-    return Check(cluster_state, _interruption_problems, CEPH, timeout=_RECOVERY_SECONDS, allow_missing=True)
+    return Check(cluster_state, _interruption_problems, CEPH, timeout=RECOVERY_SECONDS, allow_missing=True)
 
 
 def _interruption_problems(states: Survey[CephState]) -> list[str]:

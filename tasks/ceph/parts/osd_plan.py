@@ -65,6 +65,16 @@ class HostStorage:
         """The OSD in a file."""
         return next((osd for osd in self.osds if osd.place == FILE), None)
 
+    def find(self, number: int) -> Osd | None:
+        """Return the OSD with this number, if this host has it."""
+        return next((osd for osd in self.osds if osd.number == number), None)
+
+    def declares(self, osd: Osd) -> bool:
+        """Tell whether the inventory declares the disk or the file of an OSD."""
+        if osd.place == FILE:
+            return bool(self.file_size)
+        return any(disk.path == osd.place for disk in self.disks.values())
+
     @property
     def new_disks(self) -> dict[str, Disk]:
         """The declared disks without an OSD."""
@@ -112,13 +122,11 @@ def list_disks_to_wipe(hosts: Mapping[str, HostStorage], confirm: str) -> dict[s
 
 def undeclared_osd_warnings(host: HostStorage) -> list[str]:
     """Name the OSDs that the inventory no longer declares. They have data, so they stay."""
-    declared = {disk.path for disk in host.disks.values()}
-    if host.file_size:
-        declared.add(FILE)
     return [
-        f"{host.name}: the inventory does not declare osd.{osd.number} ({osd.place}), which stays in use. Declare it again."
+        f"{host.name}: the inventory does not declare osd.{osd.number} ({osd.place}), which stays in use. Declare it again, or"
+        f" run ceph.replace_disk osd={osd.number}."
         for osd in host.osds
-        if osd.place not in declared
+        if not host.declares(osd)
     ]
 
 

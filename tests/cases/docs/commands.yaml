@@ -6,6 +6,9 @@ run_by:
   tests/integration/test_demo_cloud.py::test_the_demo: [./scripts/demo --cloud]
   tests/integration/test_ceph_deploy.py::test_one_host: [nornir-stack run ceph.deploy, nornir-stack run ceph.pool, nornir-stack check ceph.status]
   tests/integration/test_ceph_deploy.py::test_the_advised_command_ends_a_freeze: [nornir-stack run ceph.unfreeze]
+  tests/integration/test_ceph_replace.py::test_a_broken_disk: [nornir-stack run ceph.replace_disk]
+  tests/integration/test_ceph_replace.py::test_the_first_host_is_installed_again: [nornir-stack run ceph.replace_host]
+  tests/integration/test_ceph_replace.py::test_a_rolling_restart: [nornir-stack run ceph.rolling_restart]
   tests/integration/test_cli_schedule.py::test_timers_run_the_jobs: [sudo nornir-stack schedule install]
   tests/integration/test_tutorial.py::test_commands_of_the_other_pages:
     - nornir-stack exec 'ip route replace default via

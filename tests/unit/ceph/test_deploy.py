@@ -63,7 +63,7 @@ def test_an_osd_that_does_not_start_fails_the_run(scripted: Script) -> None:
 
 
 def test_no_third_copy_before_the_second_is_complete(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(import_module(ceph.deploy.__module__), "_COPY_SECONDS", 30.0)
+    monkeypatch.setattr(import_module(ceph.deploy.__module__), "COPY_SECONDS", 30.0)
     model = CephModel(scripted, c1=FILE, c2=DISK, c3=DISK)
     model.is_clean = False
     assert "still copying" in reasons(model.site.run(ceph.deploy()))
