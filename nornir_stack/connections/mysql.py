@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 SOCKETS = ("/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock")  # Debian's and Red Hat's
 _CONNECT_SECONDS, _ANSWER_SECONDS = 10, 60
+_LOGIN_SECONDS = 15  # The kernel accepts connections for a server that hangs. A task must have time left to report that.
 _NO_SERVER = 2003  # CR_CONN_HOST_ERROR
 _SERVER_LOST = 2013  # CR_SERVER_LOST
 # PyMySQL's code for a closed connection; server gone away, connection lost, server shutdown, connection killed
@@ -169,7 +170,7 @@ class MySqlConnection:
                 cursorclass=DictCursor,
                 autocommit=True,
                 connect_timeout=_CONNECT_SECONDS,
-                read_timeout=_ANSWER_SECONDS,
+                read_timeout=_LOGIN_SECONDS,
                 write_timeout=_ANSWER_SECONDS,
                 # Not a transaction for each query: a Galera member outside the Primary component refuses BEGIN, but answers
                 # SHOW.
@@ -301,6 +302,6 @@ class MySqlClient(Client["MySqlConnection"]):
             idempotent=idempotent,
         )
 
-    def pairs(self, sql: str, *args: Sequence[object]) -> dict[str, str]:
-        """Return name to value, for SHOW STATUS and SHOW VARIABLES."""
-        return {str(row["Variable_name"]): str(row["Value"]) for row in self.read(sql, *args)}
+    def pairs(self, sql: str, *args: Sequence[object], timeout: float | None = None) -> dict[str, str]:
+        """Return name to value, for SHOW STATUS and SHOW VARIABLES. For `timeout` see `read`."""
+        return {str(row["Variable_name"]): str(row["Value"]) for row in self.read(sql, *args, timeout=timeout)}

@@ -34,9 +34,8 @@ from nornir_stack.text import join_words
 _KILL_STALE_SST = read_script("kill_stale_sst.sh")
 # An SST keeps the certificates, which belong to the member.
 _EMPTY_DATADIR = "find -H \"$1\" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name '*.pem' -exec rm -rf -- {} +"
-# A server that looks for a component ignores SIGTERM, and systemd would wait 15 minutes. It has not opened its data yet. The first
-# command keeps systemd from a restart.
-_KILL = 'systemctl stop --no-block "$@"; systemctl kill --signal=KILL "$@" 2>/dev/null; systemctl stop "$@"'
+# A server that looks for a component ignores SIGTERM, and systemd would wait 15 minutes. It has not opened its data yet.
+_KILL = read_script("kill_server.sh")
 _SET_PC_BOOTSTRAP = "SET GLOBAL wsrep_provider_options = 'pc.bootstrap=YES'"
 _SET_PC_BOOTSTRAP_PLUGIN = "SET GLOBAL wsrep_provider_pc_bootstrap = ON"
 # The provider refused the option: ER_WRONG_ARGUMENTS, or ER_WRONG_VALUE_FOR_VAR (sql/wsrep_plugin.cc) with the plugin.

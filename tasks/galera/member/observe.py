@@ -7,10 +7,11 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, settings_of, sh
 from nornir_stack.tasks.galera.member import probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses
+from nornir_stack.tasks.galera.member.time_limits import ANSWER_SECONDS
 from nornir_stack.tasks.galera.member.vendors import Product, product_on
 from nornir_stack.tasks.galera.planning.member import DONOR, ZERO_UUID, Member, Position, with_recovered_position
 from nornir_stack.tasks.galera.settings import Galera
@@ -168,7 +169,10 @@ def _read_wsrep(node: Node) -> tuple[Mapping[str, str] | None, Mapping[str, str]
     sql = MySqlClient(node)
     variables = _VARIABLES + blocks_clients(settings_of(node.host, Galera).server_options)
     try:
-        return with_all_addresses(sql.pairs("SHOW GLOBAL STATUS LIKE 'wsrep%'"), sql.pairs), sql.pairs(variables), ""
+        status = sql.pairs("SHOW GLOBAL STATUS LIKE 'wsrep%'", timeout=ANSWER_SECONDS)
+        return with_all_addresses(status, sql.pairs), sql.pairs(variables), ""
+    except TimedOutError:
+        return None, None, f"no answer within {ANSWER_SECONDS:.0f} s"
     except DatabaseError as error:
         return None, None, error.message  # the server may be starting, stopping or hanging, which the other fields show
 

@@ -8,6 +8,7 @@ The limit of a single program, such as `du` or rclone, is next to its call.
 STUCK_SECONDS = 1800  # without a change in the data directory. It is also the default of galera.join_timeout
 STILL_SECONDS = 600.0  # without an applied write set: one can be an ALTER TABLE
 STALL_SECONDS = 5.0  # to apply the writes that wait. Flow control lets only about 16 of them wait (gcs.fc_limit)
+ANSWER_SECONDS = 15.0  # for its status. A whole read has 60, and must have time left to report a server that hangs
 UPGRADE_SECONDS = 3600.0  # for the upgrade of the system tables that a start has begun
 
 # The agreement of the members.
