@@ -9,6 +9,7 @@ from nornir_stack.tasks.galera.heartbeat import USER, Attempt
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import find_schema_change, stalled_members
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState
+from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_ip_problems
 from nornir_stack.text import join_words
 
 _MEMBER_DECLINES = "L7STS 503"  # HAProxy's check has reached the member, which asks for no clients
@@ -21,12 +22,20 @@ class ClientView:
     Attributes:
         attempts: By the host that played the client. Empty if no member had the password for that.
         commits: The attempts included a commit. In a dry run they only log in.
+        crowded: The members whose connections are all in use.
     """
 
     members: Survey[Member]
     balancers: Survey[HaproxyState] = field(default_factory=Survey)
+    addresses: Survey[VirtualIpStatus] = field(default_factory=Survey)
     attempts: Survey[tuple[Attempt, ...]] = field(default_factory=Survey)
     commits: bool = False
+    crowded: tuple[str, ...] = ()
+
+    @property
+    def at_limit(self) -> list[str]:
+        """The load balancers and members that accept no further connection."""
+        return [*(host for host, state in self.balancers.items() if state.reached_limit), *self.crowded]
 
     @property
     def available(self) -> list[str]:
@@ -73,6 +82,8 @@ def _describe_cause(view: ClientView) -> str:
         return f"writes are stuck on {join_words(stalled)}"
     if not view.available:
         return "no member serves them"
+    if view.at_limit:
+        return f"all connections of {join_words(view.at_limit)} are in use"
     _, attempt = view.valid_attempts[0]
     return f"{attempt.target} fails"
 
@@ -101,7 +112,9 @@ def client_path_problems(view: ClientView) -> list[str]:
     problems += [f"No answer from the load balancer {host}: {why}" for host, why in view.balancers.unreachable.items()]
     for host, state in view.balancers.items():
         problems += _balancer_problems(host, state, view.available)
-    return problems
+    return problems + [
+        f"{problem}. Repair the network, or run loadbalancer.deploy." for problem in virtual_ip_problems(view.addresses)
+    ]
 
 
 def _balancer_problems(host: str, state: HaproxyState, available: list[str]) -> list[str]:
@@ -115,6 +128,11 @@ def _balancer_problems(host: str, state: HaproxyState, available: list[str]) -> 
         for name, result in results.items()
         if not result.startswith(_MEMBER_DECLINES)
     ]
+    if state.reached_limit:
+        problems.append(
+            f"{host}: all {state.reached_limit} connections of HAProxy are in use (maxconn), so new clients wait. `ss -tn` there"
+            " shows who has them."
+        )
     for listener in dict.fromkeys(backend.listener for backend in state.backends if backend.name in available):
         if all(backend.state != "ready" for backend in state.backends if backend.listener == listener):
             problems.append(f"{host}: all backends of {listener} are drained or in maintenance. Run loadbalancer.set_server.")

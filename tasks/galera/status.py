@@ -26,8 +26,9 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, stalled_members
+from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, list_expelled_members, stalled_members
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
+from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.text import join_words
 
@@ -59,7 +60,7 @@ def status(
         flow_control: Maximum share of time, 0 to 1, in which replication is paused.
         receive_queue: Maximum number of waiting write sets on a member. Donors are not checked.
         certification_failures: Maximum number of transactions that fail certification within the window.
-        disk_free: Minimum free share of the data disk, 0 to 1.
+        disk_free: Minimum free share of the data disk and of its inodes, 0 to 1.
         clock: Maximum difference between the members' clocks, in seconds.
         join: Maximum time for starting, joining, sending an SST or a backup, in seconds.
         window: Seconds over which events are counted.
@@ -100,9 +101,12 @@ def status(
 def _look_as_client(run: Run, measured: Survey[MemberMetrics]) -> ClientView:
     """Read the load balancers, and connect from them as a client. If none answers, the members do that."""
     members = Survey({name: one.member for name, one in measured.items()}, measured.missing, measured.hosts, measured.skipped)
-    view = ClientView(members, commits=not run.dry_run)
+    crowded = tuple(name for name, one in measured.items() if one.is_crowded)
+    view = ClientView(members, commits=not run.dry_run, crowded=crowded)
     if LOADBALANCER.resolve(run.inventory):
         view = replace(view, balancers=run.read(backend_status, LOADBALANCER, name="load balancers"))
+    if view.balancers and not view.balancers.missing:  # a silent one may have the address, and is reported anyway
+        view = replace(view, addresses=run.read(virtual_ip_status, LOADBALANCER, name="virtual IPs"))
     if not view.available:
         return view
     passwords = run.read(read_heartbeat_password, hosts(*view.available), name="login")
@@ -146,13 +150,13 @@ def explain_problems(view: ClientView, problems: Sequence[str], *, lost: Sequenc
 
 def _remedy(view: ClientView, *, has_stopped: bool) -> str:
     members = view.members
-    for name in stalled_members(members):
+    for name in (*stalled_members(members), *list_expelled_members(members)):
         if not eviction_blockers(members, name):
             return f"galera.evict member={name}"
     is_left_desynced = any(member.is_idle_donor and member.desynced for member in members.values())
     if has_stopped or is_left_desynced:
         return "galera.recover"
-    is_path_broken = view.is_outage and view.available and not stalled_members(members)
+    is_path_broken = view.is_outage and view.available and not stalled_members(members) and not view.at_limit
     return "loadbalancer.deploy" if is_path_broken and view.balancers.hosts else ""
 
 

@@ -14,6 +14,7 @@ from nornir.core.task import Task
 from nornir_stack import ConnectError, Node, RefusedError, Result, Survey, UsageError, settings_of
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
+from nornir_stack.text import parse_pairs
 
 AdminState: TypeAlias = Literal["ready", "drain", "maint"]
 _ANSWER_SECONDS = 10.0
@@ -63,6 +64,7 @@ class HaproxyState:
         running: Whether HAProxy answers at its socket.
         declared: Pairs of listener and backend in the inventory.
         last_writers: Pairs of a single-writer listener and the backend of its last connection.
+        reached_limit: HAProxy's `maxconn` if that many connections are open, and otherwise 0. New clients then wait without an error.
     """
 
     COLUMNS: ClassVar = ("running", "statuses")
@@ -71,6 +73,7 @@ class HaproxyState:
     backends: tuple[BackendState, ...]
     declared: tuple[tuple[str, str], ...]
     last_writers: tuple[tuple[str, str], ...] = ()
+    reached_limit: int = 0
 
     @property
     def writers(self) -> list[str]:
@@ -111,7 +114,19 @@ def backend_status(task: Task) -> Result[HaproxyState]:
     for listener in sorted(_writer_listeners(mine)):
         table = read_socket(node, mine, f"show table {listener}") or ""
         last_writers += [(listener, name) for name in re.findall(r"\bserver_(?:key|name)=(\S+)", table)]
-    return node.result(HaproxyState(True, parse_backends(output), declared, tuple(last_writers)))
+    limit = parse_reached_limit(read_socket(node, mine, "show info") or "")
+    return node.result(HaproxyState(True, parse_backends(output), declared, tuple(last_writers), reached_limit=limit))
+
+
+def parse_reached_limit(info: str) -> int:
+    r"""Return the limit of connections from the output of `show info` if it is reached, and otherwise 0.
+
+    >>> parse_reached_limit("Maxconn: 4096\nCurrConns: 4096"), parse_reached_limit("Maxconn: 4096\nCurrConns: 7")
+    (4096, 0)
+    """
+    values = parse_pairs(info, ":")
+    limit = int(values.get("Maxconn", 0))
+    return limit if int(values.get("CurrConns", 0)) >= limit else 0
 
 
 def _hides_a_reason(output: str) -> bool:

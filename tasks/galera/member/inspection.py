@@ -18,6 +18,10 @@ _SESSIONS = """
 SELECT ID AS id, USER AS user, TIME AS seconds, STATE AS state, LEFT(INFO, 200) AS statement FROM information_schema.PROCESSLIST
 WHERE COMMAND NOT IN ('Daemon', 'Binlog Dump') AND STATE != '' AND ID != CONNECTION_ID() ORDER BY TIME DESC, ID
 """
+_HAS_KEY = """
+SELECT 1 FROM information_schema.TABLE_CONSTRAINTS WHERE TABLE_SCHEMA = %s AND TABLE_NAME = %s AND CONSTRAINT_TYPE = 'PRIMARY KEY'
+"""
+_SEARCHES_ROWS = re.compile(r"(Delete|Update)_rows_log_event")  # the state of an applier that looks for the rows of a write set
 _FIRST_WORDS = re.compile(r"[\w\s.`,*]{0,60}")  # it ends before a quote or a parenthesis
 
 
@@ -36,6 +40,8 @@ def inspect_member(task: Task) -> Result[Member]:
             member = read_member(node)
         if is_stalled:
             member = replace(member, is_stalled=True, sessions=_read_sessions(node))
+        if any(_SEARCHES_ROWS.search(session.state) for session in member.sessions):
+            member = replace(member, keyless_tables=_list_busy_keyless_tables(node))
     except DatabaseError:  # the server has stopped or left the cluster meanwhile
         member = read_member(node)
     return node.result(replace(member, links=_read_links(node, member)))
@@ -74,6 +80,12 @@ def _read_sessions(node: Node) -> tuple[Session, ...]:
         Session(int(row["id"]), row["user"], int(row["seconds"]), row["state"], first_words(row["statement"] or ""))
         for row in MySqlClient(node).read(_SESSIONS)
     )
+
+
+def _list_busy_keyless_tables(node: Node) -> tuple[str, ...]:
+    sql = MySqlClient(node)
+    busy = [(row["Database"], row["Table"]) for row in sql.read("SHOW OPEN TABLES WHERE In_use > 0")]
+    return tuple(f"{database}.{table}" for database, table in busy if not sql.read(_HAS_KEY, database, table))
 
 
 def first_words(statement: str) -> str:

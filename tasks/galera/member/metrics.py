@@ -31,6 +31,7 @@ _COUNTERS = (
     " 'wsrep_replicated', 'wsrep_replicated_bytes', 'wsrep_received_bytes', 'wsrep_local_recv_queue',"
     " 'wsrep_local_send_queue', 'wsrep_flow_control_sent', 'wsrep_flow_control_requested', 'Uptime', 'Threads_connected')"
 )
+_BUSIEST_USER = "SELECT USER AS user FROM information_schema.PROCESSLIST GROUP BY USER ORDER BY COUNT(*) DESC LIMIT 1"
 _OPTIONS = "SHOW GLOBAL VARIABLES LIKE 'wsrep_provider_options'"
 
 
@@ -58,6 +59,8 @@ class Counters:
     """Bytes of write sets that the server keeps for an IST. 0: unknown."""
     sends_flow_control: bool = False
     """Whether this member has asked the others to pause."""
+    busiest_user: str = "an unknown user"
+    """The user with the most connections. It is read only while all are in use."""
 
 
 @dataclass(frozen=True)
@@ -77,6 +80,13 @@ class MemberMetrics:
     """How long the member has been starting, joining, a donor, or in a backup. 0: it is not, or the host does not show it."""
     drained_seconds: int | None = None
     """How long the drain flag has been set. Load balancers then send no clients. None: it is not set."""
+    free_inodes: float = 1.0
+    """The share of the inodes that are free, 0 to 1. Some file systems do not have a limit."""
+
+    @property
+    def is_crowded(self) -> bool:
+        """Whether the server refuses new clients, because all connections are in use."""
+        return self.counters is not None and 0 < self.member.max_connections <= self.counters.connections
 
     @property
     def state(self) -> str:
@@ -112,7 +122,7 @@ def metrics(task: Task, *, window: float = 2.0) -> Result[MemberMetrics]:
     script = sh(_SCRIPT, galera.datadir, product.unit, DRAIN_FLAG, BACKUP_UNIT, label="read disk and clock")
     found = parse_pairs(node.read(script).stdout)
     offset = float(found["clock"]) - (before + time.time()) / 2
-    block = int(found["block_size"])
+    block, inodes = int(found["block_size"]), int(found.get("inodes", 0))
     # Ages are whole seconds. Add one, because 0 means that there is no transfer.
     transfer_age = max(int(found[key]) + 1 if key in found else 0 for key in ("sst_age", "backup_age"))
     return node.result(
@@ -121,9 +131,10 @@ def metrics(task: Task, *, window: float = 2.0) -> Result[MemberMetrics]:
             disk_size=int(found["blocks"]) * block,
             disk_free=int(found["available"]) * block,
             clock_offset=round(offset, 3),
-            counters=_read_counters(node, window) if member.wsrep else None,
+            counters=_read_counters(node, window, member.max_connections) if member.wsrep else None,
             transition_seconds=seconds_in_transition(member, int(found["unit_age"]), transfer_age),
             drained_seconds=int(found["drained"]) if "drained" in found else None,
+            free_inodes=int(found["free_inodes"]) / inodes if inodes else 1.0,
         )
     )
 
@@ -140,12 +151,14 @@ def seconds_in_transition(member: Member, unit_age: int, transfer_age: int) -> i
     return transfer_age if member.starting or (wsrep is not None and wsrep.state == DONOR) else 0
 
 
-def _read_counters(node: Node, window: float) -> Counters | None:
+def _read_counters(node: Node, window: float, max_connections: int) -> Counters | None:
     sql = MySqlClient(node)
     try:
         first, begun = sql.pairs(_COUNTERS), time.monotonic()
         sql.read("SELECT SLEEP(%s)", window)
         found = count_between(first, sql.pairs(_COUNTERS), time.monotonic() - begun)
+        if 0 < max_connections <= found.connections:
+            found = replace(found, busiest_user=sql.read(_BUSIEST_USER)[0]["user"])
         return replace(found, gcache_size=parse_gcache_size(sql.pairs(_OPTIONS).get("wsrep_provider_options", "")))
     except DatabaseError:
         return None  # the server stopped in between
@@ -249,11 +262,14 @@ def _member_problems(name: str, one: MemberMetrics, thresholds: Thresholds) -> l
         problems.append(f"{stale}, left from an interrupted SST. Run galera.recover.")
     if one.disk_size and one.disk_free / one.disk_size < thresholds.disk_free:
         problems.append(f"{name}: only {one.disk_free / one.disk_size:.0%} of the data disk is free.")
+    if one.free_inodes < thresholds.disk_free:
+        problems.append(f"{name}: only {one.free_inodes:.0%} of the data disk's inodes are free. Delete small files there.")
     if one.counters is None:
         return problems
-    if 0 < one.member.max_connections <= one.counters.connections:
+    if one.is_crowded:
         problems.append(
-            f"{name}: all {one.member.max_connections} connections are in use (max_connections). New clients are refused."
+            f"{name}: all {one.member.max_connections} connections are in use (max_connections), most of them by"
+            f" {one.counters.busiest_user}. New clients are refused. Restart that client, or raise galera.max_connections."
         )
     is_donor = one.member.wsrep is not None and one.member.wsrep.state == DONOR
     if one.counters.receive_queue > thresholds.receive_queue and not is_donor:

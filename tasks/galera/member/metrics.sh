@@ -5,6 +5,8 @@ folder=$1
 while [ -n "$folder" ] && [ ! -d "$folder" ]; do folder=${folder%/*}; done
 stat -f -c 'blocks %b
 available %a
+inodes %c
+free_inodes %d
 block_size %S' -- "${folder:-/}"
 date +'clock %s.%N'
 read -r uptime _ </proc/uptime

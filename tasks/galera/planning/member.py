@@ -238,9 +238,11 @@ class Member:
     is_idle_donor: bool = False
     """Whether the member is in the state of a donor, although no SST and no backup runs. This state does not end by itself."""
     is_stalled: bool = False
-    """Whether the server has stopped to apply writes. Only `inspect_member` reads this field and the next two."""
+    """Whether the server has stopped to apply writes. Only `inspect_member` reads this field and the next three."""
     sessions: tuple[Session, ...] = field(default=(), repr=False)
     """The busy sessions of a stalled server, the oldest first."""
+    keyless_tables: tuple[str, ...] = field(default=(), repr=False)
+    """The tables without a primary key in which a stalled server searches rows, as `database.table`."""
     links: tuple[tuple[int, int], ...] = field(default=(), repr=False)
     """The local and the remote port of the server's TCP connections, without those of its clients. Connections with different hosts
     can have the same ports.

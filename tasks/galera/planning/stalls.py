@@ -8,6 +8,7 @@ from collections.abc import Collection
 
 from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.member import Member, Session
+from nornir_stack.text import join_words
 
 _APPLIER = "system user"
 _RELAY = "The cluster fails if the host that relays for them stops. Repair the network or the firewall (TCP port 4567)."
@@ -66,6 +67,12 @@ def find_schema_change(members: Survey[Member]) -> tuple[str, Session] | None:
     return None
 
 
+def list_searching_members(members: Survey[Member]) -> list[str]:
+    """List the members that a table without a primary key holds up, if they are several. The eviction of one would not help then."""
+    searching = [host for host, member in members.items() if member.keyless_tables]
+    return searching if len(searching) > 1 else []
+
+
 def _working_clients(member: Member) -> list[Session]:
     clients = [session for session in member.sessions if session.user != _APPLIER]
     return [session for session in clients if session.statement and not _WAITS.match(session.state)]
@@ -82,6 +89,10 @@ def stall_problems(members: Survey[Member]) -> list[str]:
         host, session = change
         text = f"{host}: {_describe_session(session)}. No member commits during a schema change, and KILL does not end it."
         return [f"{text} Wait until it ends."]
+    if searching := list_searching_members(members):
+        tables = join_words(members[searching[0]].keyless_tables)
+        text = f"{join_words(searching)} search the whole table {tables} for each changed row, because it has no primary key."
+        return [f"{text} Wait until they have finished, and then add a key. galera.check_schema lists all such tables."]
     return [_describe_stall(host, members[host]) for host in stalled_members(members)]
 
 
@@ -93,7 +104,7 @@ def _describe_stall(host: str, member: Member) -> str:
     text = f"{host} does not apply writes ({waits[0]})." if waits else f"{host} does not apply writes."
     if suspects := _working_clients(member):
         return f"{text} There, {_describe_session(suspects[0])}. If it holds a lock, end it with 'KILL {suspects[0].id}'. Or {evict}."
-    return f"{text} An idle session may hold a lock there. End that session, or {evict}."
+    return f"{text} An idle session may hold a lock there, or a disk may hang. Repair that, or {evict}."
 
 
 def _describe_session(session: Session) -> str:
@@ -104,7 +115,7 @@ def eviction_blockers(members: Survey[Member], name: str) -> list[str]:
     """Say why the others would not commit after `name` is gone."""
     if name not in members:
         return [f"No answer from {name}: {members.missing[name]}. If its server still runs, turn off its host."]
-    if find_schema_change(members):
+    if find_schema_change(members) or list_searching_members(members):
         return stall_problems(members)
     others = [member for host, member in members.items() if host != name and member.synced and not member.is_stalled]
     if not others:
@@ -114,11 +125,19 @@ def eviction_blockers(members: Survey[Member], name: str) -> list[str]:
         f"{host} is joining, and {name} may be its donor." for host in members if host != name and members[host].starting
     ]
     view = others[0].wsrep
-    if view and must_be_killed(members[name]):
+    if view and must_be_killed(members[name]) and name not in list_expelled_members(members):
         votes = view.weight or view.size
         if 2 * (votes - _weight_of(members[name])) <= votes:
             problems.append(f"{name} cannot stop in an orderly way, and the others would lose the quorum after a kill.")
     return problems
+
+
+def list_expelled_members(members: Survey[Member]) -> list[str]:
+    """List the members whose server runs and does not answer, while the Primary component has gone on without it."""
+    views = [member.wsrep for member in members.values() if member.primary and member.wsrep]
+    if not views or any(view.size - view.arbitrators > len(views) for view in views):
+        return []
+    return [host for host, member in members.items() if member.unresponsive]
 
 
 def must_be_killed(member: Member) -> bool:

@@ -103,6 +103,7 @@ def build_cluster(
         cluster.backends[name] = Backend(cluster.servers[name], address)
     for name in proxies:
         cluster.site[name].sockets["/run/haproxy/admin.sock"] = lambda: cast("Any", _StatisticsSocket(cluster))
+        cluster.site[name].answer("read the state of the virtual IP", "haproxy\npresent" if name == "lb1" else "haproxy")
     _replace_other_domains(cluster, patch)
     _replace_backup(cluster, patch)
     return cluster

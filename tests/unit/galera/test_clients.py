@@ -13,8 +13,9 @@ from nornir_stack import Node, Survey
 from nornir_stack.execution.locks import inventory_lock
 from nornir_stack.tasks.galera.clients import ClientView, client_path_problems, describe_effect, login_warnings
 from nornir_stack.tasks.galera.heartbeat import Attempt
-from nornir_stack.tasks.galera.status import status
+from nornir_stack.tasks.galera.status import explain_problems, status
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_rolling_restart import WELL
 
@@ -48,6 +49,20 @@ def view(rows: dict[str, str], *attempts: Attempt, commits: bool = True) -> Clie
 def test_the_first_line(seen: ClientView, line: str) -> None:
     assert describe_effect(seen) == line
     assert seen.is_outage == line.startswith("Database down")
+
+
+def test_a_limit_of_connections_is_the_cause() -> None:
+    at_limit = replace(view({}, BAD), balancers=Survey({"lb1": HaproxyState(True, (), (), reached_limit=4096)}))
+    assert describe_effect(at_limit).endswith("because all connections of lb1 are in use.")
+    assert "lb1: all 4096 connections of HAProxy are in use (maxconn)" in client_path_problems(at_limit)[-1]
+    assert describe_effect(replace(view({}, BAD), crowded=("db1",))).endswith("because all connections of db1 are in use.")
+    assert explain_problems(at_limit, [], lost=()).run == ""
+
+
+def test_two_owners_of_the_virtual_ip() -> None:
+    owner = VirtualIpStatus("10.0.0.100", shared=True, has_address=True, keepalived=True, haproxy=True)
+    (problem,) = client_path_problems(replace(view({}, GOOD), addresses=Survey({"lb1": owner, "lb2": owner})))
+    assert problem.startswith("lb1 and lb2 both have the virtual IP 10.0.0.100")
 
 
 def test_a_missing_login_is_a_warning() -> None:

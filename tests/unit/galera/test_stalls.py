@@ -9,6 +9,7 @@ import pytest
 
 from nornir_stack import Survey, TimedOutError, bind, hosts
 from nornir_stack.tasks import galera as commands
+from nornir_stack.tasks.galera.clients import ClientView
 from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.planning.health import readiness_problems, stop_problems
 from nornir_stack.tasks.galera.planning.member import Member, Session
@@ -16,6 +17,7 @@ from nornir_stack.tasks.galera.planning.plan import Blocked, Evict, Resync
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery, plan_unblocking
 from nornir_stack.tasks.galera.planning.restart_order import stop_blockers
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, link_problems, stall_problems, stop_risks
+from nornir_stack.tasks.galera.status import explain_problems
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.system.services import restart_service
 from tests.unit.galera.shorthand import cluster
@@ -215,6 +217,25 @@ def test_an_eviction_that_would_not_help(members: Survey[Member], blocker: str) 
     assert blocker in " ".join(eviction_blockers(members, "db3"))
 
 
+def test_a_hanging_server_that_the_others_have_expelled() -> None:
+    """Its vote no longer counts, so its kill cannot cost the quorum. The status advises that kill."""
+    members = cluster({"db1": "synced A 9 lists=db1,db2", "db2": "synced A 9 lists=db1,db2", "db3": "silent A"})
+    assert eviction_blockers(members, "db3") == []
+    assert explain_problems(ClientView(members), [], lost=()).run == "galera.evict member=db3"
+    still_listed = cluster({**dict.fromkeys(WELL, "synced A 9 lists=db1,db2,db3"), "db3": "silent A"})
+    assert explain_problems(ClientView(still_listed), [], lost=()).run == ""
+
+
+def test_a_server_that_gives_no_answer_is_not_a_silent_host(galera: NewCluster) -> None:
+    def hang(*_: object) -> list[dict[str, object]]:
+        raise TimedOutError("no answer")
+
+    model = galera()
+    model.site["db3"].answer_sql("SHOW GLOBAL STATUS LIKE 'wsrep%'", hang)
+    model.site["db3"].answer("read which forwarding")
+    assert "could not be asked: no answer within 15 s" in model.refuse(commands.recover())
+
+
 @pytest.mark.parametrize(("is_stalled", "action"), [(True, "db3: kill"), (False, "db3: stop while drained")])
 def test_an_eviction(galera: NewCluster, is_stalled: bool, action: str) -> None:
     """Only a server whose stop would hang is killed. A second run changes nothing."""
@@ -287,3 +308,17 @@ def test_an_eviction_ends_only_when_the_member_has_left(galera: NewCluster) -> N
     model["db3"].is_stalled = True
     model.when("db3: kill", lambda: model["db3"].run_as("synced"))
     assert "db3 is still running" in model.fail(commands.evict(member="db3"))
+
+
+def test_a_table_without_a_primary_key(galera: NewCluster) -> None:
+    """All appliers search it, so an eviction helps only if the others have finished."""
+    model = galera()
+    applier = {"id": 2, "user": "system user", "seconds": 9, "state": "Delete_rows_log_event::find_row(7)", "statement": None}
+    for name in ("db2", "db3"):
+        model[name].is_stalled = True
+        model.site[name].answer_sql("information_schema.PROCESSLIST\nWHERE COMMAND", [applier])
+        model.site[name].answer_sql("SHOW OPEN TABLES", [{"Database": "shop", "Table": "log"}])
+        model.site[name].answer_sql("TABLE_CONSTRAINTS", [])
+    assert "db2 and db3 search the whole table shop.log" in model.refuse(commands.evict(member="db2"))
+    model.site["db3"].answer_sql("TABLE_CONSTRAINTS", [{"1": 1}])
+    assert "db2 does not apply writes" in model.refuse(commands.rolling_restart(members=["db1"]))

@@ -173,6 +173,7 @@ def test_metrics_in_one_line(one: MemberMetrics, said: str) -> None:
         (watched(db2=strained(receive_queue=101)), "101 write sets wait to be applied"),
         (watched(db2=strained(certification_failures=11)), "11 transactions failed certification in 2 s"),
         (watched(db2=replace(strained(), disk_free=9)), "db2: only 9% of the data disk is free"),
+        (watched(db2=replace(strained(), free_inodes=0.09)), "db2: only 9% of the data disk's inodes are free"),
         (watched(db2=replace(strained(), clock_offset=-1.5)), "1.5 s ahead of db2"),
         (watched(db2=replace(strained(), drained_seconds=9 * 3600)), "db2 has been drained for 9 hours"),
         (watched({**WELL, "db2": "receiving 0"}, db2=joining("receiving 0", 1801)), "receives an SST, for 30 minutes now"),
@@ -304,7 +305,7 @@ def test_age_of_an_sst(shell: str, tmp_path: Path) -> None:
         running.communicate(b"\n")
     found = parse_pairs(done.stdout)
     assert done.stderr == ""
-    assert {*found} == {"blocks", "available", "block_size", "clock", "unit_age", "sst_age", "drained"}
+    assert {*found} == {"blocks", "available", "inodes", "free_inodes", "block_size", "clock", "unit_age", "sst_age", "drained"}
     assert int(found["sst_age"]) >= 1
 
 
@@ -354,7 +355,7 @@ def test_prometheus_metrics() -> None:
 def test_metrics_are_written_before_a_problem_ends_the_run(measured: Callable[[Survey[MemberMetrics]], Site]) -> None:
     """Each member that answers writes the number of problems in the cluster: here db3, which does not answer."""
     site = measured(watched({**WELL, "db3": "gone"}))
-    assert steps(site.run(status())) == ["backups", "members", "load balancers", "login", "clients"]
+    assert steps(site.run(status())) == ["backups", "members", "load balancers", "virtual IPs", "login", "clients"]
     for name in WELL:
         site[name].folders.add("/srv/metrics")
     report = site.run(status(textfile="/srv/metrics"))
