@@ -12,8 +12,8 @@ from nornir_stack.execution.history import read_events
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import galera
 from tests.integration.backup_lab import HOME, STORE, WIPE, Kept
-from tests.integration.cluster_lab import DB, inside, measured
-from tests.integration.life import refusal, well
+from tests.integration.cluster_lab import DATADIR, DB, inside, measured
+from tests.integration.life import recovered, refusal, well
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -109,6 +109,41 @@ def test_without_the_member_of_the_backup(lab: Lab, tmp_path_factory: pytest.Tem
     cluster.everywhere(f"{WIPE} /var/lib/mysql/changes.*")
     well(cluster.run(galera.restore(until="latest", storage_host=STORE)))
     assert rows(cluster) == "one,three,two"
+
+
+def lose_all_and_restore(cluster: Kept) -> str:
+    """Return the rows of the latest restore. The logs have had time to reach the store."""
+    wait_for_copy(cluster, "until*")
+    cluster.everywhere(WIPE)
+    well(cluster.run(galera.restore(until="latest", storage_host=STORE)))
+    return rows(cluster)
+
+
+def test_an_operator_resets_the_binary_logs(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """RESET MASTER on the member of the backup makes it use the names of old files again. No commit may be missing in silence."""
+    cluster = new_cluster(lab, tmp_path_factory, *DB)
+    cluster.insert("two")
+    wait_for_copy(cluster)
+    member = str(cluster.manifest(cluster.labels()[-1])["member"])
+    inside(
+        lab, member, "mariadb -e 'SET wsrep_on = OFF; RESET MASTER; FLUSH BINARY LOGS; FLUSH BINARY LOGS; FLUSH BINARY LOGS'"
+    )
+    cluster.insert("three")
+    measured(cluster.cli("run", "galera.status", "disk_free=0").said)
+    assert lose_all_and_restore(cluster) == "one,three,two"
+
+
+def test_the_member_of_the_backup_returns_by_an_sst(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Its own logs lack what clients wrote while it was away."""
+    cluster = new_cluster(lab, tmp_path_factory, *DB)
+    member = str(cluster.manifest(cluster.labels()[-1])["member"])
+    cluster.stopped(member)
+    inside(lab, member, f"rm {DATADIR}/grastate.dat")
+    cluster.insert("two")
+    recovered(cluster)
+    cluster.insert("three")
+    measured(cluster.cli("run", "galera.status", "disk_free=0").said)
+    assert lose_all_and_restore(cluster) == "one,three,two"
 
 
 def test_long_transfers_show_their_progress(

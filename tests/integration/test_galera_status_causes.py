@@ -1,0 +1,175 @@
+"""Incidents that operators have reported, on real members behind two load balancers. tests/field/README.md has the sources."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING
+
+import pymysql
+import pytest
+
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks import galera, loadbalancer
+from tests.integration.balancers import LB, WRITES, Twins
+from tests.integration.cluster_lab import DATADIR, DB, PASSWORD, inside
+from tests.integration.life import recovered, refusal, well
+from tests.integration.served import FORGET_WRITER
+from tests.integration.test_galera_status import can_write, status, wait_for_stall
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from nornir_stack.lab import Lab
+
+BEATS = "SELECT COUNT(*) FROM my_test_db.beat"
+ASK_HAPROXY = "echo '{}' | socat - /run/haproxy/admin.sock"
+
+
+@pytest.fixture(scope="module")
+def deployed(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Twins:
+    twins = Twins(boot(*DB, *LB, image="db", disk_mib=400), tmp_path_factory.mktemp("twins") / "inventory")
+    twins.inventory()
+    well(twins.form())
+    well(twins.run(loadbalancer.deploy()))
+    return twins
+
+
+@pytest.fixture
+def cluster(deployed: Twins) -> Twins:
+    """A healthy cluster in which db1 takes the writes."""
+    deployed.whole()
+    inside(deployed.lab, "db1", "mariadb -e 'CREATE TABLE IF NOT EXISTS my_test_db.beat (id INT AUTO_INCREMENT PRIMARY KEY)'")
+    wait_for(lambda: writer(deployed, forget=True) == "db1", 60, "db1 as the writer")
+    return deployed
+
+
+def connect(cluster: Twins) -> pymysql.Connection:
+    return pymysql.connect(host=cluster.virtual, port=WRITES, user="app", password=PASSWORD, read_timeout=5)
+
+
+def writer(cluster: Twins, *, forget: bool = False) -> str:
+    if forget:
+        cluster.everywhere(FORGET_WRITER, LB)
+    try:
+        with connect(cluster) as link, link.cursor() as cursor:
+            cursor.execute("SELECT @@wsrep_node_name")
+            return str(cursor.fetchall()[0][0])
+    except pymysql.MySQLError:
+        return ""
+
+
+@contextmanager
+def meanwhile(cluster: Twins, host: str, begin: str, end: str) -> Iterator[None]:
+    inside(cluster.lab, host, begin)
+    try:
+        yield
+    finally:
+        inside(cluster.lab, host, end)
+
+
+def test_replication_is_switched_off_on_the_writer(cluster: Twins) -> None:
+    """Its commits would reach no other member. So it gets no clients, and the status names the variable and its cure."""
+    with meanwhile(cluster, "db1", "mariadb -e 'SET GLOBAL wsrep_on = OFF'", "mariadb -e 'SET GLOBAL wsrep_on = ON'"):
+        problems = refusal(status(cluster))
+        wait_for(lambda: writer(cluster) == "db2", 20, "another writer")
+        assert ("db1" in problems, "wsrep_on" in problems) == (True, True)
+        assert can_write(cluster)
+    wait_for(lambda: len(set(cluster.rows(BEATS).values())) == 1, 20, "the same rows on all members")
+
+
+def test_both_load_balancers_have_the_virtual_ip(cluster: Twins) -> None:
+    """A firewall drops VRRP. Clients still write, but two groups of them may write to two members."""
+    drop = "nft 'add table ip f; add chain ip f c { type filter hook input priority 0; }; add rule ip f c ip protocol 112 drop'"
+    standby = next(name for name in LB if name not in cluster.holders())
+    with meanwhile(cluster, standby, drop, "nft delete table ip f"):
+        cluster.until_held(*LB)
+        problems = refusal(status(cluster))
+    assert ("lb1 and lb2" in problems, cluster.virtual in problems) == (True, True)
+    wait_for(lambda: len(cluster.holders()) == 1, 20, "one owner")
+
+
+def test_haproxy_has_reached_its_limit(cluster: Twins) -> None:
+    """New clients wait without an error. The status names the load balancer and maxconn."""
+    (owner,) = cluster.holders()
+    limit, normal = (ASK_HAPROXY.format(f"set maxconn global {number}") for number in (5, 4096))
+    with meanwhile(cluster, owner, limit, normal), ExitStack() as held:
+        for _ in range(5):
+            held.enter_context(connect(cluster))
+        held.enter_context(socket.create_connection((cluster.virtual, WRITES), timeout=5))
+        report = status(cluster)
+        assert (owner in refusal(report), "maxconn" in refusal(report)) == (True, True)
+
+
+def test_the_writer_has_reached_its_limit(cluster: Twins) -> None:
+    """The status says that clients cannot write, and names the member, max_connections and the user who has the connections."""
+    with ExitStack() as held:
+        with pytest.raises(pymysql.MySQLError, match="Too many connections"):  # noqa: PT012  we do not know which one fails
+            for _ in range(110):
+                held.enter_context(connect(cluster))
+        report = status(cluster)
+    assert report.answer.startswith("Database down: clients cannot write")
+    assert all(word in refusal(report) for word in ("db1", "max_connections", "app"))
+    assert "loadbalancer.deploy" not in report.to_json()
+
+
+def test_the_server_of_the_writer_hangs(cluster: Twins) -> None:
+    """The others go on. The status names the member, and the advised commands bring it back."""
+    inside(cluster.lab, "db1", "pkill -STOP mariadbd")
+    try:
+        wait_for(lambda: can_write(cluster), 60, "a commit")
+        report = status(cluster)
+        assert report.answer.startswith("Database degraded: clients can write")
+        assert ("No answer from db1" in refusal(report), "galera.evict member=db1" in report.to_json()) == (False, True)
+        well(cluster.run(galera.evict(member="db1")))
+    finally:
+        inside(cluster.lab, "db1", "pkill -CONT mariadbd; true")
+    recovered(cluster)
+
+
+def test_a_deletion_from_a_table_without_a_key(cluster: Twins) -> None:
+    """Both other members search the whole table for each row. The status names the table, and does not advise an eviction."""
+    table = "CREATE OR REPLACE TABLE keyless (v INT); INSERT INTO keyless SELECT seq FROM seq_1_to_120000"
+    deletion = "DELETE FROM keyless WHERE v > 60000"
+    inside(cluster.lab, "db1", f"mariadb my_test_db -e '{table}; {deletion}'")
+    try:
+        wait_for_stall(cluster)
+        report = status(cluster)
+        assert report.answer.startswith("Database down: clients cannot write")
+        assert ("my_test_db.keyless" in refusal(report), "primary key" in refusal(report)) == (True, True)
+        assert "galera.evict" not in report.to_json()
+    finally:
+        cluster.killed("db2", "db3")
+        cluster.everywhere(f"rm {DATADIR}/grastate.dat", ("db2", "db3"))  # an SST is faster than this deletion
+
+
+def test_a_data_disk_without_inodes(cluster: Twins) -> None:
+    """The disk has free bytes, but the next new table would fail there. The status names the member and the inodes."""
+    small = (
+        f"cp -a {DATADIR} /root/data; mount -t tmpfs -o size=600M,nr_inodes=2000 small {DATADIR}; cp -a /root/data/. {DATADIR}"
+    )
+    inside(cluster.lab, "db3", f"systemctl stop mariadb; {small}; systemctl start mariadb")
+    wait_for(lambda: cluster.says("db3", "wsrep_local_state_comment") == "Synced", 60, "db3")
+    with meanwhile(cluster, "db3", f"cd {DATADIR}; seq -f filler%g 2000 | xargs touch; true", f"rm {DATADIR}/filler*"):
+        problems = refusal(cluster.run(galera.status(clock=5, disk_free=0.01)))
+    assert ("db3" in problems, "inodes" in problems) == (True, True)
+
+
+def test_the_disk_of_the_writers_binary_logs_hangs(cluster: Twins) -> None:
+    """The member still answers health checks. The status names it, and the advised eviction brings the writes back."""
+    disk = cluster.lab.container("db1").attach_disk()
+    mount = f"mkfs.ext4 -q {disk} && mkdir /srv/logs && mount {disk} /srv/logs && chown mysql /srv/logs"
+    option = "printf '[mysqld]\\nlog_bin = /srv/logs/mysql-bin\\n' >>/etc/mysql/my.cnf"
+    inside(cluster.lab, "db1", f"{mount} && {option} && systemctl restart mariadb")
+    wait_for(lambda: writer(cluster, forget=True) == "db1", 60, "db1 as the writer")
+    with meanwhile(cluster, "db1", "fsfreeze --freeze /srv/logs", "fsfreeze --unfreeze /srv/logs"):
+        assert not can_write(cluster)
+        report = status(cluster)
+        assert report.answer == "Database down: clients cannot write, because writes are stuck on db1."
+        assert "galera.evict member=db1" in report.to_json()
+        evicted = cluster.run(galera.evict(member="db1"))
+        wait_for(lambda: can_write(cluster), 30, "a commit")
+        assert "cannot end, because it waits for a disk" in reasons(evicted)
+    wait_for(lambda: cluster.says("db1", "unit") != "deactivating", 30, "the end of the server")
+    recovered(cluster)
