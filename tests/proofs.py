@@ -144,13 +144,14 @@ PROOFS = (
         on_hosts("galera_rolling_restart", "galera_other_releases", "galera_upgrade", "galera_change_address"),
     ),
     Proof("galera-backups", CLUSTER, on_hosts("galera_backup", "galera_under_load"), data=("tasks/system/transfer.py",)),
-    Proof("galera-incidents", CLUSTER, on_hosts("galera_status", "galera_restore_lineage")),
+    Proof("galera-incidents", CLUSTER, on_hosts("galera_restore_lineage", "galera_status", "galera_status_causes")),
     Proof(
         "galera-debian-12",
         (*CLUSTER, "networking"),
         on_hosts("galera_recover", "galera_backup", "galera_recover_randomly", "galera_deploy", "galera_rolling_restart"),
         options=DEBIAN_12,
     ),
+    Proof("galera-large", CLUSTER, on_hosts("galera_large"), labs=1),
     Proof("galera-durability", ("galera",), on_hosts("galera_recover_durability"), labs=1),
     Proof("galera-percona", ("galera", "monitoring"), on_hosts("galera_percona_on_mysql"), labs=1),
     Proof("galera-dask", ("galera",), on_hosts("galera_through_dask"), labs=1),
@@ -180,8 +181,9 @@ PROOFS = (
     ),
     Proof("vm-with-debian", ("vm",), on_hosts("vm_deploy_debian"), labs=1, data=("tests/vm",)),
     Proof("ceph", ("ceph",), on_hosts("ceph_deploy"), labs=1),
+    Proof("ceph-replace", ("ceph",), on_hosts("ceph_replace"), labs=1),
     # Clouds
-    Proof("cloud-clusters", ("openstack", "galera"), on_hosts("openstack_clusters"), labs=1),
+    Proof("cloud-clusters", ("openstack", "galera", "system"), on_hosts("openstack_clusters"), labs=1),
     Proof("cloud-demo", (*CLOUD, *CLUSTER, "ceph"), on_hosts("demo_cloud"), labs=1, data=("inventory/demo-cloud",)),
     Proof(
         "cloud-repairs",
