@@ -233,3 +233,28 @@ def test_an_osd_that_does_not_return_ends_the_restart(three: Members) -> None:
     three.site["c1"].answer("restart -- ceph-osd", lambda command: running.discard(command.argv[-1]))
     assert "is stopped" in reasons(three.site.run(ceph.rolling_restart()))
     assert three.site["c1"].commands("wait for the reports") == []
+
+
+def test_the_last_host_waits_for_its_copies_too(three: Members) -> None:
+    three.site["c3"].answer("wait for the reports", lambda _: setattr(three.model, "is_clean", False))
+    assert "still copying" in reasons(three.site.run(ceph.rolling_restart()))
+
+
+def test_a_restart_looks_again(three: Members) -> None:
+    """An OSD fails directly after the first look."""
+    model, looks = three.model, []
+
+    def read_state(_: Command) -> str:
+        looks.append(model._read_state(model.hosts["c3"]))
+        model.hosts["c3"].units.running_units.discard(f"ceph-osd@{three.number_on('c3')}.service")
+        return looks[-1]
+
+    three.site["c3"].answer("read the state of Ceph", read_state)
+    assert "is stopped" in three.site.refusal(ceph.rolling_restart())
+
+
+def test_old_reports_do_not_decide_a_loss(three: Members) -> None:
+    number = three.number_on("c2")
+    three.stop(number)
+    three.site["c1"].answer("wait for the reports", lambda _: setattr(three, "groups", [("down", [])]))
+    assert "may exist only on" in three.site.refusal(ceph.replace_disk(osd=number))
