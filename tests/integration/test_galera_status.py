@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING
 
@@ -131,9 +132,10 @@ def test_a_long_schema_change(cluster: Twins) -> None:
 
 
 def test_the_relay_is_not_stopped(cluster: Twins) -> None:
-    """db2 relays between db1 and db3, so Galera's own status is green."""
+    """db2 relays between db1 and db3, so Galera's own status is green. The kernel keeps the dead connection for a while."""
     with cut_off(cluster, "db1", "db3"), cut_off(cluster, "db3", "db1"):
-        wait_for(lambda: not cluster.run(galera.status(disk_free=0), dry_run=True).ok, 60, "the end of the connection")
+        time.sleep(6)  # a shorter silence is not a fault
+        measured(inside(cluster.lab, "db1", f"ss -Htn dst {cluster.address('db3')}"))
         assert "db1 and db3 do not reach each other" in refusal(status(cluster))
         assert "db1 and db3 do not reach each other" in refusal(cluster.run(galera.rolling_restart(members=["db2"])))
         assert can_write(cluster)

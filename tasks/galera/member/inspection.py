@@ -7,12 +7,12 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, Result, TimedOutError, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, Result, TimedOutError, read_script, sh
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.member.time_limits import PAUSE_SECONDS, STALL_SECONDS
 from nornir_stack.tasks.galera.planning.member import Member, Session
 
-_LINKS = 'ss -H -t -n -p state established "( not sport = :3306 )" | grep -F "pid=$1,"; :'
+_LINKS = read_script("list_links.sh")
 _SYNC_WAIT = "SET SESSION wsrep_sync_wait = %s"
 _SESSIONS = """
 SELECT ID AS id, USER AS user, TIME AS seconds, STATE AS state, LEFT(INFO, 200) AS statement FROM information_schema.PROCESSLIST

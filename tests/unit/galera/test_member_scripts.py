@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from nornir_stack.tasks.galera.member import actions, datadir, probe, service
+from nornir_stack.tasks.galera.member import actions, datadir, inspection, probe, service
 from nornir_stack.tasks.galera.setup import package_upgrade
 from nornir_stack.tasks.galera.steps import restart_preflight
 from tests.unit.script_shell import Shell
@@ -138,3 +138,14 @@ def test_an_upgrade_with_a_long_statement_is_waited_for(shell: Shell, client: st
         hanging = wait_for_upgrade(shell, upgrade.pid, end='[ "$(grep -c "pgrep -P" log)" -ge 3 ]')
         shell.write({"done": ""})
     assert hanging == []
+
+
+def test_a_connection_without_acknowledgements_is_not_a_link(shell: Shell) -> None:
+    """An idle connection counts, and so does one with data in flight."""
+    rows = [(0, 9000, 7), (80, 900, 7), (80, 5000, 7), (0, 0, 8)]
+    listing = "".join(
+        f"0 {waiting} 10.0.0.1:4567 10.0.0.2:{port} users:((mariadbd,pid={pid},fd=9))\n\t cubic lastack:{silent} rtt:1\n"
+        for port, (waiting, silent, pid) in enumerate(rows)
+    )
+    shell.replace("ss", f"printf '{listing}'")
+    assert [inspection.parse_link(line)[1] for line in shell.run(inspection._LINKS, "7").stdout.splitlines()] == [0, 1]
