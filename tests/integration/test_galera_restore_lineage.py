@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import time
+from importlib import import_module
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import transfers
+from nornir_stack import RefusedError, transfers
 from nornir_stack.execution.history import read_events
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import galera
 from tests.integration.backup_lab import HOME, STORE, WIPE, Kept
 from tests.integration.cluster_lab import DATADIR, DB, inside, measured
 from tests.integration.life import recovered, refusal, well
+from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -144,6 +147,25 @@ def test_the_member_of_the_backup_returns_by_an_sst(lab: Lab, tmp_path_factory: 
     cluster.insert("three")
     measured(cluster.cli("run", "galera.status", "disk_free=0").said)
     assert lose_all_and_restore(cluster) == "one,three,two"
+
+
+def test_a_recovery_during_an_unfinished_restore(
+    lab: Lab, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It would bring back the old data. If the operator insists on that, the next restore begins anew."""
+    cluster = new_cluster(lab, tmp_path_factory, "db1", "db2")
+    (label,) = cluster.labels()
+    cluster.insert("damage")
+    restore = galera.restore(backup=label, storage_host=STORE, replace_cluster="t", member="db2", backup_first=False)
+    with monkeypatch.context() as patch:
+        patch.setattr(import_module(galera.restore.__module__), "_start_cluster", Mock(side_effect=RefusedError("Ctrl-C")))
+        assert not cluster.run(restore).ok
+    assert "db2 has the data of an unfinished restore" in reasons(cluster.run(galera.recover()))
+    well(cluster.run(galera.recover(keep_data_of="db1")))
+    assert rows(cluster) == "damage,one"
+    well(cluster.run(restore))
+    assert rows(cluster) == "one"
+    assert inside(lab, "db2", f"ls {DATADIR} | grep restore; true") == ""
 
 
 def test_long_transfers_show_their_progress(

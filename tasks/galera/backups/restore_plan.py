@@ -323,7 +323,7 @@ def _resume_point(survey: Survey[RestoreInputs], host: str, label: str, request:
         if Position(placed.uuid, placed.seqno) == member.position and placed.uuid:
             return "done"
         has_new_uuid = not member.position.is_undefined and member.position.uuid not in placed.former_uuids
-        if not placed.uuid and (has_new_uuid or member.state_unsafe):
+        if not placed.uuid and member.is_restoring and (has_new_uuid or member.state_unsafe):
             return "placed"
     if request.latest and all(one.synced for one in member_survey(survey).values()):
         return ""  # the cluster has gone on since the data was prepared

@@ -46,6 +46,7 @@ _SWAP = read_script("swap_datadir.sh")
 _CREATE_STAGING = read_script("create_staging.sh")
 _FOLDER_BYTES = 'du -s -B1 -- "$1" | cut -f 1'
 # An undefined UUID. If the operator does not continue the restore, this member takes an SST and is never bootstrapped.
+_IN_PROGRESS = "restore_in_progress"  # in the data directory, so that it goes if an SST replaces the restored data
 _GRASTATE = """# GALERA saved state
 version: 2.1
 uuid:    00000000-0000-0000-0000-000000000000
@@ -171,6 +172,7 @@ def prepare_data(task: Task, *, plan: RestorePlan) -> Result[str]:
     for arguments in replays:
         run_transient_unit(node, UNIT, _REPLAY, stage, *arguments, description=what)
     node.write_file(f"{stage}/data/grastate.dat", _GRASTATE, mode="0660", owner="mysql:mysql")
+    node.write_file(f"{stage}/data/{_IN_PROGRESS}", "", mode="0660", owner="mysql:mysql")
     now = node.read("date", "-u", "+%Y%m%dT%H%M%SZ", ignore_pending=True).text
     marker = RestoreMarker(plan.backup.label, plan.until, plan.former_uuids, f"{find_datadir(node)}.before-{now}")
     node.write_file(f"{stage}/{STAGED}", marker.as_json(), mode="0600")
@@ -260,6 +262,7 @@ def mark_complete(task: Task) -> Result[Member]:
     marker = parse_marker(node.read_file(PLACED) or "")
     if marker and now.primary:
         node.write_file(PLACED, replace(marker, uuid=now.position.uuid, seqno=now.position.seqno).as_json(), mode="0600")
+        node.remove_file(f"{find_datadir(node)}/{_IN_PROGRESS}")
     return node.result(now)
 
 

@@ -68,6 +68,8 @@ class ProbeOutput:
     free_bytes: int | None = None
     has_data: bool = False
     sst_marker: bool = False
+    is_restoring: bool = False
+    is_drained: bool = False
     leftovers: tuple[str, ...] = ()
     databases: tuple[str, ...] = ()
     other_datadir: str = ""
@@ -119,6 +121,8 @@ def parse_probe(output: bytes) -> ProbeOutput:
         free_bytes=int(free[0]) * int(free[1]) if len(free) == 2 else None,  # noqa: PLR2004  blocks and their size
         has_data="data" in found,
         sst_marker="marker" in found,
+        is_restoring="restoring" in found,
+        is_drained="drained" in found,
         leftovers=tuple(found.get("leftover", ())),
         databases=tuple(
             name for name in found.get("database", ()) if name not in _SYSTEM_DATABASES and not name.startswith("#")
@@ -324,6 +328,8 @@ def build_member(
         free_bytes=probe.free_bytes,
         sst_processes=tuple(name for _, name in probe.processes if name.startswith("wsrep_sst_")),
         sst_marker=probe.sst_marker,
+        is_restoring=probe.is_restoring,
+        is_drained=probe.is_drained,
         upgrading_tables=any(name in _UPGRADES for _, name in probe.processes),
     )
 

@@ -90,6 +90,8 @@ if [ -e "$tablespace" ] && { [ "${tablespace%/*}" = "$datadir" ] || [ -d "$datad
     echo "data ${tablespace##*/}"
 fi
 [ ! -e "$datadir/sst_in_progress" ] || echo "marker sst_in_progress"
+[ ! -e "$datadir/restore_in_progress" ] || echo "restoring yes"
+[ ! -e /run/galera-health.drained ] || echo "drained yes"
 for file in /run/mariadb-wsrep-new-cluster* /run/mysqld/wsrep-new-cluster* /run/mariadb/wsrep-new-cluster* \
     /var/lib/mysql/wsrep-new-cluster* "$datadir"/wsrep-new-cluster* /etc/nornir-stack/galera/wsrep-new-cluster
 do

@@ -233,6 +233,10 @@ class Member:
     bootstrap_leftovers: tuple[BootstrapLeftover, ...] = ()
     client_blockers: tuple[str, ...] = ()
     """What stops clients or their writes, although the member is in service, such as `read_only = ON`."""
+    is_drained: bool = field(default=False, compare=False)
+    """Whether its drain flag is set, so that load balancers send it no clients."""
+    is_restoring: bool = False
+    """Whether the data directory is from a restore that is not complete."""
     desynced: bool = False
     """Whether `wsrep_desync` is ON: a backup runs, or was killed. The member is then in the state of a donor."""
     is_idle_donor: bool = False

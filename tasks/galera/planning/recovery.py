@@ -62,6 +62,12 @@ def plan_recovery(seen: Survey[Member], *, lost: Sequence[str] = (), keep: str |
         return _plan_kept_side(seen, next(group for group in groups if keep in group), hosts)
     if groups:
         return plan_join(seen, groups[0], hosts, keep)
+    restored = [host for host in hosts if seen[host].is_restoring and seen[host].position.is_undefined]
+    if restored and keep is None:  # the others still have the data that the operator has given up
+        return Blocked(
+            f"{restored[0]} has the data of an unfinished restore. Run galera.restore again with the same parameters. To return to the"
+            " old data instead, name another member: galera.recover keep_data_of=MEMBER."
+        )
     if any(seen[host].non_primary for host in hosts):
         return _plan_non_primary(seen, hosts, keep)
     return _plan_all_down(seen, hosts, keep)

@@ -206,6 +206,8 @@ class Member(Store):
             lines.append("process 7 mariadbd")
         if self.data:
             lines += ["data ibdata1", "database shop"]
+        if f"{DATADIR}/restore_in_progress" in self.host.files:
+            lines.append("restoring yes")
         addresses = [member.address for member in self.cluster.list_running()]
         lines += [f"answer {peer}" for peer in command.argv[8].split() if peer.partition("/")[0] in addresses]
         lines.append("files")

@@ -165,6 +165,8 @@ def details(made: Member, words: list[str], given: Mapping[str, str]) -> Member:
         mounted="unmounted" not in words,
         upgrading_tables="upgrading" in words,
         desynced="desynced" in words,
+        is_restoring="restoring" in words,
+        is_drained="drained" in words,
         installed="uninstalled" not in words,
         provider_plugin="options" in words,
         databases=tuple(name for name in given.get("databases", "").split(",") if name),
