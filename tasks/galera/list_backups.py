@@ -22,7 +22,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
 )
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
-from nornir_stack.tasks.galera.backups.observe import product_blockers
+from nornir_stack.tasks.galera.backups.observe import product_blockers, unread_host_warnings
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
@@ -65,6 +65,7 @@ def list_backups(*, folder: str = FOLDER, storage_host: str = "", max_age: str =
 
 def read_stores(run: Run, *, folder: str, storage_host: str) -> Survey[BackupStore]:
     """Read the backups on the storage host or on the members, and in the bucket."""
+    run.warn(unread_host_warnings(run.inventory, storage_host))
     places = hosts(storage_host) if storage_host else DB
     stores = run.read(bind(list_store, folder=folder), places, name="backups")
     if provide_rclone(run, stores):

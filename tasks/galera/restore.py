@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from functools import partial
 
@@ -9,7 +10,7 @@ from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts, r
 from nornir_stack.tasks.galera.backup import backup as take_backup
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
-from nornir_stack.tasks.galera.backups.binlogs import parse_time
+from nornir_stack.tasks.galera.backups.binlogs import format_time, parse_time
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, FOLDER
 from nornir_stack.tasks.galera.backups.observe import backup_hosts
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
@@ -53,6 +54,7 @@ from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.transfer import new_tls_identity
 
+_CLOCK_SECONDS = 60  # by which the clock of a member may be ahead of this machine
 _CLOUD_ADVICE = "The backup has the passwords of its time. Run site.deploy_cloud if the secret of the cloud has changed since."
 
 
@@ -98,12 +100,21 @@ def restore(
 
     @chain("galera.restore", hosts=backup_hosts(storage_host))
     def steps(run: Run) -> None:
+        run.refuse(future_problems(request.until, now=int(time.time())))
         if restore_cluster(run, request, folder=folder):
             if role("controller").resolve(run.inventory):
                 run.warn([_CLOUD_ADVICE])
             conclude_with_members(run, request.lost)
 
     return steps()
+
+
+def future_problems(until: int | None, *, now: int) -> list[str]:
+    """Report a point in time that has not come yet. Usually that is local time, east of Greenwich."""
+    if until is None or until <= now + _CLOCK_SECONDS:
+        return []
+    problem = f"until: {format_time(until)} UTC is in the future. It is now {format_time(now)} UTC."
+    return [f"{problem} Add the offset to a local time, such as +01:00."]
 
 
 def restore_cluster(run: Run, request: RestoreRequest, *, folder: str = FOLDER) -> bool:

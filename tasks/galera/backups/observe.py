@@ -31,6 +31,14 @@ def backup_hosts(storage_host: str) -> Selector:
     return DB | LOADBALANCER
 
 
+def unread_host_warnings(inventory: Inventory, storage_host: str) -> list[str]:
+    """Warn if a run does not look where the schedule stores the backups. It would find none, or old ones."""
+    scheduled = (inventory.defaults.data.get("schedule") or {}).get("backup_host")
+    if storage_host or not scheduled:
+        return []
+    return [f"The schedule stores backups on {scheduled}, and this run does not look there. Add storage_host={scheduled}."]
+
+
 def product_blockers(inventory: Inventory, remedy: str = "Use its own tool, xtrabackup.") -> list[str]:
     """Refuse a product whose backups the library can neither take nor restore."""
     return experimental_blockers(inventory, "backups", remedy)

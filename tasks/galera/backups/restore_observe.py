@@ -9,7 +9,13 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, Run, Survey, bind, read_script, sh
 from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLogs
 from nornir_stack.tasks.galera.backups.bucket import provide_rclone
-from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS, backup_hosts, observe_host, product_blockers
+from nornir_stack.tasks.galera.backups.observe import (
+    OBSERVE_SECONDS,
+    backup_hosts,
+    observe_host,
+    product_blockers,
+    unread_host_warnings,
+)
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs, parse_marker
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings
@@ -25,6 +31,7 @@ _PUNCH_HOLES = frozenset({"ext2/ext3", "xfs", "btrfs", "zfs", "tmpfs", "overlayf
 def read_restore_inputs(run: Run, *, folder: str, storage_host: str) -> Survey[RestoreInputs]:
     """Read what a restore needs to know from members, load balancers and the storage host."""
     run.refuse(product_blockers(run.inventory))
+    run.warn(unread_host_warnings(run.inventory, storage_host))
     observe = bind(observe_restore, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
     survey = run.read(observe, backup_hosts(storage_host), name="preflight")
     if provide_rclone(run, {host: state.inputs.store for host, state in survey.items() if state.inputs.store}):

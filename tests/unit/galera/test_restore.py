@@ -39,7 +39,8 @@ from nornir_stack.tasks.galera.backups.restore_plan import (
     require_space,
 )
 from nornir_stack.tasks.galera.backups.restore_run import SEND_FILES
-from nornir_stack.tasks.galera.restore import fetch_stages, replace_chain, running_problems
+from nornir_stack.tasks.galera.planning.recovery import plan_recovery
+from nornir_stack.tasks.galera.restore import fetch_stages, future_problems, replace_chain, running_problems
 from nornir_stack.tasks.galera.restore_database import find_complete_copy, restore_database
 from nornir_stack.tasks.galera.restore_drill import (
     RestoredTables,
@@ -319,12 +320,30 @@ def test_an_interrupted_run_continues() -> None:
     staged = seen(DOWN, db1=RestoreInputs(staged=MARK))
     found = decide_restore(staged, OVER)
     assert (found.phase, found.member, found.backup_first) == ("staged", "db1", False)
-    placed = seen({**DOWN, "db1": "unsafe databases=app"}, db1=RestoreInputs(placed=MARK))
+    placed = seen({**DOWN, "db1": "unsafe restoring databases=app"}, db1=RestoreInputs(placed=MARK))
     assert decide_restore(placed, OVER).phase == "placed"
-    begun = seen({**DOWN, "db1": "synced B 3 lists=db1"}, db1=RestoreInputs(placed=MARK))
+    begun = seen({**DOWN, "db1": "synced B 3 restoring lists=db1"}, db1=RestoreInputs(placed=MARK))
     assert decide_restore(begun, OVER).phase == "placed"
     done = seen(dict.fromkeys(WELL, "synced B 5"), db1=RestoreInputs(placed=replace(MARK, uuid=uuid("B"), seqno=5)))
     assert decide_restore(done, RestoreRequest(backup=FULL.label)).phase == "done"
+
+
+def test_restored_data_that_an_sst_has_replaced() -> None:
+    """The operator has returned to the old data. They have a new UUID too, so the marker outside of them proves nothing."""
+    returned = seen(dict.fromkeys(WELL, "synced B 3"), db1=RestoreInputs(placed=MARK))
+    assert decide_restore(returned, OVER).phase == ""
+
+
+def test_no_recovery_during_an_unfinished_restore() -> None:
+    members = cluster({"db1": "down A 9", "db2": "unsafe restoring databases=app"})
+    assert "db2 has the data of an unfinished restore" in str(plan_recovery(members))
+    assert "unfinished" not in str(plan_recovery(members, keep="db1"))
+    assert "unfinished" not in str(plan_recovery(cluster({"db1": "down B 9", "db2": "down B 9 restoring"})))
+
+
+def test_a_time_in_the_future() -> None:
+    assert "Add the offset to a local time" in future_problems(NOW + 3600, now=NOW)[0]
+    assert future_problems(NOW + 30, now=NOW) == future_problems(None, now=NOW) == []
 
 
 def test_the_same_restore_after_more_writes() -> None:
@@ -342,7 +361,7 @@ def test_a_continued_run_needs_no_binary_logs() -> None:
     mark = replace(MARK, until=format_time(until))
     for scene in (RestoreInputs(staged=mark), RestoreInputs(placed=mark)):
         found = decide_restore(
-            seen({**DOWN, "db3": "unsafe databases=app"}, db3=scene),
+            seen({**DOWN, "db3": "unsafe restoring databases=app"}, db3=scene),
             RestoreRequest(until=until, backup=FULL.label, replace_cluster="t"),
         )
         assert found.phase

@@ -12,6 +12,7 @@ from nornir_stack import Secret, bind, hosts, print_report
 from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.encryption import password_id
 from nornir_stack.tasks.galera.backups.restore_run import swap_datadir
+from nornir_stack.tasks.galera.list_backups import list_backups
 from nornir_stack.tasks.galera.restore import restore
 from tests.unit.galera.backed_up_cluster import (
     BOOTSTRAP,
@@ -80,6 +81,7 @@ def test_a_restore_of_a_running_cluster(cluster: Cluster) -> None:
         f"db3: prepare {RECENT.label} in {STAGING}",
         "db3: test the data with a private server",
         f"db3: write {STAGING}/data/grastate.dat",
+        f"db3: write {STAGING}/data/restore_in_progress",
         f"db3: write {STAGING}/staged.json",
         *(f"{name}: stop mariadb.service and discard its state file" for name in cluster.members),
     ]
@@ -338,3 +340,13 @@ def test_leftovers_of_a_bootstrap_are_removed(cluster: Cluster) -> None:
     assert cluster.site.run(confirmed()).exit_code == 0
     changes = cluster.site.changes
     assert changes.index("db1: systemctl unset-environment _WSREP_NEW_CLUSTER") < changes.index("db3: galera_new_cluster")
+
+
+def test_a_local_time_is_refused_before_any_backup(cluster: Cluster) -> None:
+    assert "is in the future" in cluster.site.refusal(restore(until="2199-01-01 00:00:00", replace_cluster="shop"))
+
+
+def test_the_host_of_the_schedule_is_named(cluster: Cluster) -> None:
+    cluster.site.nr.inventory.defaults.data["schedule"] = {"backup_host": "vault"}
+    for chain in (restore(until="latest"), list_backups()):
+        assert "Add storage_host=vault" in cluster.site.run(chain, dry_run=True).to_json()
