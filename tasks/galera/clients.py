@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from nornir_stack import Survey
 from nornir_stack.tasks.galera.heartbeat import USER, Attempt
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.galera.planning.stalls import find_schema_change, stalled_members
+from nornir_stack.tasks.galera.planning.stalls import UNDRAIN, find_schema_change, stalled_members
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_ip_problems
 from nornir_stack.text import join_words
@@ -43,6 +43,11 @@ class ClientView:
         return [name for name, member in self.members.items() if member.in_service and not member.client_blockers]
 
     @property
+    def is_drained(self) -> bool:
+        """Whether load balancers get no member that could serve, because each one has its drain flag."""
+        return bool(self.available and self.balancers.hosts) and all(self.members[name].is_drained for name in self.available)
+
+    @property
     def valid_attempts(self) -> list[tuple[str, Attempt]]:
         """The attempts that say something about other clients, with their hosts."""
         return [(host, attempt) for host, attempts in self.attempts.items() for attempt in attempts if attempt.has_login]
@@ -57,7 +62,7 @@ class ClientView:
         if self.has_committed:
             return False
         have_all_failed = bool(self.valid_attempts) and all(attempt.error for _, attempt in self.valid_attempts)
-        return have_all_failed or not self.available or bool(stalled_members(self.members))
+        return have_all_failed or not self.available or self.is_drained or bool(stalled_members(self.members))
 
 
 def describe_effect(view: ClientView) -> str:
@@ -82,6 +87,8 @@ def _describe_cause(view: ClientView) -> str:
         return f"writes are stuck on {join_words(stalled)}"
     if not view.available:
         return "no member serves them"
+    if view.is_drained:
+        return "the members are drained"
     if view.at_limit:
         return f"all connections of {join_words(view.at_limit)} are in use"
     _, attempt = view.valid_attempts[0]
@@ -104,7 +111,7 @@ def login_warnings(view: ClientView) -> list[str]:
 
 def client_path_problems(view: ClientView) -> list[str]:
     """List the failed attempts, and what is wrong between the load balancers and members that could serve."""
-    problems = []
+    problems = [f"Each member that could serve clients is drained. {UNDRAIN}"] if view.is_drained else []
     if view.available:  # otherwise the members' own problems say it all
         action = "A commit" if view.commits else "A login"
         failed = [(host, attempt) for host, attempt in view.valid_attempts if attempt.error]

@@ -156,7 +156,8 @@ def _remedy(view: ClientView, *, has_stopped: bool) -> str:
     is_left_desynced = any(member.is_idle_donor and member.desynced for member in members.values())
     if has_stopped or is_left_desynced:
         return "galera.recover"
-    is_path_broken = view.is_outage and view.available and not stalled_members(members) and not view.at_limit
+    has_other_cause = stalled_members(members) or view.at_limit or view.is_drained
+    is_path_broken = view.is_outage and view.available and not has_other_cause
     return "loadbalancer.deploy" if is_path_broken and view.balancers.hosts else ""
 
 
@@ -167,7 +168,8 @@ def describe_health(survey: Survey[MemberMetrics], thresholds: Thresholds) -> li
     synced = len(survey) - len(donors)
     complete = "1 member is Synced" if synced == 1 else f"{synced} members are Synced"
     first = f"{complete}." if ignored else f"The cluster is complete: {complete}."
-    return [first, *donors, *ignored]
+    drained = [f"{name} is drained." for name, one in survey.items() if one.member.is_drained]
+    return [first, *donors, *drained, *ignored]
 
 
 def _describe_service(survey: Survey[Member]) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
@@ -15,7 +16,7 @@ from tests.integration.balancers import LB, WRITES, Twins
 from tests.integration.cluster_lab import DATADIR, DB, PASSWORD, inside
 from tests.integration.life import recovered, refusal, well
 from tests.integration.served import FORGET_WRITER
-from tests.integration.test_galera_status import can_write, status, wait_for_stall
+from tests.integration.test_galera_status import BEAT, can_write, status, wait_for_stall
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -70,13 +71,26 @@ def meanwhile(cluster: Twins, host: str, begin: str, end: str) -> Iterator[None]
 
 
 def test_replication_is_switched_off_on_the_writer(cluster: Twins) -> None:
-    """Its commits would reach no other member. So it gets no clients, and the status names the variable and its cure."""
-    with meanwhile(cluster, "db1", "mariadb -e 'SET GLOBAL wsrep_on = OFF'", "mariadb -e 'SET GLOBAL wsrep_on = ON'"):
-        problems = refusal(status(cluster))
-        wait_for(lambda: writer(cluster) == "db2", 20, "another writer")
-        assert ("db1" in problems, "wsrep_on" in problems) == (True, True)
-        assert can_write(cluster)
-    wait_for(lambda: len(set(cluster.rows(BEATS).values())) == 1, 20, "the same rows on all members")
+    """It gets no more clients. It has a commit that the others lack, and the advised steps end that difference."""
+    inside(cluster.lab, "db1", f"mariadb -e 'SET GLOBAL wsrep_on = OFF'; mariadb -e '{BEAT}'")
+    assert "db1 runs without Galera on its own data (wsrep_on)" in refusal(status(cluster))
+    wait_for(lambda: writer(cluster) == "db2", 20, "another writer")
+    inside(cluster.lab, "db1", f"systemctl stop mariadb; mkdir /root/own; mv {DATADIR}/* /root/own")
+    recovered(cluster)
+    assert len(set(cluster.rows(BEATS).values())) == 1
+
+
+def test_members_that_were_left_drained(cluster: Twins) -> None:
+    """The last member that serves is not evicted, and the advised command ends the outage."""
+    cluster.cli("run", "galera.drain", "drained=yes", "--limit", "db2,db3")
+    assert well(status(cluster)).answer.endswith("db2 is drained. db3 is drained.")
+    assert "the others are drained" in refusal(cluster.run(galera.evict(member="db1")))
+    cluster.cli("run", "galera.drain", "drained=yes", "--limit", "db")
+    wait_for(lambda: not can_write(cluster), 20, "the end of all writes")
+    report = status(cluster)
+    assert report.answer == "Database down: clients cannot write, because the members are drained."
+    assert cluster.cli("run", *re.findall(r"Run (galera.drain .*?)\.", refusal(report))[0].split()).code == 0
+    wait_for(lambda: can_write(cluster), 20, "a commit")
 
 
 def test_both_load_balancers_have_the_virtual_ip(cluster: Twins) -> None:

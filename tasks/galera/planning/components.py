@@ -77,7 +77,10 @@ def _unknown_state(host: str, member: Member, *, lost: bool, has_primary: bool) 
     elif member.unresponsive:
         problem = unresponsive_message(host, member)
     elif member.standalone and (member.databases or not member.position.is_undefined):
-        problem = f"{host} runs without Galera on its own data, and does not replicate. Stop its server, or set wsrep_on = ON."
+        problem = (
+            f"{host} runs without Galera on its own data (wsrep_on), and does not replicate. Stop its server. If it was a member, only it"
+            " has its latest commits: move the files of its data directory away, and run galera.recover."
+        )
     elif not member.mounted and not member.running:
         problem = f"The data disk of {host} is not mounted. Mount it."
     elif not member.installed and not member.running:

@@ -10,6 +10,7 @@ from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.member import Member, Session
 from nornir_stack.text import join_words
 
+UNDRAIN = "Run galera.drain drained=no --limit db."
 _APPLIER = "system user"
 _RELAY = "The cluster fails if the host that relays for them stops. Repair the network or the firewall (TCP port 4567)."
 # Galera runs these in total order isolation: no member commits until the statement ends (Galera manual, "Schema Upgrades").
@@ -120,6 +121,8 @@ def eviction_blockers(members: Survey[Member], name: str) -> list[str]:
     others = [member for host, member in members.items() if host != name and member.synced and not member.is_stalled]
     if not others:
         return [f"Without {name}, no member would serve clients."]
+    if all(member.is_drained for member in others):
+        return [f"Without {name}, no member would serve clients, because the others are drained. {UNDRAIN}"]
     problems = link_problems(members, leaving=[name])
     problems += [
         f"{host} is joining, and {name} may be its donor." for host in members if host != name and members[host].starting

@@ -59,6 +59,18 @@ def test_a_limit_of_connections_is_the_cause() -> None:
     assert explain_problems(at_limit, [], lost=()).run == ""
 
 
+def test_drained_members_are_the_cause() -> None:
+    """A dry run finds that too. Without load balancers the flag has no effect."""
+    direct = view(dict.fromkeys(WELL, "synced A 9 drained"), commits=False)
+    drained = replace(direct, balancers=Survey({"lb1": HaproxyState(True, (), ())}, hosts=("lb1",)))
+    assert (direct.is_outage, describe_effect(drained)) == (
+        False,
+        "Database down: clients cannot write, because the members are drained.",
+    )
+    assert "galera.drain drained=no" in client_path_problems(drained)[0]
+    assert explain_problems(drained, [], lost=()).run == ""
+
+
 def test_two_owners_of_the_virtual_ip() -> None:
     owner = VirtualIpStatus("10.0.0.100", shared=True, has_address=True, keepalived=True, haproxy=True)
     (problem,) = client_path_problems(replace(view({}, GOOD), addresses=Survey({"lb1": owner, "lb2": owner})))

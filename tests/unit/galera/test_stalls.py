@@ -203,6 +203,7 @@ def test_the_quorum_after_a_kill_is_counted_in_votes() -> None:
         (cluster({"db1": "down A 9", "db3": "synced A 9"}), "no member would serve"),
         (cluster({"db1": "synced A 9 lists=db1,db3", "db3": "silent A"}), "would lose the quorum"),
         (cluster({**WELL, "db3": "gone"}), "No answer from db3"),
+        (cluster({**WELL, "db1": "synced A 9 drained", "db2": "synced A 9 drained"}), "the others are drained"),
         (cluster(dict.fromkeys(WELL, "synced A 9 stalled")), "no member would serve"),
         (cluster({**WELL, "db2": "down A 9", "db3": "synced A 9 stalled"}), "would lose the quorum"),
         (cluster({**WELL, "db2": "receiving 0"}), "db2 is joining"),
