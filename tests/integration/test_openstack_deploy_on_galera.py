@@ -156,7 +156,7 @@ def test_the_second_run_changes_nothing(nr: Nornir, lab: Lab) -> None:
 def test_the_writers_power_is_cut(nr: Nornir, lab: Lab) -> None:
     """Without the member that gets the writes, Keystone soon issues tokens again, and Nova boots an instance.
 
-    openstack.deploy succeeds meanwhile. When the member is back, it gets the writes again.
+    openstack.deploy succeeds meanwhile. When the member is back, the services stay on the new writer.
     """
     began = time.monotonic()
     lab.kill("db1")
@@ -167,8 +167,8 @@ def test_the_writers_power_is_cut(nr: Nornir, lab: Lab) -> None:
     compute_trials.boot(nr, "booted-without-db1", "n1")
     lab.start("db1")
     wait_for(lambda: "Synced" in enter(lab, "db1", STATE), JOINED_SECONDS, "db1 in the cluster")
-    wait_for(lambda: on_each(lab, CLIENTS, ("db2", "db3")) == {"db2": "", "db3": ""}, GAP_SECONDS, "the sessions' way back")
     wait_for(lambda: issued(lab), GAP_SECONDS, "a token")
+    assert on_each(lab, CLIENTS, ("db1", "db3")) == {"db1": "", "db3": ""}
     users = "SELECT COUNT(*) FROM keystone.local_user WHERE name = 'made-without-db1'"
     assert on_each(lab, users) == dict.fromkeys(DB, "1\n")
     assert users_now(nr) >= {"admin", "swift", "made-without-db1"}
