@@ -11,7 +11,8 @@ from nornir.core.inventory import Group
 from nornir_stack import Secret, bind, hosts, print_report
 from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.encryption import password_id
-from nornir_stack.tasks.galera.backups.restore_run import swap_datadir
+from nornir_stack.tasks.galera.backups.restore_plan import RestoreMarker
+from nornir_stack.tasks.galera.backups.restore_run import mark_complete, swap_datadir
 from nornir_stack.tasks.galera.list_backups import list_backups
 from nornir_stack.tasks.galera.restore import restore
 from tests.unit.galera.backed_up_cluster import (
@@ -350,3 +351,9 @@ def test_the_host_of_the_schedule_is_named(cluster: Cluster) -> None:
     cluster.site.nr.inventory.defaults.data["schedule"] = {"backup_host": "vault"}
     for chain in (restore(until="latest"), list_backups()):
         assert "Add storage_host=vault" in cluster.site.run(chain, dry_run=True).to_json()
+
+
+def test_a_member_that_is_down_does_not_complete_a_restore(cluster: Cluster) -> None:
+    cluster.site["db3"].files[MARKER] = RestoreMarker("label").as_json()
+    cluster["db3"].stop()
+    assert cluster.site.run(mark_complete, on=hosts("db3")).changed == ()
