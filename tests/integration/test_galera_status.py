@@ -17,6 +17,7 @@ from tests.integration.life import recovered, refusal, well
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from pathlib import Path
 
     from nornir_stack import Report
     from nornir_stack.lab import Lab
@@ -26,13 +27,17 @@ BEAT = "INSERT INTO my_test_db.beat VALUES ()"
 MANY_BEATS = f"systemd-run --quiet sh -c \"yes '{BEAT};' | head -n 300 | mariadb\""
 
 
-@pytest.fixture(scope="module")
-def deployed(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Twins:
-    twins = Twins(boot(*DB, *LB, image="db"), tmp_path_factory.mktemp("twins") / "inventory")
+def deploy_twins(lab: Lab, folder: Path) -> Twins:
+    twins = Twins(lab, folder / "inventory")
     twins.inventory()
     well(twins.form())
     well(twins.run(loadbalancer.deploy()))
     return twins
+
+
+@pytest.fixture(scope="module")
+def deployed(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Twins:
+    return deploy_twins(boot(*DB, *LB, image="db"), tmp_path_factory.mktemp("twins"))
 
 
 @pytest.fixture

@@ -11,12 +11,12 @@ import pymysql
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks import galera, loadbalancer
+from nornir_stack.tasks import galera
 from tests.integration.balancers import LB, WRITES, Twins
 from tests.integration.cluster_lab import DATADIR, DB, PASSWORD, inside
 from tests.integration.life import recovered, refusal, well
 from tests.integration.served import FORGET_WRITER
-from tests.integration.test_galera_status import BEAT, can_write, status, wait_for_stall
+from tests.integration.test_galera_status import BEAT, can_write, deploy_twins, status, wait_for_stall
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -30,11 +30,7 @@ ASK_HAPROXY = "echo '{}' | socat - /run/haproxy/admin.sock"
 
 @pytest.fixture(scope="module")
 def deployed(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Twins:
-    twins = Twins(boot(*DB, *LB, image="db", disk_mib=400), tmp_path_factory.mktemp("twins") / "inventory")
-    twins.inventory()
-    well(twins.form())
-    well(twins.run(loadbalancer.deploy()))
-    return twins
+    return deploy_twins(boot(*DB, *LB, image="db", disk_mib=400), tmp_path_factory.mktemp("twins"))
 
 
 @pytest.fixture
