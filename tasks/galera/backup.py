@@ -31,6 +31,7 @@ from nornir_stack.tasks.galera.backups.run import install_tools, receive_backup,
 from nornir_stack.tasks.galera.backups.verify import delete_backups, remove_failed, remove_unfinished, verify_backup
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
+from nornir_stack.tasks.galera.schema_check import incomplete_backup_warnings, list_local_tables
 from nornir_stack.tasks.galera.steps.checks import is_ready
 from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
@@ -86,6 +87,8 @@ def backup(
         plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
         after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
         run.explain([*plan.reasons, *describe_aftercare(plan, after)])
+        if len(DB.resolve(run.inventory)) > 1:
+            run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(plan.member), name="tables")))
         run.include(backup_chain(survey, plan, folder=folder))
 
         # A failed upload must not fill the disks, so the hosts delete first.

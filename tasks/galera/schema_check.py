@@ -21,6 +21,10 @@ SELECT t.TABLE_SCHEMA AS place, t.TABLE_NAME AS name, COALESCE(t.ENGINE, '') AS 
 FROM information_schema.TABLES t
 WHERE t.TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED', 'SEQUENCE') AND t.TABLE_SCHEMA NOT IN {_SYSTEM}
 """  # noqa: S608  constants
+_OTHER_ENGINES = f"""
+SELECT TABLE_SCHEMA AS place, TABLE_NAME AS name FROM information_schema.TABLES
+WHERE ENGINE NOT IN ('InnoDB', 'MEMORY') AND TABLE_SCHEMA NOT IN {_SYSTEM}
+"""  # noqa: S608  constants
 _EVENTS = f"""
 SELECT EVENT_SCHEMA AS place, EVENT_NAME AS name FROM information_schema.EVENTS
 WHERE STATUS = 'ENABLED' AND EVENT_SCHEMA NOT IN {_SYSTEM}
@@ -87,6 +91,27 @@ def read_schema(task: Task) -> Result[Schema]:
             settings={name.lower(): value for name, value in sql.pairs(_VARIABLES).items()},
         )
     )
+
+
+def list_local_tables(task: Task) -> Result[tuple[str, ...]]:
+    """List the stored tables whose rows Galera does not replicate, such as those of MyISAM."""
+    node = Node(task)
+    rows = MySqlClient(node).read(_OTHER_ENGINES, ignore_pending=True)
+    return node.result(tuple(sorted(f"{row['place']}.{row['name']}" for row in rows)))
+
+
+def incomplete_backup_warnings(local_tables: Survey[tuple[str, ...]]) -> list[str]:
+    """Warn that the backup of a member lacks the rows that other members have in these tables."""
+    warnings = []
+    for member, tables in local_tables.items():
+        if not tables:
+            continue
+        names = tables[0] if len(tables) == 1 else f"{tables[0]} and {len(tables) - 1} more"
+        warnings.append(
+            f"Galera replicates only InnoDB, so the backup has only those rows of {names} that were written on {member}."
+            " galera.check_schema lists the tables to convert."
+        )
+    return warnings
 
 
 def schema_problems(survey: Survey[Schema], ignore: frozenset[str] = frozenset()) -> list[str]:

@@ -27,6 +27,7 @@ from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, list_expelled_members, stalled_members
+from nornir_stack.tasks.galera.setup.accounts import find_blocked_logins
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
@@ -53,7 +54,7 @@ def status(
 
     The run commits a row to a table of the library, through the virtual IP. A dry run only logs in there, and asks each member
     whether it applies writes. Both take no lock, so they work during other runs. Exit code 3 means warnings: the newest backup is
-    only on its member, binary logs are no longer copied, or the time for an IST is short.
+    only on its member, binary logs are no longer copied, the time for an IST is short, or a declared user cannot log in.
 
     Args:
         lost: Members that are lost.
@@ -85,6 +86,8 @@ def status(
         down = [name for name in members.hosts if name not in view.available]
         run.conclude(describe_effect(view), is_outage=view.is_outage, down=down)
         raise explain_problems(view, problems, lost=lost)
+    for remarks in run.read(find_blocked_logins, hosts(*view.available[:1]), name="users").values():
+        run.warn(remarks)
     health = describe_health(members, thresholds)
     run.explain(health)
     ist_window, is_too_short = _ist_window(members)

@@ -150,10 +150,13 @@ def test_two_connections_from_one_port(cluster: Twins) -> None:
     """The kernel may give the same port to connections with different hosts. By chance, that happens once in 14,000 starts."""
     ports = inside(cluster.lab, "db2", "sysctl -n net.ipv4.ip_local_port_range").strip()
     inside(cluster.lab, "db2", "sysctl -w net.ipv4.ip_local_port_range='40000 40000'")
+    # Otherwise another member may be faster, and connect to db2.
+    chain = "add table ip f; add chain ip f c { type filter hook input priority 0; }"
+    inside(cluster.lab, "db2", f"nft '{chain}; add rule ip f c tcp dport 4567 reject with tcp reset'")
     try:
         inside(cluster.lab, "db2", "systemctl restart mariadb")
     finally:
-        inside(cluster.lab, "db2", f"sysctl -w net.ipv4.ip_local_port_range='{ports}'")
+        inside(cluster.lab, "db2", f"sysctl -w net.ipv4.ip_local_port_range='{ports}'; nft delete table ip f")
     assert inside(cluster.lab, "db2", "ss -Htn state established 'sport = :40000 and dport = :4567'").count(":40000") == 2
     wait_for(lambda: cluster.run(galera.status(disk_free=0), dry_run=True).ok, 60, "a status without problems")
     well(cluster.run(galera.rolling_restart(members=["db3"])))

@@ -85,8 +85,37 @@ def test_members_that_were_left_drained(cluster: Twins) -> None:
     wait_for(lambda: not can_write(cluster), 20, "the end of all writes")
     report = status(cluster)
     assert report.answer == "Database down: clients cannot write, because the members are drained."
+    assert "They are drained" in well(cluster.run(galera.recover())).answer
     assert cluster.cli("run", *re.findall(r"Run (galera.drain .*?)\.", refusal(report))[0].split()).code == 0
     wait_for(lambda: can_write(cluster), 20, "a commit")
+
+
+def test_all_members_are_read_only(cluster: Twins) -> None:
+    """The advised statement brings the writes back."""
+    cluster.everywhere("mariadb -e 'SET GLOBAL read_only = ON'", DB)
+    report = status(cluster)
+    assert report.answer == "Database down: clients cannot write, because no member serves them."
+    (statement,) = set(re.findall(r"Run '(.*?)' there", refusal(report)))
+    cluster.everywhere(f"mariadb -e '{statement}'", DB)
+    wait_for(lambda: can_write(cluster), 20, "a commit")
+
+
+def test_the_user_of_the_application_is_locked(cluster: Twins) -> None:
+    """The library's own user still commits, so only a warning can show it."""
+    lock, unlock = (f"mariadb -e 'ALTER USER app ACCOUNT {verb}'" for verb in ("LOCK", "UNLOCK"))
+    with meanwhile(cluster, "db1", lock, unlock):
+        assert not can_write(cluster)
+        assert "app@% is locked and cannot log in" in status(cluster).to_json()
+    assert "is locked" not in status(cluster).to_json()
+
+
+def test_rows_of_myisam_are_not_in_the_backup(cluster: Twins) -> None:
+    """They stay on the writer, and the backup is from another member. It says so."""
+    create = "mariadb my_test_db -e 'CREATE TABLE old (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO old VALUES (1)'"
+    with meanwhile(cluster, "db1", create, "mariadb my_test_db -e 'DROP TABLE old'"):
+        wait_for(lambda: cluster.rows("SHOW TABLES FROM my_test_db LIKE 'old'")["db3"], 20, "the table on db3")
+        assert "only those rows of my_test_db.old that were written on db3" in cluster.cli("check", "galera.backup").out
+    assert "only those rows" not in cluster.cli("check", "galera.backup").out
 
 
 def test_both_load_balancers_have_the_virtual_ip(cluster: Twins) -> None:

@@ -17,6 +17,9 @@ _VARIABLES = (
     "wsrep_reject_queries",
     "pxc_maint_mode",  # of Percona XtraDB Cluster
 )
+# The server reads these only when it starts (MariaDB manual, "Server System Variables").
+_STATIC = ("innodb_read_only", "innodb_force_recovery", "skip_networking")
+_NORMAL_VALUES = {"wsrep_reject_queries": "NONE", "pxc_maint_mode": "DISABLED"}
 FULL_DISK_BYTES = 1 << 20  # With less free space the server cannot extend a table.
 
 
@@ -47,3 +50,13 @@ def client_blockers(variables: Mapping[str, str], free_bytes: int | None, other_
         blockers.append("the data disk is full")
     blockers += [f"the disk of {folder} is full" for folder, free in other_folders.items() if free < FULL_DISK_BYTES]
     return tuple(blockers)
+
+
+def describe_remedy(blocker: str) -> str:
+    """Say how to end one of the `client_blockers` on its member."""
+    name = blocker.partition(" = ")[0]
+    if name not in _VARIABLES:
+        return "Delete files there, or extend the disk."
+    if name in _STATIC:
+        return f"Remove {name} from its option files, and run galera.rolling_restart."
+    return f"Run 'SET GLOBAL {name} = {_NORMAL_VALUES.get(name, 'OFF')}' there."

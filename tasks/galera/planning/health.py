@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from nornir_stack import Survey
+from nornir_stack.tasks.galera.member.client_access import describe_remedy
 from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version
 from nornir_stack.tasks.galera.planning.components import membership_problems, primary_components, unknown_state_problems
@@ -173,6 +174,7 @@ def client_problems(seen: Survey[Member]) -> list[str]:
     """List the members in service that refuse clients or their writes. The health endpoint answers 503 for the same reasons."""
     return [
         f"{host} is in service, but refuses clients or their writes: {join_words(member.client_blockers)}."
+        f" {describe_remedy(member.client_blockers[0])}"
         for host, member in seen.items()
         if member.in_service and member.client_blockers
     ]

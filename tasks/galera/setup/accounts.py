@@ -88,6 +88,17 @@ def account_differences(task: Task) -> Result[tuple[str, ...]]:
     return node.result(tuple(remarks))
 
 
+def find_blocked_logins(task: Task) -> Result[tuple[str, ...]]:
+    """Say which declared users are locked, or have an expired password."""
+    node = Node(task)
+    galera, _ = get_member_settings(node)
+    sql = MySqlClient(node)
+    remarks = []
+    for user in galera.users:
+        remarks += _login_blockers(sql, galera.vendor.accounts, user)
+    return node.result(tuple(remarks))
+
+
 def _login_blockers(sql: MySqlClient, accounts: Accounts, user: User) -> list[str]:
     """Say why a user cannot work although it has the declared password. An operator may want this, so it is not changed."""
     label = f"{user.name}@{user.host}"

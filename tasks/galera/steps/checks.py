@@ -18,6 +18,7 @@ from nornir_stack.tasks.galera.planning.health import (
     readiness_problems,
 )
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.stalls import UNDRAIN
 from nornir_stack.tasks.galera.setup.accounts import check_replication_probe, write_replication_probe
 
 
@@ -64,12 +65,14 @@ def conclude_with_members(run: Run, lost: Sequence[str] = ()) -> None:
 
 
 def describe_cluster(members: Survey[Member], lost: Sequence[str]) -> str:
-    """Say in one sentence how many of the declared members are Synced."""
-    synced = sum(member.synced for member in members.values())
+    """Say how many of the declared members are Synced, and whether all of them are drained."""
+    synced = [member for member in members.values() if member.synced]
     declared = len(members.hosts) + len(lost)
-    if synced == declared:
-        return f"The cluster is complete: {synced} of {declared} members are Synced."
-    return f"The cluster is not complete: {synced} of {declared} members are Synced."
+    state = "complete" if len(synced) == declared else "not complete"
+    text = f"The cluster is {state}: {len(synced)} of {declared} members are Synced."
+    if synced and all(member.is_drained for member in synced):
+        return f"{text} They are drained, so load balancers send them no clients. {UNDRAIN}"
+    return text
 
 
 def replication_problems(survey: Survey[str]) -> list[str]:

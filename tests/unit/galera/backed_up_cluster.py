@@ -189,6 +189,7 @@ class Member(Store):
         host.answer_sql("AS causal_read", [])
         host.answer_sql("FROM nornir_stack.heartbeat", [])
         host.answer_sql("FROM nornir_stack.origin", [{"value": uuid("A")}])
+        host.answer_sql("WHERE ENGINE NOT IN", [])
         host.answer_sql("XA RECOVER", [])
         host.answer_sql("SET SESSION", [])
         host.answer_sql("SELECT mark FROM", self.cluster.read_marks)

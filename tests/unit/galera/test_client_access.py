@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.galera.health_endpoint import HealthAnswer, parse_answer
-from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients, client_blockers
+from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients, client_blockers, describe_remedy
 from nornir_stack.tasks.galera.planning.health import client_problems, deployment_problems, describe_state, health_problems
 from nornir_stack.tasks.system.templates import render
 from tests import ROOT
@@ -122,6 +122,20 @@ def test_a_read_only_member_is_not_healthy() -> None:
     seen = cluster({"db1": "synced A 9", "db2": "synced A 9"})
     blocked = replace(seen["db1"], client_blockers=client_blockers({"version": "11", "read_only": "ON"}, FULL_DISK_BYTES, {}))
     seen = replace(seen, answers={**seen, "db1": blocked})
-    assert client_problems(seen) == ["db1 is in service, but refuses clients or their writes: read_only = ON."]
+    assert client_problems(seen) == [
+        "db1 is in service, but refuses clients or their writes: read_only = ON. Run 'SET GLOBAL read_only = OFF' there."
+    ]
     assert deployment_problems(seen) == client_problems(seen)
     assert health_problems(seen) == []
+
+
+@pytest.mark.parametrize(
+    ("blocker", "remedy"),
+    [
+        ("wsrep_reject_queries = ALL", "Run 'SET GLOBAL wsrep_reject_queries = NONE' there."),
+        ("innodb_force_recovery = 1", "Remove innodb_force_recovery from its option files, and run galera.rolling_restart."),
+        ("the data disk is full", "Delete files there, or extend the disk."),
+    ],
+)
+def test_each_kind_of_blocker_has_its_remedy(blocker: str, remedy: str) -> None:
+    assert describe_remedy(blocker) == remedy
