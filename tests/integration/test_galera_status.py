@@ -144,6 +144,8 @@ def test_the_relay_is_not_stopped(cluster: Twins) -> None:
         assert "db1 and db3 do not reach each other" in refusal(status(cluster))
         assert "db1 and db3 do not reach each other" in refusal(cluster.run(galera.rolling_restart(members=["db2"])))
         assert can_write(cluster)
+    # The next test restarts db2 by hand.
+    wait_for(lambda: cluster.run(galera.status(disk_free=0), dry_run=True).ok, 120, "a link between db1 and db3")
 
 
 def test_two_connections_from_one_port(cluster: Twins) -> None:

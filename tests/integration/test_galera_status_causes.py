@@ -113,7 +113,7 @@ def test_rows_of_myisam_are_not_in_the_backup(cluster: Twins) -> None:
     """They stay on the writer, and the backup is from another member. It says so."""
     create = "mariadb my_test_db -e 'CREATE TABLE old (id INT PRIMARY KEY) ENGINE=MyISAM; INSERT INTO old VALUES (1)'"
     with meanwhile(cluster, "db1", create, "mariadb my_test_db -e 'DROP TABLE old'"):
-        wait_for(lambda: cluster.rows("SHOW TABLES FROM my_test_db LIKE 'old'")["db3"], 20, "the table on db3")
+        wait_for(lambda: "old" in cluster.rows("SHOW TABLES FROM my_test_db")["db3"], 20, "the table on db3")
         assert "only those rows of my_test_db.old that were written on db3" in cluster.cli("check", "galera.backup").out
     assert "only those rows" not in cluster.cli("check", "galera.backup").out
 
@@ -151,6 +151,19 @@ def test_the_writer_has_reached_its_limit(cluster: Twins) -> None:
     assert report.answer.startswith("Database down: clients cannot write")
     assert all(word in refusal(report) for word in ("db1", "max_connections", "app"))
     assert "loadbalancer.deploy" not in report.to_json()
+
+
+def test_an_administrator_has_the_last_connection(cluster: Twins) -> None:
+    """Then the status cannot ask the member. It still names the cause, and does not advise to stop it."""
+    with ExitStack() as held:
+        with pytest.raises(pymysql.MySQLError, match="Too many connections"):  # noqa: PT012  we do not know which one fails
+            for _ in range(110):
+                held.enter_context(connect(cluster))
+        sleep = "systemd-run --quiet --unit sleeper sh -c 'until mariadb -e \"SELECT SLEEP(600)\"; do :; done'; sleep 1"
+        with meanwhile(cluster, "db1", sleep, "systemctl stop sleeper"):
+            report = status(cluster)
+    assert "db1: all its connections are in use (max_connections)" in refusal(report)
+    assert ("loadbalancer.deploy" in report.to_json(), "galera.evict" in report.to_json()) == (False, False)
 
 
 def test_the_server_of_the_writer_hangs(cluster: Twins) -> None:

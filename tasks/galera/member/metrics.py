@@ -86,7 +86,9 @@ class MemberMetrics:
     @property
     def is_crowded(self) -> bool:
         """Whether the server refuses new clients, because all connections are in use."""
-        return self.counters is not None and 0 < self.member.max_connections <= self.counters.connections
+        if self.counters is None:
+            return self.member.is_crowded
+        return 0 < self.member.max_connections <= self.counters.connections
 
     @property
     def state(self) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from nornir.core.task import Task
+from pymysql.constants import ER
 
 from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, settings_of, sh
 from nornir_stack.tasks.galera.member import probe
@@ -24,6 +25,8 @@ _VARIABLES = (
 )
 _VIEW = "SELECT node_uuid AS Variable_name, node_incoming_address AS Value FROM mysql.wsrep_cluster_members ORDER BY node_uuid"
 # SQL goes through the SSH connection. A refusal looks like a server that does not answer.
+_CROWDED, _CROWDED_ATTEMPTS = "all its connections are in use (max_connections)", 5
+_Answer = tuple[Mapping[str, str] | None, Mapping[str, str] | None, str]  # status, variables, and why there are none
 _FORWARDING = sh(
     "/usr/sbin/sshd -T 2>/dev/null | grep -xE 'disableforwarding yes|allow(tcp|streamlocal)forwarding (no|remote)'",
     label="read which forwarding sshd refuses",
@@ -103,10 +106,11 @@ def _read_member(node: Node, ask: Sequence[str]) -> Member:
     member = probe.build_member(
         seen, status, variables, unit=product.unit, bootstrap_unit=product.bootstrap_unit, address=str(galera.address)
     )
+    is_crowded = error == _CROWDED
     if member.unresponsive and (refused := node.read(_FORWARDING, exit_codes=None).text):
         error = f"{error}; sshd has {', '.join(refused.splitlines())}"
     answers = tuple((peers[peer], peer[1]) for peer in seen.answers)
-    member = replace(member, answers=answers, sql_error=error, files=probe.find_files(seen, datadir))
+    member = replace(member, answers=answers, sql_error=error, is_crowded=is_crowded, files=probe.find_files(seen, datadir))
     return _with_remembered_position(node, replace(member, is_idle_donor=_is_idle_donor(node, member)))
 
 
@@ -165,7 +169,17 @@ def require_position(node: Node, here: Position, planned: Position) -> None:
         )
 
 
-def _read_wsrep(node: Node) -> tuple[Mapping[str, str] | None, Mapping[str, str] | None, str]:
+def _read_wsrep(node: Node) -> _Answer:
+    """Ask the server. A full one has a single connection for administrators, which each health check takes for a moment."""
+    for _ in range(_CROWDED_ATTEMPTS):
+        status, variables, error = _ask_server(node)
+        if error != _CROWDED:
+            break
+        node.gate.wait(0.3, "wait for a free connection")
+    return status, variables, error
+
+
+def _ask_server(node: Node) -> _Answer:
     sql = MySqlClient(node)
     variables = _VARIABLES + blocks_clients(settings_of(node.host, Galera).server_options)
     try:
@@ -174,6 +188,8 @@ def _read_wsrep(node: Node) -> tuple[Mapping[str, str] | None, Mapping[str, str]
     except TimedOutError:
         return None, None, f"no answer within {ANSWER_SECONDS:.0f} s"
     except DatabaseError as error:
+        if error.code == ER.CON_COUNT_ERROR:
+            return None, None, _CROWDED
         return None, None, error.message  # the server may be starting, stopping or hanging, which the other fields show
 
 

@@ -56,6 +56,8 @@ def _reasons(seen: Survey[Member], hosts: Sequence[str]) -> str:
 
 def unresponsive_message(host: str, member: Member) -> str:
     """Describe a running server that could not be asked. This never advises to stop it."""
+    if member.is_crowded:
+        return f"{host}: {member.sql_error}, even the one for administrators. `ss -tnp` there shows the clients. Restart the busiest one."
     return (
         f"The server on {host} is running, but could not be asked: {member.sql_error or 'it does not answer SQL'}. It could be Primary"
         " and serve clients. Read its error log. Check the login to the database, and that sshd allows forwarding."

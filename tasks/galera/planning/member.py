@@ -210,6 +210,8 @@ class Member:
     """None: no server answered SQL."""
     sql_error: str = ""
     """Why a running server could not be asked by SQL."""
+    is_crowded: bool = False
+    """The reason is that even the connection for administrators is in use."""
     node_name: str = ""
     node_address: str = ""
     cluster_name: str = ""
