@@ -53,6 +53,8 @@ class Cluster:
         observe: A read-only task that returns a `MemberState`. It must also work before the service is installed.
         bootstrap: A task that starts a new cluster on its host.
         join: A task that adds its host to the cluster. Its parameter `seed` gets the inventory name of a healthy member.
+        forget: A task that runs on that member before a join. Its parameter `member` gets the name of the empty host. It removes
+            an earlier member of this name, if there is one, so that a host can join again after it has lost its disk.
         timeout: Seconds for the members to become healthy and to agree, after each step.
     """
 
@@ -62,6 +64,7 @@ class Cluster:
     observe: Callable[..., Result[Any]]
     bootstrap: Callable[..., Result[Any]]
     join: Callable[..., Result[Any]]
+    forget: Callable[..., Result[Any]] | None = None
     timeout: float = 120.0
 
     def __post_init__(self) -> None:
@@ -70,6 +73,8 @@ class Cluster:
         bind(self.observe)
         bind(self.bootstrap)
         bind(self.join, seed="")
+        if self.forget:
+            bind(self.forget, member="")
 
     def form(self) -> Chain:
         """Create the cluster, or add the hosts that are not members yet. A second run changes nothing.
@@ -116,13 +121,10 @@ class Cluster:
             run.explain([f"No host has data. Bootstrapping a new cluster on {seed}."])
             run.stage(f"bootstrap {seed}", [self.bootstrap], hosts(seed), after=self._barrier(seed))
         for host in new:
-            run.stage(
-                f"join {host}",
-                [bind(self.join, seed=seed)],
-                hosts(host),
-                before=self._barrier(seed, joining=host),
-                after=self._barrier(host),
-            )
+            others_agree = self._barrier(seed, joining=host)
+            if self.forget and healthy:  # a new cluster has no earlier members
+                run.stage(f"forget earlier {host}", [bind(self.forget, member=host)], hosts(seed), before=others_agree)
+            run.stage(f"join {host}", [bind(self.join, seed=seed)], hosts(host), before=others_agree, after=self._barrier(host))
 
     def _roll(self, run: Run, *, tasks: Sequence[Callable[..., Result[Any]] | BoundTask]) -> None:
         run.refuse(completion_problems(self._read_members(run)))

@@ -269,3 +269,22 @@ def test_mistakes_are_usage_errors(scripted: Script) -> None:
     for work in (KV.form(), patch(clusters=[KV])):
         with pytest.raises(UsageError, match="does not have a host of 'kv'"):
             site.run(work)
+
+
+def forget(task: Task, *, member: str) -> Result[None]:
+    node = Node(task)
+    node.change("forget", member)
+    return node.result()
+
+
+@pytest.mark.parametrize("is_healthy", [True, False])
+def test_a_member_that_lost_its_data_is_forgotten_first(kv: Model, is_healthy: bool) -> None:
+    """Only a cluster that is otherwise healthy gives it up. A new cluster has nothing to forget."""
+    cluster = replace(KV, forget=forget)
+    assert kv.site.run(cluster.form()).ok
+    assert not kv.site["kv1"].commands("forget")
+    del kv.views["kv1"]
+    kv.broken = set() if is_healthy else {"kv3"}
+    kv.site.changes.clear()
+    assert kv.site.run(cluster.form()).ok == is_healthy
+    assert kv.site.changes == (["kv2: forget kv1", "kv1: kv join kv2"] if is_healthy else [])

@@ -6,7 +6,8 @@ Members and clients use TLS. A chassis has a certificate of another CA than a co
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from functools import partial
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
@@ -40,6 +41,8 @@ _OPTIONS = "/etc/default/ovn-central"
 _HEADER = "# Written by nornir_stack (openstack.deploy)."
 _UNITS = ("ovn-ovsdb-server-nb.service", "ovn-ovsdb-server-sb.service", "ovn-northd.service")
 _READ = read_script("read_ovn_cluster.sh")
+_DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
+_KICK_SECONDS = 60.0
 _MEMBER = re.compile(r"^ +\w+ \(\w+ at ssl:([\d.]+):\d+\)", re.MULTILINE)
 
 
@@ -141,6 +144,29 @@ def join_ovn(task: Task, *, seed: str) -> Result[None]:
     return node.result()
 
 
+def forget_ovn_member(task: Task, *, member: str) -> Result[None]:
+    """Remove a member that has lost its data from both clusters. They accept no second server at its address."""
+    node = Node(task)
+    address = address_of(task.nornir.inventory.hosts[member])
+    for short, database in _DATABASES.items():
+        ask = ("ovn-appctl", "--timeout=20", "-t", f"/run/ovn/ovn{short}_db.ctl")
+        find = partial(_find_server, node, (*ask, "cluster/status", database), address)
+        if server := find():
+            node.change(*ask, "cluster/kick", database, server, description=f"remove the lost member {member} from {database}")
+            node.wait_until(
+                f"{database} has removed {member}", find, lambda found: not found, timeout=_KICK_SECONDS, check=not node.dry_run
+            )
+    return node.result()
+
+
+def _find_server(node: Node, status: Sequence[str], address: str) -> str:
+    """Return the ID of the member at an address, or ''."""
+    match = re.search(
+        rf"^ +(\w+) \(\w+ at ssl:{re.escape(address)}:", node.read(*status, ignore_pending=True).stdout, re.MULTILINE
+    )
+    return match[1] if match else ""
+
+
 def open_ovn_databases(task: Task) -> Result[None]:
     """Let both databases accept clients with a certificate. All members share this setting, so it cannot name an address."""
     node = Node(task)
@@ -152,4 +178,4 @@ def open_ovn_databases(task: Task) -> Result[None]:
     return node.result()
 
 
-OVN = Cluster("ovn", CONTROLLER, observe=ovn_state, bootstrap=bootstrap_ovn, join=join_ovn)
+OVN = Cluster("ovn", CONTROLLER, observe=ovn_state, bootstrap=bootstrap_ovn, join=join_ovn, forget=forget_ovn_member)
