@@ -11,7 +11,15 @@ from nornir_stack import Node, RefusedError, Result, Secret, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password, controller_settings, get_virtual_ips
+from nornir_stack.tasks.openstack.topology import (
+    CONTROLLER,
+    address_of,
+    cloud_password,
+    cloud_secret,
+    controller_settings,
+    get_virtual_ips,
+    lasting_password,
+)
 from nornir_stack.tasks.system.authority import (
     derive_authority,
     is_own_authority,
@@ -23,6 +31,7 @@ from nornir_stack.tasks.system.packages import packages
 
 FOLDER = AUTHORITY.rpartition("/")[0]
 PROXY_CERTIFICATE, RABBITMQ_CERTIFICATE = f"{FOLDER}/internal.pem", f"{FOLDER}/rabbitmq.pem"  # each with its key
+ERLANG_CERTIFICATE, ERLANG_AUTHORITY = f"{FOLDER}/erlang.pem", f"{FOLDER}/erlang-ca.pem"
 QEMU_FOLDER = "/etc/pki/qemu"  # libvirt's default_tls_x509_cert_dir
 _SYSTEM_AUTHORITY = "/usr/local/share/ca-certificates/nornir-stack-cloud.crt"
 _IS_TRUSTED = 'openssl verify -no-CApath -no-CAstore -CAfile /etc/ssl/certs/ca-certificates.crt "$1"'
@@ -67,6 +76,19 @@ def write_service_certificate(node: Node, path: str, *, group: str) -> None:
     names.append(address_of(node.host))
     authority = cloud_authority(inventory)
     write_host_certificate(node, authority, *names, ca=AUTHORITY, path=path, owner=f"root:{group}", for_browsers=True)
+
+
+def write_rabbitmq_certificates(node: Node) -> None:
+    """Write the certificate for the clients of RabbitMQ, and the one with which its members encrypt their own traffic.
+
+    Erlang checks a member's short host name, which the CA of the cloud cannot sign. So the members have a CA for this purpose. It
+    does not change with the secret, because members restart one at a time and must still reach each other. Their cookie changes.
+    """
+    write_service_certificate(node, RABBITMQ_CERTIFICATE, group="rabbitmq")
+    authority = derive_authority(lasting_password(cloud_secret(node.task.nornir.inventory), "erlang authority"))
+    write_host_certificate(
+        node, authority, node.name, ca=ERLANG_AUTHORITY, path=ERLANG_CERTIFICATE, owner="root:rabbitmq", for_browsers=True
+    )
 
 
 def write_qemu_certificates(node: Node) -> None:

@@ -26,7 +26,7 @@ from nornir_stack.tasks.system.services import list_running
 
 # The copy of Galera's CA is not ours to renew, and QEMU's folder may have files of others.
 _FILES = (
-    *(f"{certificates.FOLDER}/{name}.pem" for name in ("ca", "server", "internal", "rabbitmq")),
+    *(f"{certificates.FOLDER}/{name}.pem" for name in ("ca", "server", "internal", "rabbitmq", "erlang")),
     *(f"{OVN_FOLDER}/{name}.pem" for name in ("host", "root", *OVN_CLIENTS)),
 )
 _PRINT = """for file; do
@@ -94,7 +94,7 @@ def renew_on_host(task: Task) -> Result[None]:
     if topology.is_encrypted:
         node.run_task(certificates.trust_authority)
         if is_controller:
-            certificates.write_service_certificate(node, certificates.RABBITMQ_CERTIFICATE, group="rabbitmq")
+            certificates.write_rabbitmq_certificates(node)
             readers["rabbitmq-server.service"] = certificates.RABBITMQ_CERTIFICATE
         if is_controller or node.name in get_layout(inventory).nodes:
             certificates.write_service_certificate(node, certificates.PROXY_CERTIFICATE, group="root")

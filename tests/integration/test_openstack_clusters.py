@@ -8,7 +8,7 @@ import pytest
 
 from nornir_stack import Chain, Secret, Stage
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks import galera, system
+from nornir_stack.tasks import galera
 from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, prepare_rabbitmq
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
@@ -29,13 +29,23 @@ HOSTS = ("c1", "c2", "c3")
 DATA = {"defaults": {"openstack": SETTINGS, "galera": {"cluster_name": "one", "buffer_pool_size": "64M"}}}
 CLUSTERS = Chain(
     "clusters",
-    Stage("prepare", [system.hosts_file, prepare_rabbitmq, prepare_ovn], CONTROLLER),
+    Stage("prepare", [prepare_rabbitmq, prepare_ovn], CONTROLLER),
     RABBITMQ.form(),
     OVN.form(),
 )
 COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 DECLARE_QUEUE = """rabbitmqctl -q eval 'rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"q">>), true, false,
     [{<<"x-queue-type">>, longstr, <<"quorum">>}], none, <<"test">>), ok.' </dev/null"""
+LOSE_DATA = """systemctl disable --now rabbitmq-server ovn-central ovn-ovsdb-server-nb ovn-ovsdb-server-sb ovn-northd
+rm -r /var/lib/rabbitmq/mnesia/* /var/lib/ovn/*.db /etc/default/ovn-central"""
+MAIN_PROCESS = "systemctl show --property MainPID rabbitmq-server"
+START_CAPTURE = """systemd-run --quiet --unit capture sh -c 'tcpdump -i host0 -U -w /root/packets 2>/root/log'
+until grep -qs listening /root/log; do sleep 0.1; done"""
+STOP_CAPTURE = "sleep 2; systemctl stop capture; grep -ao 'readable-by-[a-z]*' /root/packets"
+SEND_TO_C2 = """rabbitmqctl -q eval '18 = rpc:call(rabbit@c2, erlang, byte_size, [<<"readable-by-erlang">>]).' </dev/null &&
+bash -c 'echo readable-by-udp >/dev/udp/$0/9' "$1" """
+PLAIN_PING = """HOME=/var/lib/rabbitmq ERL_INETRC=/etc/rabbitmq/nornir-stack-inetrc \\
+erl -noinput -sname plain -eval 'io:format("~s", [net_adm:ping(rabbit@c2)]), halt().'"""
 NORTHBOUND = 'ovn-nbctl --timeout=20 --db="$1" -p "$2" -c "$2" -C /etc/nornir-stack/ovn/authorities.pem $3 || echo refused'
 
 
@@ -87,9 +97,21 @@ def test_a_second_member_ends_the_bootstrap(lab: Lab) -> None:
 
 
 def test_two_members_join(lab: Lab) -> None:
+    """They do not depend on /etc/hosts, and the first member does not restart."""
+    assert lab.enter("c1", "getent", "hosts", "c3").returncode != 0
+    process = enter(lab, "c1", MAIN_PROCESS)
     nr = nornir(lab, {"controller": list(HOSTS)}, DATA)
     well(CLUSTERS.run(nr))
     assert well(CLUSTERS.run(nr)).changed == ()
+    assert enter(lab, "c1", MAIN_PROCESS) == process
+
+
+def test_the_members_encrypt_their_messages(lab: Lab) -> None:
+    """The same capture finds the text of a plain connection. A client with the cookie and without a certificate is refused."""
+    enter(lab, "c2", START_CAPTURE)
+    enter(lab, "c1", SEND_TO_C2, address(lab, "c2"))
+    assert set(enter(lab, "c2", STOP_CAPTURE).split()) == {"readable-by-udp"}
+    assert enter(lab, "c1", PLAIN_PING) == "pang"
 
 
 def test_a_new_secret_locks_out_the_old_cookie(lab: Lab) -> None:
@@ -107,8 +129,19 @@ def test_a_new_secret_locks_out_the_old_cookie(lab: Lab) -> None:
     well(CLUSTERS.run(nr))
 
 
-def test_three_members_survive_the_first(lab: Lab) -> None:
-    lab.kill("c1")
+def test_the_first_member_loses_its_disk(lab: Lab) -> None:
+    """It joins again like a new one, and does not bootstrap. The queue gets its third copy back."""
+    enter(lab, "c1", LOSE_DATA)
+    nr = nornir(lab, {"controller": list(HOSTS)}, DATA)
+    assert CLUSTERS.run(nr, dry_run=True).exit_code == 3
+    well(CLUSTERS.run(nr))
+    assert well(CLUSTERS.run(nr)).changed == ()
+    wait_for(lambda: lab.enter("c1", "rabbitmq-queues", "quorum_status", "q").stdout.count("follower") == 2, 120, "all copies")
+
+
+def test_three_members_survive_the_loss_of_one(lab: Lab) -> None:
+    """The majority includes the member that was replaced."""
+    lab.kill("c3")
     wait_for(lambda: ask_northbound(lab, "c2", "--may-exist ls-add later") == "", 120, "a write to OVN")
-    assert "(kept)" in ask_northbound(lab, "c3", "ls-list")
+    assert "(kept)" in ask_northbound(lab, "c1", "ls-list")
     wait_for(lambda: "leader" in lab.enter("c2", "rabbitmq-queues", "quorum_status", "q").stdout, 120, "a leader of the queue")

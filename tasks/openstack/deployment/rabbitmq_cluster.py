@@ -7,7 +7,12 @@ import json
 from nornir.core.task import Task
 
 from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, Secret, read_script, sh
-from nornir_stack.tasks.openstack.certificates import RABBITMQ_CERTIFICATE, write_service_certificate
+from nornir_stack.tasks.openstack.certificates import (
+    ERLANG_AUTHORITY,
+    ERLANG_CERTIFICATE,
+    RABBITMQ_CERTIFICATE,
+    write_rabbitmq_certificates,
+)
 from nornir_stack.tasks.openstack.topology import CONTROLLER, RABBITMQ_TLS_PORT, address_of, cloud_secret, derive_password
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
@@ -17,6 +22,9 @@ _UNIT = "rabbitmq-server.service"
 _FOLDER = "/etc/rabbitmq/conf.d"
 _CONFIG = f"{_FOLDER}/50-nornir-stack.conf"
 _HEADER = "# Written by nornir_stack (openstack.deploy). Add your own options in another file of this folder.\n"
+_ENVIRONMENT = "/etc/rabbitmq/rabbitmq-env.conf"
+_ERLANG_TLS = "/etc/rabbitmq/nornir-stack-erlang-tls.config"
+_ERLANG_RESOLVER, _ERLANG_HOSTS = "/etc/rabbitmq/nornir-stack-inetrc", "/etc/rabbitmq/nornir-stack-hosts"
 _COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 _REPLACE_COOKIE = read_script("replace_cookie.sh")
 _READ = read_script("read_rabbitmq.sh")
@@ -39,7 +47,12 @@ def prepare_rabbitmq(task: Task) -> Result[None]:
             f"{node.name}: /var/lib/rabbitmq has the data of another RabbitMQ. Use another host, or remove that one."
         )
     packages(task, present=("rabbitmq-server",), no_start=True)
-    write_service_certificate(node, RABBITMQ_CERTIFICATE, group="rabbitmq")
+    if has_data:  # first, while rabbitmqctl has the options with which the server has started
+        _replace_cookie(node)
+    write_rabbitmq_certificates(node)
+    _encrypt_cluster_traffic(node)
+    _name_members(node)
+    node.edit_lines(_ENVIRONMENT, with_erlang_options, ignore_pending=True)
     options = [
         "listeners.tcp = none",
         f"listeners.ssl.1 = {address_of(task.host)}:{RABBITMQ_TLS_PORT}",
@@ -52,9 +65,35 @@ def prepare_rabbitmq(task: Task) -> Result[None]:
     node.make_directory(_FOLDER)
     node.write_file(_CONFIG, _HEADER + "".join(f"{option}\n" for option in options), ignore_pending=True)
     if has_data:
-        _replace_cookie(node)
-        node.run_task(restart_if_stale, unit=_UNIT, files=[_CONFIG, RABBITMQ_CERTIFICATE])
+        node.run_task(restart_if_stale, unit=_UNIT, files=[_CONFIG, _ENVIRONMENT, RABBITMQ_CERTIFICATE, ERLANG_CERTIFICATE])
     return node.result()
+
+
+def _encrypt_cluster_traffic(node: Node) -> None:
+    """Let the members and rabbitmqctl use TLS (RabbitMQ's guide "Securing Cluster (Inter-node) and CLI Tool Communication")."""
+    common = f'{{certfile, "{ERLANG_CERTIFICATE}"}}, {{cacertfile, "{ERLANG_AUTHORITY}"}}, {{verify, verify_peer}}'
+    text = f"[{{server, [{common}, {{fail_if_no_peer_cert, true}}]}},\n {{client, [{common}]}}].\n"
+    node.write_file(_ERLANG_TLS, f"% Written by nornir_stack (openstack.deploy).\n{text}", mode="0644", ignore_pending=True)
+
+
+def _name_members(node: Node) -> None:
+    """Let Erlang find the members at the addresses of their services. /etc/hosts has those for SSH, which may end at a hypervisor.
+
+    Erlang reads the file of hosts again when it changes (ERTS User's Guide, "Inet Configuration"), so growth needs no restart.
+    """
+    inventory = node.task.nornir.inventory
+    members = [f"{address_of(inventory.hosts[name])} {name}\n" for name in CONTROLLER.resolve(inventory)]
+    node.write_file(_ERLANG_HOSTS, "".join(members), mode="0644", ignore_pending=True)
+    resolver = f'{{hosts_file, "{_ERLANG_HOSTS}"}}.\n{{lookup, [file, native]}}.\n'
+    node.write_file(_ERLANG_RESOLVER, resolver, mode="0644", ignore_pending=True)
+
+
+def with_erlang_options(lines: list[str]) -> list[str]:
+    """Return the lines of rabbitmq-env.conf, with our options for Erlang after those of the operator."""
+    arguments = f"-proto_dist inet_tls -ssl_dist_optfile {_ERLANG_TLS}"
+    own = [f'{name}="${name} {arguments}"' for name in ("SERVER_ADDITIONAL_ERL_ARGS", "CTL_ERL_ARGS")]
+    own.append(f"export ERL_INETRC={_ERLANG_RESOLVER}")
+    return [*(line for line in lines if line not in own), *own]
 
 
 def _derive_cookie(task: Task) -> Secret:
@@ -115,4 +154,21 @@ def join_rabbitmq(task: Task, *, seed: str) -> Result[None]:
     return node.result()
 
 
-RABBITMQ = Cluster("rabbitmq", CONTROLLER, observe=rabbitmq_state, bootstrap=bootstrap_rabbitmq, join=join_rabbitmq)
+def forget_rabbitmq_member(task: Task, *, member: str) -> Result[None]:
+    """Remove a member that has lost its data from the cluster and from its queues. RabbitMQ refuses that if the member runs."""
+    node = Node(task)
+    status = node.read(sh(_READ, label="read the cluster of RabbitMQ"), timeout=_READ_SECONDS, ignore_pending=True).text
+    name = f"rabbit@{member}"
+    if name in json.loads(status.partition("\n")[2] or "{}").get("disk_nodes", ()):
+        node.change("rabbitmqctl", "--quiet", "forget_cluster_node", name, description=f"forget the lost member {member}")
+    return node.result()
+
+
+RABBITMQ = Cluster(
+    "rabbitmq",
+    CONTROLLER,
+    observe=rabbitmq_state,
+    bootstrap=bootstrap_rabbitmq,
+    join=join_rabbitmq,
+    forget=forget_rabbitmq_member,
+)

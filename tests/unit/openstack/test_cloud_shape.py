@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 from unittest.mock import Mock
@@ -13,7 +14,7 @@ import nornir_stack
 from nornir_stack import Chain, MemberState, Run, Stage, UsageError, chain, hosts
 from nornir_stack.tasks.openstack.deployment import api_proxy, https
 from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import bootstrap_rabbitmq, prepare_rabbitmq
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import bootstrap_rabbitmq, prepare_rabbitmq, with_erlang_options
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, format_options, parse_ovn, prepare_ovn
 from nornir_stack.tasks.openstack.services import glance, nova
@@ -256,3 +257,10 @@ def test_a_standalone_ovn_is_not_a_member() -> None:
         has_data=True, healthy=True, members=["c1"]
     )
     assert parse_ovn("data\n==\n==\n", {}) == MemberState(has_data=True, healthy=False, members=[])
+
+
+def test_erlang_keeps_the_arguments_of_the_operator() -> None:
+    lines = with_erlang_options(['SERVER_ADDITIONAL_ERL_ARGS="+S 2"'])
+    assert with_erlang_options(lines) == lines
+    script = "\n".join([*lines, "echo $SERVER_ADDITIONAL_ERL_ARGS"])
+    assert subprocess.check_output(["sh", "-c", script], text=True).startswith("+S 2 -proto_dist inet_tls ")
