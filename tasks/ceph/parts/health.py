@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from nornir_stack import Check, Survey
 from nornir_stack.tasks.ceph.parts.osd_plan import format_gib
@@ -126,12 +127,17 @@ def redundancy_problems(states: Survey[CephState]) -> list[str]:
 
 def guard(names: Sequence[str]) -> Check[CephState]:
     """Check that a host of Ceph may be interrupted. The only host always may, because waiting would not help."""
-    del names
-    return Check(cluster_state, _interruption_problems, CEPH, timeout=RECOVERY_SECONDS, allow_missing=True)
+    problems = partial(interruption_problems, names=tuple(names))
+    return Check(cluster_state, problems, CEPH, timeout=RECOVERY_SECONDS, allow_missing=True)
 
 
-def _interruption_problems(states: Survey[CephState]) -> list[str]:
-    return redundancy_problems(states) if len(states.hosts) > 1 else []
+def interruption_problems(states: Survey[CephState], *, names: Sequence[str]) -> list[str]:
+    """List why these hosts may not be interrupted. A host that has the role, but no Ceph yet, is not a member."""
+    new = [host for host, state in states.items() if not (state.health or state.own_osds)]
+    members = [host for host in states.hosts if host not in new]
+    if len(members) <= 1 or set(names).issubset(new):
+        return []
+    return redundancy_problems(states)
 
 
 def _describe_filling(state: CephState) -> str:

@@ -6,9 +6,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack import Survey
 from nornir_stack.alerts import report_lines
 from nornir_stack.reports.headline import find_failures
 from nornir_stack.tasks import ceph
+from nornir_stack.tasks.ceph.parts.health import interruption_problems
+from nornir_stack.tasks.ceph.parts.state import CephState
 from tests.unit.ceph.test_deploy import FILE, deployed
 from tests.unit.scripted import reasons
 
@@ -79,3 +82,13 @@ def test_unfreeze_refuses_what_it_cannot_solve(scripted: Script) -> None:
     assert "quota" in model.site.refusal(ceph.unfreeze())
     model.hosts["c1"].units.running_units.clear()
     assert "do not answer" in model.site.refusal(ceph.unfreeze())
+
+
+@pytest.mark.parametrize(
+    ("members", "name", "is_blocked"),
+    [("", "a", False), ("a", "a", False), ("ab", "c", False), ("ab", "a", True), ("abc", "c", True)],
+)
+def test_a_host_without_ceph_is_not_a_member(members: str, name: str, is_blocked: bool) -> None:
+    """Its network changes before its first deployment. The OSDs of the members are down here."""
+    states = Survey({host: CephState(own_osds={0: "stopped"} if host in members else {}) for host in "abc"}, hosts=tuple("abc"))
+    assert bool(interruption_problems(states, names=[name])) == is_blocked
