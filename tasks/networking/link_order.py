@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import IPv4Interface
 
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState
 from nornir_stack.tasks.networking.settings import AnyAddress, Link, NetworkSettings, Route, Rule
@@ -20,14 +21,21 @@ def with_implicit_links(settings: NetworkSettings) -> NetworkSettings:
 def with_bridge_macs(settings: NetworkSettings, now: NetworkState) -> NetworkSettings:
     """Give each Linux bridge without a declared MAC address that of its first NIC.
 
-    An address that moves from a NIC to a bridge, or back, then keeps the MAC address that neighbours remember.
+    An address that moves from a NIC to a bridge, or back, then keeps the MAC address that neighbours remember. For the same
+    reason, a bridge that already has addresses keeps its own when it gets a NIC without any.
     """
     links = dict(settings.links)
     for name, link in settings.links.items():
         nics = [port for port in link.ports if settings.links[port].kind == "ethernet" and port in now.links]
         if link.kind == "bridge" and link.mac is None and nics:
-            links[name] = replace(link, mac=now.links[nics[0]].mac)
+            keeps_own = _has_ipv4(now, name) and not _has_ipv4(now, nics[0])
+            links[name] = replace(link, mac=now.links[name if keeps_own else nics[0]].mac)
     return replace(settings, links=links)
+
+
+def _has_ipv4(now: NetworkState, name: str) -> bool:
+    link = now.links.get(name)
+    return link is not None and any(isinstance(address, IPv4Interface) for address in (*link.addresses, *link.dynamic))
 
 
 def master_of(name: str, settings: NetworkSettings) -> str | None:

@@ -148,10 +148,18 @@ def touched_links(backend: Backend, settings: NetworkSettings, now: NetworkState
     """Return the links that the network manager configures again, after these files are written."""
     touched = set(problems_by_link(settings, now))
     touched.update(backend.link_of_file(path) for path in written)
-    if backend.applies_all_links:
+    if backend.applies_all_links or adopted_devices(backend, settings, now):
         touched.update(settings.links)
         touched.update(name for manager, name in now.configured_links if manager == "networkd")
     return touched | {name for name in settings.links if networkd.file_path(name, "network") in written}
+
+
+def adopted_devices(backend: Backend, settings: NetworkSettings, now: NetworkState) -> list[str]:
+    """List the masters that another program has created, and that networkd gets now, such as a bridge of libvirt."""
+    if backend.name != "networkd":
+        return []
+    masters = [name for name, link in settings.links.items() if link.kind in {"bridge", "bond"} and link.ports]
+    return [name for name in masters if name in now.links and f"netdev {name}" not in now.link_files]
 
 
 def render_files(
@@ -284,6 +292,9 @@ def apply_commands(
         commands += bonds.apply_commands(settings, now)
     if has_steps or affected:
         commands += backend.apply(affected, settings)
+    if has_steps and adopted_devices(backend, settings, now):
+        # After a reload, networkd 257 says "Failed to create netdev: File exists", and adds no port. Its start accepts the device.
+        commands.append(command("systemctl", "restart", "systemd-networkd.service"))
     without_offload = [name for name in affected if settings.links[name].tx_checksum_offload is False]
     return commands + offload.apply_commands(without_offload)
 

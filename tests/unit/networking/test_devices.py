@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import ip_interface
 from typing import TYPE_CHECKING
 
 import pytest
@@ -16,7 +17,7 @@ from nornir_stack.tasks.networking.devices import bonds, vlans
 from nornir_stack.tasks.networking.devices import ovs_ports as ovs
 from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, PortState
 from nornir_stack.tasks.networking.diff import problems
-from nornir_stack.tasks.networking.link_order import with_implicit_links
+from nornir_stack.tasks.networking.link_order import with_bridge_macs, with_implicit_links
 from nornir_stack.tasks.networking.links import apply_commands, rollback_commands
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState
 from tests.unit.networking.declared import NETWORK_NODE, links
@@ -188,7 +189,7 @@ def test_a_vlan_with_another_number_or_parent_is_recreated() -> None:
 
     def seen(over: str, number: int) -> NetworkState:
         data = LinkState("data", "vlan", up=True, master="br0", parent=over, vlan=number)
-        return NetworkState(links={**cards, "br0": bridge, "data": data})
+        return NetworkState(links={**cards, "br0": bridge, "data": data}, link_files={"netdev br0": ""})
 
     assert vlans.apply_commands(wanted, seen("eth2", 173)) == []
     for over, number in (("eth2", 172), ("eth3", 173)):
@@ -200,3 +201,18 @@ def test_a_vlan_with_another_number_or_parent_is_recreated() -> None:
         back = rollback_commands(BACKENDS["networkd"], wanted, now, AppliedState())
         made = f"ip link delete data; ip link add link {over} name data type vlan id {number}"
         assert [act.line for act in back] == [made, "networkctl reload, reconfigure eth2 data br0"]
+
+
+def test_networkd_restarts_to_accept_the_bridge_of_another_program() -> None:
+    wanted = with_implicit_links(links(links={"br0": {"kind": "bridge", "ports": ["eth2"]}}))
+    now = NetworkState(links={"eth2": LinkState("eth2"), "br0": LinkState("br0", "bridge", up=True)})
+    commands = apply_commands(BACKENDS["networkd"], wanted, now, ["eth2"], has_steps=True)
+    assert commands[-1].line == "systemctl restart systemd-networkd.service"
+
+
+@pytest.mark.parametrize(("holder", "mac"), [("br0", "02:00:00:00:00:01"), ("eth2", "02:00:00:00:00:02")])
+def test_an_address_keeps_its_mac_address_when_a_bridge_gets_a_nic(holder: str, mac: str) -> None:
+    wanted = with_implicit_links(links(links={"br0": {"kind": "bridge", "ports": ["eth2"]}}))
+    states = {"br0": LinkState("br0", "bridge", mac="02:00:00:00:00:01"), "eth2": LinkState("eth2", mac="02:00:00:00:00:02")}
+    states[holder] = replace(states[holder], addresses=(ip_interface("10.0.0.1/24"),))
+    assert with_bridge_macs(wanted, NetworkState(links=states)).links["br0"].mac == mac
