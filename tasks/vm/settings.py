@@ -221,12 +221,13 @@ def hidden_networks(hypervisor: Host) -> dict[str, IPv4Network | IPv6Network]:
     for name, each in settings_of(hypervisor, HypervisorSettings).networks.items():
         network = declared.get(each.network or name)
         is_closed = each.mode in {"isolated", "nat"} or (each.network or name) in translated
-        if network and each.address and is_closed and not _contains(network.cidr, hypervisor.hostname):
+        if network and each.address and is_closed and not contains(network.cidr, hypervisor.hostname):
             found[name] = network.cidr
     return found
 
 
-def _contains(cidr: IPv4Network | IPv6Network, hostname: str | None) -> bool:
+def contains(cidr: IPv4Network | IPv6Network, hostname: str | None) -> bool:
+    """Tell whether a hostname is an address of a network."""
     try:
         return ip_address(hostname or "") in cidr
     except ValueError:

@@ -53,7 +53,7 @@ class Isolation:
         instance_bridges: Each bridge on which the host routes for instances, with its network.
         gateways: The addresses of the host on these bridges.
         uplinks: The interfaces to the outside.
-        private_networks: The networks of its VMs that are isolated or behind NAT.
+        private_networks: The networks of its VMs that are isolated, behind NAT, or shared only with other hypervisors.
         masqueraded: The networks behind NAT, each with its only way out or ''.
         open_networks: Private networks that instances may reach.
         declared_networks: The other private networks of the inventory. The uplink does not reach them through the host.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import ip_network
 
@@ -33,12 +33,13 @@ from nornir_stack.inventory import networks_of
 from nornir_stack.settings import join_path
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.observe import NetworkState, read_network
+from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
 from nornir_stack.tasks.system.firewall_backends.rules import IPV4
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, has_tables, reload_drop_in
 from nornir_stack.tasks.vm.proxy_arp import is_limited, proxy_arp_interfaces, set_proxy_arp, start_lines, stop_lines
-from nornir_stack.tasks.vm.settings import HypervisorSettings
+from nornir_stack.tasks.vm.settings import HypervisorSettings, contains
 from nornir_stack.tasks.vm.uplink_rules import (
     FAMILIES,
     NO_ROUTER,
@@ -157,10 +158,16 @@ def plan_isolation(host: Host, plan: Mapping[str, PlannedNetwork], state: Networ
     routed = {name: uplink for name, uplink in uplinks.items() if uplink.mode != "bridged"}
     bridges = {uplink.bridge: str(plan[name].cidr) for name, uplink in routed.items()}
     gateways = [str(plan[name].gateway) for name in routed]
+    outside = {route.link for route in state.routes if route.table == "main" and route.target.prefixlen == 0 and route.link}
+    outside |= {uplink.bridge if uplink.mode == "bridged" else uplink.interface for uplink in uplinks.values()}
     private, masqueraded = [], {}
     for name, virtual in hypervisor.networks.items():
         network = plan.get(virtual.network or name)
-        if network is None or network.cidr.version != IPV4 or virtual.mode == "bridge":
+        if network is None or network.cidr.version != IPV4:
+            continue
+        if virtual.mode == "bridge":
+            if _is_internal_bridge(host, str(virtual.bridge), network, outside):
+                private.append(str(network.cidr))
             continue
         bridge = virtual.bridge or owners.get(str(virtual.address))
         if network.kind == "public" and bridge and virtual.address:
@@ -171,8 +178,6 @@ def plan_isolation(host: Host, plan: Mapping[str, PlannedNetwork], state: Networ
         if virtual.mode == "nat":
             masqueraded[str(network.cidr)] = virtual.uplink or ""
 
-    outside = {route.link for route in state.routes if route.table == "main" and route.target.prefixlen == 0 and route.link}
-    outside |= {uplink.bridge if uplink.mode == "bridged" else uplink.interface for uplink in uplinks.values()}
     # A default route through a VM, such as a firewall, does not make the network of that VM an uplink.
     inside = {owners.get(str(virtual.address)) for virtual in hypervisor.networks.values()}
     return Isolation(
@@ -186,6 +191,12 @@ def plan_isolation(host: Host, plan: Mapping[str, PlannedNetwork], state: Networ
             str(each.cidr) for each in plan.values() if each.kind == "private" and each.cidr.version == IPV4
         ),
     )
+
+
+def _is_internal_bridge(host: Host, bridge: str, network: PlannedNetwork, uplinks: Collection[str]) -> bool:
+    """Tell whether a declared bridge only connects the machines with each other. The operator comes by another way."""
+    is_declared = bridge in settings_of(host, NetworkSettings).links
+    return is_declared and network.kind == "private" and bridge not in uplinks and not contains(network.cidr, host.hostname)
 
 
 def routed_vm_networks(host: Host, plan: Mapping[str, PlannedNetwork]) -> list[str]:

@@ -110,7 +110,7 @@ def plan_network_change(config: str, live: str, desired: str) -> NetworkChange:
         facts = sorted(flatten(desired).items())
         return NetworkChange(define=True, lines=tuple(f"+{path} = {value}" if value else f"+{path}" for path, value in facts))
     lines = differences(config, desired, NETWORK_ADDED)
-    stale = differences(live, desired, NETWORK_ADDED) if live else []
+    stale = differences(live, desired, NETWORK_ADDED) if live and not _hands_over_bridge(live, desired) else []
     shown = tuple(lines or ["the network still runs with an earlier definition", *stale])
     if not lines and not stale:
         return NetworkChange()
@@ -121,6 +121,15 @@ def plan_network_change(config: str, live: str, desired: str) -> NetworkChange:
             lines=shown,
         )
     return NetworkChange(define=bool(lines), restart=bool(stale), lines=shown)
+
+
+def _hands_over_bridge(live: str, desired: str) -> bool:
+    """Tell whether the host's network manager takes over the bridge of an isolated network.
+
+    The running network already does what the new definition asks for. A restart would delete the bridge, with its new ports.
+    """
+    is_isolated = parse_xml(live).find("forward") is None
+    return is_isolated and not has_own_bridge(desired) and bridge_of(live) == bridge_of(desired)
 
 
 def has_own_bridge(xml: str) -> bool:

@@ -88,6 +88,17 @@ def test_other_mode_needs_a_restart() -> None:
     assert (change.define, change.restart) == (True, False)
 
 
+def test_the_host_takes_over_the_bridge_of_an_isolated_network() -> None:
+    """The network keeps running. One with NAT would keep its rules, and one with another bridge its VMs, so these restart."""
+    isolated = xml(declared=VirtualNetwork(bridge="eth1", address=ip_address("10.0.0.1")))
+    bridged = xml(declared=VirtualNetwork(mode="bridge", bridge="eth1"))
+    change = plan_network_change(isolated, isolated, bridged)
+    assert (change.define, change.restart) == (True, False)
+    assert plan_network_change(bridged, isolated, bridged).lines == ()
+    assert plan_network_change(xml(), xml(), bridged).restart
+    assert plan_network_change(isolated, isolated, bridged.replace("eth1", "eth2")).restart
+
+
 def test_outdated_running_network_restarts() -> None:
     """An earlier run changed the definition, and was interrupted before the restart."""
     other = VirtualNetwork(mode="route", bridge="eth1", address=ip_address("10.0.0.1"), dhcp=True)
