@@ -100,6 +100,8 @@ def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_det
     stages = [_stage(stage, hosts, running, dry_run=report.dry_run, has_details=has_details) for stage in report.stages]
     _add_anchors(stages)
     widths = _column_widths(hosts, stages)
+    whole_answer = report.answer if report.failed else next(iter(answer_of(report)), "")
+    answer, _, answer_details = whole_answer.partition("\n")
     return {
         "report": report,
         "started": format_start_time(report),
@@ -115,7 +117,8 @@ def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_det
         "timeline": build_timeline(report, running),
         "label": max(map(len, hosts), default=0) + 2,
         "most_lines": _MOST_LINES,
-        "answer": report.answer if report.failed else next(iter(answer_of(report)), "").partition("\n")[0],
+        "answer": answer,
+        "answer_details": answer_details,
         **_answers(final_values(report)),
     }
 

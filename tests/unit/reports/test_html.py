@@ -162,3 +162,8 @@ def test_a_notebook_shows_the_hosts_of_a_filtered_inventory(monkeypatch: pytest.
     shown, _ = formatter.format(nornir_stack.open(ROOT / "inventory").filter(name="db1"))
     assert text_of(shown["text/html"]).startswith("host address roles db1 10.77.20.11 db")
     assert "db2" not in shown["text/html"]
+
+
+def test_the_table_of_an_answer_keeps_its_columns() -> None:
+    report = dataclasses.replace(report_of((task(),)), answer="The cloud works.\npart      works\ndatabase  yes")
+    assert "<pre>part      works\ndatabase  yes</pre>" in render_fragment(report)
