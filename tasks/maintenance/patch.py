@@ -37,6 +37,7 @@ from nornir_stack.tasks.maintenance.patch_plan import (
 )
 from nornir_stack.tasks.maintenance.patch_steps import patch_host
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
+from nornir_stack.tasks.maintenance.redundancy import redundant_machines
 from nornir_stack.tasks.maintenance.resume import end_outage
 from nornir_stack.tasks.maintenance.upgrade_host import (
     refresh_package_lists,
@@ -65,6 +66,7 @@ def patch(
     - A load balancer first gives its virtual IP to another one. The load balancer that has the virtual IP is the last.
     - Compute nodes stay in service for the upgrade. At the end those without instances reboot (nova.drain_node).
     - Hypervisors come last, and their VMs keep running during the upgrade.
+    - The machines of a redundant cloud reboot in turn. Their instances migrate first, and the next one waits for full redundancy.
     - Before a hypervisor or another host without a substitute reboots, the chain says what that interrupts, and asks. It then
       stops instances, services and VMs in order, and starts them after the reboot, even if it runs on that machine itself.
 
@@ -117,8 +119,10 @@ def _patch_all(
     compute_nodes = _patch_hosts(run, order, pending, clusters, reboot=may_reboot)
     machines = [host for host, updates in pending.items() if may_reboot and updates.needs_outage]
     stoppable = [host for host in pending if f"{host}:instances" in accept]
-    if compute_nodes:
-        machines += _reboot_compute_nodes(run, compute_nodes, stoppable, clusters)
+    redundant = redundant_machines(run.inventory)
+    machines += [host for host in compute_nodes if host in redundant]
+    if others := [host for host in compute_nodes if host not in redundant]:
+        machines += _reboot_compute_nodes(run, others, stoppable, clusters)
     if may_reboot and (local := [host for host, updates in pending.items() if updates.is_this_machine]):
         run.warn(manual_work_warnings(run.read(pending_updates, hosts(*local), name="this machine")))
     if not may_reboot:

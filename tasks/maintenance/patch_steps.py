@@ -58,16 +58,26 @@ def patch_host(name: str, pending: PendingUpdates, *, reboot: bool) -> Chain:
     if pending.has_ceph and reboot_host in upgrading:
         parts.insert(0, Stage("check Ceph", [], hosts(name), before=ceph_guard([name])))
     if pending.shares_virtual_ip:
-        can_move = Check(virtual_ip_status, partial(takeover_blockers, host=name), LOADBALANCER)
-        moved = Check(virtual_ip_status, partial(failover_problems, host=name), LOADBALANCER, timeout=FAILOVER_SECONDS)
-        shared = Check(virtual_ip_status, partial(shared_ip_problems, host=name), LOADBALANCER, timeout=FAILOVER_SECONDS)
-        parts = [
-            Stage("stop keepalived", [bind(set_keepalived, running=False)], hosts(name), before=can_move, after=moved),
-            *parts[:-1],
-            Stage("start keepalived", [bind(set_keepalived, running=True)], hosts(name), always=True, after=shared),
-            parts[-1],
-        ]
+        parts = [release_virtual_ip(name), *parts[:-1], share_virtual_ip(name), parts[-1]]
     return Chain(name, *parts, uninterruptible=True, unfinished=f"{name} may be out of service. Run maintenance.patch again.")
+
+
+def release_virtual_ip(name: str) -> Stage:
+    """Stop keepalived on a load balancer, if another one can take the virtual IP."""
+    can_move = Check(virtual_ip_status, partial(takeover_blockers, host=name), LOADBALANCER)
+    moved = Check(virtual_ip_status, partial(failover_problems, host=name), LOADBALANCER, timeout=FAILOVER_SECONDS)
+    return Stage("stop keepalived", [bind(set_keepalived, running=False)], hosts(name), before=can_move, after=moved)
+
+
+def share_virtual_ip(name: str) -> Stage:
+    """Start keepalived again, even after a failure."""
+    shared = Check(virtual_ip_status, partial(shared_ip_problems, host=name), LOADBALANCER, timeout=FAILOVER_SECONDS)
+    return Stage("start keepalived", [bind(set_keepalived, running=True)], hosts(name), always=True, after=shared)
+
+
+def stop_for_update(name: str) -> list[Stage]:
+    """Drain and stop a database member. Before each step the other members must be able to serve."""
+    return [drain_stage(name, safe_to_stop(name)), Stage("stop", [stop_member], hosts(name), before=safe_to_stop(name))]
 
 
 def _upgrade_member(name: str, upgrading: list[Any]) -> list[Stage]:
@@ -75,8 +85,7 @@ def _upgrade_member(name: str, upgrading: list[Any]) -> list[Stage]:
     joined = Check(member_status, partial(join_problems, name=name), DB, timeout=AGREE_SECONDS)
     settled = Check(member_status, partial(rejoin_problems, name=name), DB, timeout=_REJOIN_SECONDS)
     return [
-        drain_stage(name, safe_to_stop(name)),
-        Stage("stop", [stop_member], hosts(name), before=safe_to_stop(name)),
+        *stop_for_update(name),
         Stage("upgrade", upgrading, hosts(name), after=settled),
         Stage("start", [start_upgraded_member], hosts(name), before=safe_to_stop(name), after=joined),
         return_to_service(name),

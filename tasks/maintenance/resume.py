@@ -5,22 +5,27 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import partial
 
-from nornir_stack import Check, OpenStackClient, Run, Survey, bind, chain, hosts, shell_hosts
+from nornir_stack import Chain, Check, OpenStackClient, Run, Selector, Survey, bind, chain, hosts, shell_hosts
 from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_problems
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.recover import recover
+from nornir_stack.tasks.galera.steps.rolling import return_to_service
+from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.maintenance.outage.ceph_flag import set_noout
 from nornir_stack.tasks.maintenance.outage.instances import compute_problems, instance_problems, start_instances
 from nornir_stack.tasks.maintenance.outage.note import delete_note, read_note
 from nornir_stack.tasks.maintenance.outage.plan import Outage
 from nornir_stack.tasks.maintenance.outage.vms import start_vms
+from nornir_stack.tasks.maintenance.patch_steps import share_virtual_ip
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
 from nornir_stack.tasks.maintenance.power import start_services
+from nornir_stack.tasks.maintenance.redundancy import full_redundancy
 from nornir_stack.tasks.maintenance.service_state import service_state
 from nornir_stack.tasks.maintenance.upgrade_host import wait_for_boot
 from nornir_stack.tasks.openstack.cloud import CLOUD, INSTANCES
+from nornir_stack.tasks.openstack.nova.migrate import enable_node
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 
 _MACHINES = shell_hosts - INSTANCES
@@ -50,7 +55,7 @@ def resume(run: Run) -> None:
 def left_out_blockers(run: Run, outage: Outage) -> list[str]:
     """Name the hosts that the outage needs, but on which the run skips all stages."""
     needed = hosts(*outage.hosts) | (hosts(*outage.instance_hosts) & DB)
-    if outage.instances:
+    if outage.instances or outage.disabled_nodes:
         needed |= CLOUD
     return [f"The run leaves out {host}. Remove its 'skip', or do not use --limit." for host in run.left_out(needed)]
 
@@ -74,6 +79,8 @@ def end_outage(run: Run, *, outage: Outage) -> None:
     services = run.read(service_state, stopped, name="start")
     services.require_all()
     start_services(run, services)
+    if outage.in_turn:
+        _return_to_service(run, stopped)
     _start_instances(run, outage)
 
     # The note goes before the last checks. Otherwise one instance that cannot start would block all later patching.
@@ -83,6 +90,16 @@ def end_outage(run: Run, *, outage: Outage) -> None:
         run.stage("check instances", [], CLOUD, after=run_again)
     no_failures = Check(pending_updates, partial(unit_problems, known=outage.failed_units), stopped, timeout=_SETTLE_SECONDS)
     run.stage("check services", [wait_for_boot], hosts(outage.machine, *outage.instance_hosts), after=no_failures)
+    if outage.in_turn:
+        run.stage("wait for redundancy", [], machine, after=full_redundancy(run.inventory))
+
+
+def _return_to_service(run: Run, stopped: Selector) -> None:
+    """Give clients to the database member and to the load balancer again. The machine may not have rebooted."""
+    stages = [return_to_service(name) for name in (stopped & DB).resolve(run.inventory)]
+    stages += [share_virtual_ip(name) for name in (stopped & LOADBALANCER).resolve(run.inventory)]
+    if stages:
+        run.include(Chain("return to service", *stages))
 
 
 def _start_instances(run: Run, outage: Outage) -> None:
@@ -90,6 +107,8 @@ def _start_instances(run: Run, outage: Outage) -> None:
     if outage.compute_nodes:
         is_up = Check(list_compute_nodes, partial(compute_problems, names=outage.compute_nodes), CLOUD, timeout=_RETURN_SECONDS)
         run.stage("wait for the cloud", [], CLOUD, after=is_up)
+    if outage.disabled_nodes:
+        run.stage("enable", [bind(enable_node, node=name) for name in outage.disabled_nodes], CLOUD)
     if outage.instances:
         run.stage("start instances", [bind(start_instances, ids=outage.instances)], CLOUD, retries=2)
     if members := (hosts(*outage.instance_hosts) & DB).resolve(run.inventory):

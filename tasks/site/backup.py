@@ -13,6 +13,7 @@ from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import ELSEWHERE, LAST_BACKUP, ON_THE_MACHINE
+from nornir_stack.tasks.maintenance.redundancy import machine_of
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
@@ -40,7 +41,6 @@ from nornir_stack.tasks.site.backups.store import (
     run_restic,
 )
 from nornir_stack.tasks.site.backups.store_access import open_store
-from nornir_stack.tasks.site.growth import machine_of
 from nornir_stack.tasks.site.list_backups import has_failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS

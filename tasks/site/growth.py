@@ -8,16 +8,11 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack import settings_of
 from nornir_stack.inventory import networks_of
+from nornir_stack.tasks.maintenance.redundancy import machine_of
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
-from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.topology import Topology, address_of
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
-
-
-def machine_of(inventory: Inventory, name: str) -> str:
-    """Return the hypervisor of a VM. Any other host is its own machine."""
-    host = inventory.hosts[name]
-    return settings_of(host, VmSettings).hypervisor if VMS.matches(host) else name
 
 
 def growth_blockers(inventory: Inventory, topology: Topology) -> list[str]:
@@ -40,18 +35,29 @@ def growth_blockers(inventory: Inventory, topology: Topology) -> list[str]:
 
 
 def _local_network_blockers(inventory: Inventory, name: str) -> list[str]:
-    """Name the networks of a control VM that end at its machine."""
+    """Name the networks of a control VM that end at its machine. The one for SSH may, because its hypervisor is the jump host."""
     host = inventory.hosts[name]
     if not VMS.matches(host):
         return []
     vm = settings_of(host, VmSettings)
-    networks = settings_of(inventory.hosts[vm.hypervisor], HypervisorSettings).networks
-    return [
-        f"{name}: its network {network} exists only inside {vm.hypervisor}, but the controllers need a common layer 2. Declare a bridge"
-        " with a NIC or a VLAN under 'networking: links', and give the network 'mode: bridge' under 'hypervisor: networks'."
-        for network in vm.networks
-        if network in networks and networks[network].mode != "bridge"
-    ]
+    machine = inventory.hosts[vm.hypervisor]
+    networks = settings_of(machine, HypervisorSettings).networks
+    blockers = []
+    for network, address in vm.networks.items():
+        if network not in networks or networks[network].mode == "bridge":
+            continue
+        if str(address) != host.hostname or str(address) == address_of(host):
+            blockers.append(
+                f"{name}: its network {network} exists only inside {machine.name}, but the controllers need a common layer 2. Declare"
+                " a bridge with a NIC or a VLAN under 'networking: links', and give the network 'mode: bridge' under"
+                " 'hypervisor: networks'."
+            )
+        elif str(networks[network].address) == machine.hostname:
+            blockers.append(
+                f"{machine.name}: the other machines do not reach its hostname {machine.hostname}. Set its address in the LAN, and"
+                " remove 'connection: local'."
+            )
+    return blockers
 
 
 def _distant_controller_blockers(inventory: Inventory, topology: Topology) -> list[str]:

@@ -2,56 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
-from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, Result, Run, Selector, Survey, UsageError, bind, chain, hosts
-from nornir_stack.tasks.ceph.parts.health import is_full, osd_problems
-from nornir_stack.tasks.ceph.parts.state import read_state
-from nornir_stack.tasks.ceph.settings import count_copies
-from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB
-from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import has_critical_queue, rabbitmq_state
+from nornir_stack import Node, OpenStackClient, Result, Run, Survey, UsageError, bind, chain
+from nornir_stack.tasks.maintenance.cloud_parts import describe_cloud, format_parts
+from nornir_stack.tasks.maintenance.redundancy import host_parts, list_parts, redundancy_problems
+from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
-from nornir_stack.tasks.openstack.neutron.ovn_cluster import ovn_state
-from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
-from nornir_stack.tasks.openstack.services.service import CatalogEntry
-from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
-from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import (
-    CLOUD_CEPH,
-    COMPUTE,
-    CONTROLLER,
-    NETWORK,
-    Topology,
     get_topology,
-    local_topology,
 )
-from nornir_stack.tasks.site.growth import machine_of
-from nornir_stack.tasks.site.parts import Part, describe_cloud, format_parts, part_problems
-from nornir_stack.tasks.system.services import list_running
-
-VIRTUAL_IPS, APIS, DATABASE, MESSAGES = "virtual IPs", "APIs", "database", "messages"
-NETWORKS, GATEWAYS, INSTANCES, DISKS, OBJECTS = "networks", "gateways", "compute", "disks", "objects"
-
-
-@dataclass(frozen=True)
-class HostParts:
-    """The parts of the cloud that work on a host.
-
-    Attributes:
-        risks: For a part that works, why it needs more hosts than their number shows.
-    """
-
-    working: tuple[str, ...]
-    risks: Mapping[str, str]
 
 
 @dataclass(frozen=True)
@@ -80,7 +44,7 @@ def status(run: Run) -> None:
     if topology.telemetry and topology.is_redundant:
         lines.append(f"Telemetry is not redundant. It runs only on {topology.controller}.")
 
-    problems = [*found.missing_problems(), *part_problems(parts, silent=found.missing)]
+    problems = redundancy_problems(found, inventory=inventory)
     is_outage = not all(part.works for part in parts)
     if not is_outage:  # otherwise the question would only wait for its timeout
         expected = tuple((host, binary) for host, binary in expected_agents(inventory) if host in found)
@@ -99,70 +63,3 @@ def check_apis(task: Task, *, expected: Sequence[tuple[str, str]]) -> Result[Api
     """Log in at the virtual IP, and ask for these programs, each with its host."""
     agents = Survey({task.host.name: agent_status(task).value})
     return Node(task).result(ApiAnswer(tuple(agent_problems(agents, expected=expected))))
-
-
-def list_parts(inventory: Inventory, topology: Topology, found: Mapping[str, HostParts]) -> Iterator[Part]:
-    """Combine what the hosts have found."""
-
-    def part(name: str, members: Selector, *, needed: int = 0) -> Part:
-        declared = members.resolve(inventory)
-        return Part(
-            name=name,
-            machines={host: machine_of(inventory, host) for host in declared},
-            working=tuple(host for host in declared if host in found and name in found[host].working),
-            needed=needed or len(declared) // 2 + 1,
-            risk=next((own.risks[name] for own in found.values() if name in own.risks), ""),
-        )
-
-    yield part(VIRTUAL_IPS, CONTROLLER, needed=1)
-    yield part(APIS, CONTROLLER, needed=1)
-    yield part(DATABASE, CLOUD_DB)
-    yield part(MESSAGES, CONTROLLER)
-    if topology.network_driver == "ovn":
-        yield part(NETWORKS, CONTROLLER)
-        yield part(GATEWAYS, NETWORK, needed=1)
-    yield part(INSTANCES, COMPUTE, needed=1)
-    yield part(DISKS, CLOUD_CEPH)
-    if nodes := get_layout(inventory).nodes:
-        yield part(OBJECTS, hosts(*nodes))
-
-
-def host_parts(task: Task) -> Result[HostParts]:
-    """Ask the programs of this host whether they serve."""
-    node, inventory = Node(task), task.nornir.inventory
-    running = list_running(node, ("ovn-controller", "nova-compute"))
-    works = {GATEWAYS: "ovn-controller" in running, INSTANCES: "nova-compute" in running}
-    risks = {}
-    layout = get_layout(inventory)
-    if CONTROLLER.matches(task.host):
-        balancer = virtual_ip_status(task).value
-        works[VIRTUAL_IPS] = (
-            balancer.haproxy and balancer.keepalived == balancer.shared and bool(list_running(node, [PROXY_UNIT]))
-        )
-        works[APIS] = _has_all_apis(node)
-        works[MESSAGES] = rabbitmq_state(task).value.healthy
-        works[NETWORKS] = ovn_state(task).value.healthy
-        if works[MESSAGES] and local_topology(task).is_redundant and has_critical_queue(node):
-            risks[MESSAGES] = f"a queue would stop without {node.name}"
-    if CLOUD_DB.matches(task.host):
-        works[DATABASE] = member_status(task).value.synced
-    if CLOUD_CEPH.matches(task.host):
-        ceph = read_state(node)
-        works[DISKS] = bool(ceph.health) and not is_full(ceph) and not osd_problems(node.name, ceph)
-        if works[DISKS] and (not ceph.is_clean or ceph.copies < count_copies(inventory)):
-            risks[DISKS] = "some data do not have all their copies"
-    if node.name in layout.nodes:
-        works[OBJECTS] = _answers(node, OBJECT_STORE)
-        if any(not layout.ring_devices(kind) <= ring.devices for kind, ring in ring_status(task).value.rings.items()):
-            risks[OBJECTS] = "the rings do not have all devices"
-    return node.result(HostParts(tuple(name for name, is_up in works.items() if is_up), risks))
-
-
-def _has_all_apis(node: Node) -> bool:
-    entries = [service.catalog_entry for service in local_topology(node.task).own_services if service.catalog_entry]
-    return bool(list_running(node, ["apache2"])) and all(_answers(node, entry) for entry in entries)
-
-
-def _answers(node: Node, entry: CatalogEntry) -> bool:
-    """Ask this host's own program. At the virtual IP, that of another host might answer."""
-    return bool(http_get(node, BaseUrl("http", LOOPBACK, entry.port)).kind)

@@ -3,6 +3,7 @@ dangerous:
   tasks/maintenance/patch.py:
     danger: Takes members and load balancers out of service, and reboots hosts.
     tests:
+      - tests/unit/maintenance/test_in_turn.py
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
       - tests/unit/maintenance/test_outage.py
@@ -21,14 +22,26 @@ dangerous:
   tasks/maintenance/resume.py:
     danger: Starts a cloud after a reboot, and deletes the note of what was stopped.
     tests:
+      - tests/unit/maintenance/test_in_turn.py
       - tests/unit/maintenance/test_outage.py
   tasks/maintenance/outage/reboot.py:
     danger: Stops a whole machine, and reboots it.
     tests:
+      - tests/unit/maintenance/test_in_turn.py
       - tests/unit/maintenance/test_outage.py
+  tasks/maintenance/outage/in_turn.py:
+    danger: Takes a machine out of its clusters, and reboots it.
+    tests:
+      - tests/unit/maintenance/test_in_turn.py
+  tasks/maintenance/outage/steps.py:
+    danger: Shuts down the VMs of a machine, and reboots it.
+    tests:
+      - tests/unit/maintenance/test_outage.py
+      - tests/unit/maintenance/test_in_turn.py
   tasks/maintenance/outage/plan.py:
     danger: Decides whether a machine may reboot.
     tests:
+      - tests/unit/maintenance/test_in_turn.py
       - tests/unit/maintenance/test_outage.py
   tasks/maintenance/outage/note.py:
     danger: Remembers what was stopped, and installs a unit that runs at boot.

@@ -18,6 +18,7 @@ from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_load import Clients, under_load
 from tests.integration.cluster_lab import measured
+from tests.integration.security_updates import ASKS_FOR_A_BOOT
 from tests.integration.tenant_cloud import Cloud, boot_cloud, create_instance, prepare_containers, wait_for_answer
 from tests.unit.scripted import reasons
 
@@ -190,6 +191,22 @@ def test_a_machine_loses_its_power(cloud: Cloud, number: int) -> None:
     wait_for_redundancy(cloud)
     wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
     wait_for_answer(cloud.address(SECOND), "hostname", "second")
+
+
+def test_all_machines_reboot_in_turn(cloud: Cloud) -> None:
+    """The instances migrate, so they do not notice it. Nobody is asked."""
+    boot_id = "cat /proc/sys/kernel/random/boot_id"
+    before = [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)]
+    machines = ["host1", "host2", "host3"]
+    for machine in machines:
+        enter(cloud.lab, machine, ASKS_FOR_A_BOOT)
+    with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
+        report = well(cloud.run(maintenance.patch(nodes=machines)))
+    measured(f"a reboot of all machines in turn: {report.duration:.0f} s. Longest pauses: {load}")
+    assert report.answer == "Patched host1, host2, host3."
+    assert [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)] == before
+    assert cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES)
+    clients_of(cloud).assert_nothing_is_lost()
 
 
 def test_it_is_backed_up_and_audited(cloud: Cloud) -> None:

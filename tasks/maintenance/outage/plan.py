@@ -39,6 +39,8 @@ class Outage:
         instance_hosts: Those of the instances that are hosts of the inventory.
         ceph_host: The host that sets Ceph's flag noout. Empty if Ceph continues, or if an operator has set the flag.
         failed_units: `HOST:UNIT` of the units that had failed before.
+        in_turn: The other machines keep the cloud working meanwhile.
+        disabled_nodes: The compute nodes that were enabled, and get no instances until the end.
     """
 
     machine: str
@@ -49,6 +51,8 @@ class Outage:
     instance_hosts: Sequence[str] = ()
     ceph_host: str = ""
     failed_units: Sequence[str] = ()
+    in_turn: bool = False
+    disabled_nodes: Sequence[str] = ()
 
     def __str__(self) -> str:
         parts = [f"all services of {self.machine}"]
@@ -87,10 +91,24 @@ def quorum_blockers(stopping: Sequence[str], inventory: Inventory, clusters: Seq
         others = [member for member in members if member not in stopping]
         if others and len(others) < len(members):
             blockers.append(f"{name} has members that would continue without it ({join_words(others)})")
-    for cluster in clusters:
-        if set(cluster.hosts.resolve(inventory)).intersection(stopping):
-            blockers.append(f"it would stop members of {cluster.name}")
+    return blockers + own_cluster_blockers(stopping, inventory, clusters)
+
+
+def majority_blockers(stopping: Sequence[str], inventory: Inventory) -> list[str]:
+    """Name the clusters of which this machine has too many members."""
+    blockers = []
+    for name, selector in _CLUSTERS.items():
+        members = selector.resolve(inventory)
+        others = [member for member in members if member not in stopping]
+        if len(others) < len(members) and 2 * len(others) <= len(members):
+            blockers.append(f"{name} would lose its majority")
     return blockers
+
+
+def own_cluster_blockers(stopping: Sequence[str], inventory: Inventory, clusters: Sequence[Cluster]) -> list[str]:
+    """Name the operator's clusters that would lose members."""
+    affected = [cluster for cluster in clusters if set(cluster.hosts.resolve(inventory)).intersection(stopping)]
+    return [f"it would stop members of {cluster.name}" for cluster in affected]
 
 
 def vm_blockers(vms: Mapping[str, str], *, is_compute: bool) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack import Node
+from nornir_stack import Node, Stage, hosts
 from nornir_stack.tasks.system import services
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 
@@ -123,3 +123,8 @@ def note_task(name: str) -> Callable[..., Result[None]]:
         return node.result()
 
     return note
+
+
+def note_step(name: str, host: str) -> Stage:
+    """Return a stage whose only change is its name."""
+    return Stage(name, [note_task(name)], hosts(host))

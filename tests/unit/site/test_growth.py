@@ -9,14 +9,14 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Survey, UsageError
+from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
+from nornir_stack.tasks.maintenance.redundancy import HostParts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import render_config
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.growth import growth_blockers
-from nornir_stack.tasks.site.parts import Part, describe_cloud, part_problems
-from nornir_stack.tasks.site.status import HostParts, list_parts
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.site.three_machines import open_cloud
 

@@ -1,0 +1,148 @@
+"""Reboot one machine of a redundant cloud, while the others keep it working."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from nornir_stack import Chain, Cluster, RefusedError, Run, Stage, Survey, bind, chain, hosts
+from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.maintenance.outage.instances import stop_instances
+from nornir_stack.tasks.maintenance.outage.plan import (
+    Outage,
+    command_blockers,
+    hosts_on,
+    instance_blockers,
+    majority_blockers,
+    own_cluster_blockers,
+    plan_outage,
+    vm_blockers,
+)
+from nornir_stack.tasks.maintenance.outage.steps import (
+    BY_HAND,
+    describe_unfinished,
+    is_agreed,
+    leave_note,
+    stop_vms_and_reboot,
+    with_state_before,
+)
+from nornir_stack.tasks.maintenance.outage.vms import active_vms
+from nornir_stack.tasks.maintenance.patch_steps import release_virtual_ip, stop_for_update
+from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates
+from nornir_stack.tasks.maintenance.redundancy import full_redundancy
+from nornir_stack.tasks.maintenance.resume import left_out_blockers
+from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.clusters import cloud_clusters
+from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
+from nornir_stack.tasks.openstack.nova.migrate import disable_node
+from nornir_stack.tasks.openstack.nova.node_rules import drain_blockers, require_compute_nodes
+from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes import drain_node
+from nornir_stack.tasks.openstack.topology import COMPUTE
+from nornir_stack.text import join_words
+
+
+def reboot_in_turn(
+    run: Run, machine: str, reason: str, before: Survey[PendingUpdates], *, agreed: Collection[str], clusters: Sequence[Cluster]
+) -> list[str]:
+    """Move all work away from a machine, reboot it, and wait for full redundancy. Return the hosts that boot.
+
+    The operator is asked only if something must stop: a VM that is not a part of the cloud, or instances that cannot migrate.
+
+    Args:
+        reason: Why the machine needs a reboot.
+        before: All hosts, before their updates.
+        agreed: The machines for which the operator is not asked.
+        clusters: All clusters, also those of the operator.
+    """
+    required = f"{machine}: reboot required ({reason})."
+    cloud_hosts = CLOUD_HOSTS.resolve(run.inventory)
+    if silent := [host for host in cloud_hosts if host not in before]:
+        run.warn(
+            [f"{required} But {silent[0]} does not answer, so the cloud would stop. Start it, and run maintenance.patch again."]
+        )
+        return []
+    run.stage(f"redundancy before {machine}", [], hosts(machine), before=full_redundancy(run.inventory))
+    try:
+        outage, obstacles = _plan(run, machine, before, clusters)
+    except RefusedError as error:
+        run.warn([f"{required} {error}"])
+        return []
+
+    if effect := describe_interruption(outage, obstacles, cloud_hosts):
+        if not is_agreed(run, machine, f"{required} {effect}", agreed):
+            return []
+    else:
+        run.explain([f"{required} The other machines take its work meanwhile."])
+    is_this_machine = before[machine].is_this_machine
+    steps = _reboot(outage=outage, migrates=not obstacles, is_this_machine=is_this_machine)
+    run.include(Chain(machine, steps, uninterruptible=True, unfinished=describe_unfinished(outage)))
+    return [*outage.hosts, *outage.instance_hosts]
+
+
+def describe_interruption(outage: Outage, obstacles: Sequence[str], cloud_hosts: Collection[str]) -> str:
+    """Say what stops and has no substitute, or return ''. `obstacles` tell why the instances cannot migrate."""
+    sentences = []
+    if vms := [vm for vm in outage.vms if vm not in cloud_hosts]:
+        sentences.append(f"That interrupts these VMs: {', '.join(vms)}.")
+    if outage.instances:
+        sentences += [*obstacles, f"So these instances stop: {', '.join(sorted(outage.instances.values()))}."]
+    return " ".join(sentences)
+
+
+def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequence[Cluster]) -> tuple[Outage, list[str]]:
+    """Find out what stops with a machine. Also return why its instances cannot migrate, if that is so.
+
+    Raises:
+        RefusedError: The machine must not reboot now. The message has the way forward.
+    """
+    inventory = run.inventory
+    answers = run.read(active_vms, hosts(machine), name="VMs")
+    answers.require_all()
+    vms = answers[machine]
+    names = (hosts(*hosts_on(machine, vms, inventory)) & COMPUTE).resolve(inventory)
+    cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="instances"))
+    if unknown := [name for name in names if not cloud.find(name)]:
+        raise RefusedError(f"Nova does not have a compute node {join_words(unknown)}. Run site.deploy_cloud.")
+    nodes = [node for node in cloud.nodes if node.host in names]
+    obstacles = [blocker for name in names for blocker in drain_blockers(cloud, name)]
+
+    outage = plan_outage(machine, vms, nodes, inventory)
+    outage = replace(outage, in_turn=True, disabled_nodes=[node.host for node in nodes if node.enabled])
+    if not obstacles:
+        outage = replace(outage, instances={}, instance_hosts=[])
+    stopping = [*outage.hosts, *outage.instance_hosts]
+    own_clusters = [cluster for cluster in clusters if cluster not in cloud_clusters(inventory)]
+    if blockers := majority_blockers(stopping, inventory) + own_cluster_blockers(stopping, inventory, own_clusters):
+        raise RefusedError(f"It does not reboot alone, because {'; '.join(blockers)}. {BY_HAND.format(machine)}")
+    blockers = [
+        *left_out_blockers(run, outage),
+        *vm_blockers(vms, is_compute=before[machine].is_compute),
+        *(instance_blockers(nodes) if obstacles else ()),
+        *command_blockers(outage, before),
+    ]
+    if blockers:
+        raise RefusedError(f"{' '.join(blockers)} Then run maintenance.patch again.")
+    return with_state_before(run, outage, before), obstacles
+
+
+@chain("reboot", hosts=hosts())
+def _reboot(run: Run, *, outage: Outage, migrates: bool, is_this_machine: bool) -> None:
+    """Move the instances and the clients away. The other services of a control VM leave their clusters when it shuts down."""
+    leave_note(run, outage, is_this_machine=is_this_machine)
+    if migrates:
+        for name in outage.compute_nodes:
+            run.include(drain_node(node=name))
+    elif outage.disabled_nodes:
+        run.stage("disable", [bind(disable_node, node=name) for name in outage.disabled_nodes], CLOUD)
+    if outage.instances:
+        run.stage("stop instances", [bind(stop_instances, ids=outage.instances)], CLOUD)
+
+    stopping = hosts(*outage.hosts)
+    stages: list[Stage] = [release_virtual_ip(name) for name in (stopping & LOADBALANCER).resolve(run.inventory)]
+    for name in (stopping & DB).resolve(run.inventory):
+        stages += stop_for_update(name)
+    if stages:
+        run.include(Chain("leave service", *stages))
+    stop_vms_and_reboot(run, outage, is_this_machine=is_this_machine)

@@ -1,0 +1,72 @@
+"""The steps that each reboot of a machine with VMs or instances has."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from nornir_stack import Run, Survey, bind, hosts
+from nornir_stack.tasks.ceph.settings import CEPH
+from nornir_stack.tasks.maintenance.outage.ceph_flag import has_noout, set_noout
+from nornir_stack.tasks.maintenance.outage.note import UNIT, resume_at_boot, write_note
+from nornir_stack.tasks.maintenance.outage.plan import (
+    Outage,
+)
+from nornir_stack.tasks.maintenance.outage.vms import shut_down_vms
+from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates
+from nornir_stack.tasks.maintenance.resume import end_outage
+from nornir_stack.tasks.maintenance.upgrade_host import reboot_after_exit, reboot_host
+
+BY_HAND = "Run maintenance.shutdown, reboot {}, and run maintenance.startup."
+
+
+def is_agreed(run: Run, machine: str, effect: str, agreed: Collection[str]) -> bool:
+    """Ask whether a machine may reboot with this effect, unless it is one of `agreed`. Warn if it may not."""
+    if machine in agreed or run.ask(f"{effect}\nReboot {machine} now?"):
+        run.explain([effect])
+        return True
+    run.warn([f"{effect} To reboot {machine}, run maintenance.patch nodes={machine} reboot=yes."])
+    return False
+
+
+def with_state_before(run: Run, outage: Outage, before: Survey[PendingUpdates]) -> Outage:
+    """Add what must be as before when the outage ends: Ceph's flag, and the failed units."""
+    if ceph_hosts := (hosts(*outage.hosts) & CEPH).resolve(run.inventory):
+        flags = run.read(has_noout, hosts(ceph_hosts[0]), name="flags of Ceph")
+        flags.require_all()
+        if not flags[ceph_hosts[0]]:
+            outage = replace(outage, ceph_host=ceph_hosts[0])
+    failed_units = []
+    for host, updates in before.items():
+        failed_units += [f"{host}:{unit}" for unit in updates.failed_units]
+    return replace(outage, failed_units=failed_units)
+
+
+def describe_unfinished(outage: Outage) -> str:
+    """Return the sentence for the report of an interrupted run."""
+    return f"Parts of {outage.machine} may be stopped. Run maintenance.resume."
+
+
+def leave_note(run: Run, outage: Outage, *, is_this_machine: bool) -> None:
+    """Store on the machine what is about to stop, so that any later run can start it all again."""
+    machine = hosts(outage.machine)
+    if is_this_machine:
+        run.stage("continue at boot", [resume_at_boot], machine)
+    run.stage("write note", [bind(write_note, outage=outage)], machine)
+
+
+def stop_vms_and_reboot(run: Run, outage: Outage, *, is_this_machine: bool) -> None:
+    """Shut down the VMs, reboot, and start everything again. This machine does the last step by itself."""
+    machine = hosts(outage.machine)
+    if outage.ceph_host:
+        run.stage("set noout", [bind(set_noout, wanted=True)], hosts(outage.ceph_host))
+    run.stage("stop VMs", [bind(shut_down_vms, vms=outage.vms)], machine)
+
+    if is_this_machine:
+        run.stage("reboot", [reboot_after_exit], machine)
+        result = f"Read the result with `journalctl -u {UNIT}`. If that run fails, run maintenance.resume."
+        run.warn([f"{outage.machine} reboots after this command, and then starts everything again. {result}"])
+        return
+    run.stage("reboot", [reboot_host], machine)
+    if not run.dry_run:  # it has stopped nothing
+        run.include(end_outage(outage=outage))
