@@ -227,7 +227,8 @@ PROOFS = (
     ),
     Proof("cloud-empty-host", CLOUD, on_hosts("site_deploy_cloud_empty_host"), labs=1),
     Proof("cloud-on-galera", (*CLOUD, *CLUSTER), on_hosts("openstack_deploy_on_galera"), labs=1),
-    Proof("cloud-three-hosts", CLOUD, on_hosts("site_deploy_cloud_three_hosts"), labs=1, data=("inventory/three-host-cloud",)),
+    Proof("cloud-machines", ("site", "vm", "networking"), on_hosts("site_deploy_cloud_machines"), labs=1),
+    Proof("cloud-three-hosts", CLOUD, on_hosts("site_deploy_cloud_three_hosts"), labs=1, data=("inventory/minimal-cloud",)),
     Proof("cloud-real-instance", (*CLOUD, "vm"), on_hosts("site_deploy_cloud_real_instance"), labs=1),
     Proof("cloud-volumes", (*CLOUD, "storage", "maintenance"), on_hosts("cinder_volume_node"), labs=1),
     Proof(

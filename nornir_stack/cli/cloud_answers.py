@@ -5,12 +5,13 @@ from __future__ import annotations
 import math
 import re
 import sys
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.cloud_backups import BackupPlace, parse_backup_place
+from nornir_stack.cli.cloud_machines import MACHINES, DataLink, Hypervisor, common_machine, list_hypervisors, parse_data_link
 from nornir_stack.cli.cloud_uplink import CloudUplink, choose_uplink, describe_uplink, parse_public_addresses
 from nornir_stack.cli.output import print_line
 from nornir_stack.errors import ConnectError, UsageError
@@ -30,15 +31,15 @@ if TYPE_CHECKING:
     from nornir_stack.importers.machine import Machine
 
 # Groups and hosts of the templates
-TAKEN_NAMES = frozenset(
-    "hypervisor compute controller network storage ceph db loadbalancer cloud vm instance control1 instance1 backups".split()  # noqa: SIM905
-)
-_TAKEN_HOST_NAMES = ("control1", "instance1", "backups")  # a machine may have the name of a group
+_TAKEN_HOST_NAMES = ("control1", "control2", "control3", "instance1", "backups")  # a machine may have the name of a group
+_GROUPS = ("hypervisor", "compute", "controller", "network", "storage", "ceph", "db", "loadbalancer", "cloud", "vm", "instance")
+TAKEN_NAMES = frozenset((*_GROUPS, *_TAKEN_HOST_NAMES))
 QUESTIONS = {
     "name": "Name of the cloud",
-    "address": "Address of the machine, or nothing for this machine",
+    "address": "Address of the machine, or of three with commas between them, or nothing for this machine",
     "public_addresses": "Public addresses for the dashboard and for instances, such as 203.0.113.8/29 or a list, or nothing",
     "interface": "NIC of the machine at which the public addresses arrive",
+    "data_interface": "NIC that connects the machines with each other, such as eno2, or a VLAN, such as eno1.99",
     "host_name": "Host name of the machine",
     "memory": "Memory of the machine in GiB",
     "disk": "GiB for Ceph, which has images, volumes and instances",
@@ -74,6 +75,8 @@ class CloudMachine:
         memory: GiB.
         disk: GiB for Ceph.
         backups: Where `site.backup` stores the cloud.
+        hypervisors: All machines, if there are three. The fields above then describe the first.
+        data_link: What connects these.
         guessed: The options without an answer, and `networks`, if the machine could not be read.
     """
 
@@ -87,6 +90,8 @@ class CloudMachine:
     cpus: int | None = None
     uplink: CloudUplink = field(default_factory=CloudUplink)
     backups: BackupPlace = field(default_factory=BackupPlace)
+    hypervisors: tuple[Hypervisor, ...] = ()
+    data_link: DataLink | None = None
     guessed: tuple[str, ...] = ()
 
 
@@ -97,9 +102,57 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
         UsageError: An answer is not valid.
     """
     name = _parse_name(_ask(args, "name", "my-cloud" if folder.name in TAKEN_NAMES else folder.name))
-    address = _parse_address(_ask(args, "address"))
+    addresses = _parse_addresses(_ask(args, "address"))
+    if len(addresses) == MACHINES:
+        return _ask_for_three(args, name, addresses)
+    if args.data_interface:
+        raise UsageError("--data-interface is only valid with three machines")
+
+    address = addresses[0] if addresses else ""
     machine = _look_at(address)
     public = parse_public_addresses(_ask(args, "public_addresses"))
+    cloud = _describe_cloud(args, name, address, machine, public=public, mode=args.uplink or "")
+    _check(cloud, machine)
+    if public:
+        print_line(describe_uplink(cloud.uplink))
+    for warning in list_warnings(cloud, machine) if machine else ():
+        print_line(f"Warning: {warning}")
+    return cloud
+
+
+def _ask_for_three(args: Namespace, name: str, addresses: Sequence[str]) -> CloudMachine:
+    if args.host_name:
+        raise UsageError("--host-name is only valid with one machine. Each of the three keeps its own name.")
+    if args.uplink not in {None, "bridged"}:
+        raise UsageError(f"--uplink: with {args.uplink}, all public addresses would depend on one machine. Choose bridged.")
+    machines = {address: _read_one_of_three(address) for address in addresses}
+    public = parse_public_addresses(_ask(args, "public_addresses"))
+    hypervisors = list_hypervisors(machines, public, args.interface or "")
+    data_link = parse_data_link(_ask(args, "data_interface"), machines, hypervisors)
+
+    smallest = common_machine(list(machines.values()))
+    cloud = _describe_cloud(args, name, addresses[0], smallest, public=public, mode="bridged", others=addresses[1:])
+    print_line(describe_uplink(cloud.uplink))
+    for hypervisor in hypervisors:
+        machine = machines[hypervisor.address]
+        on_machine = replace(cloud, host=hypervisor.host, interface=hypervisor.interface)
+        _check(on_machine, machine)
+        for warning in list_warnings(on_machine, machine):
+            print_line(f"Warning about {machine.name}: {warning}")
+    return replace(cloud, hypervisors=hypervisors, data_link=data_link)
+
+
+def _describe_cloud(
+    args: Namespace,
+    name: str,
+    address: str,
+    machine: Machine | None,
+    *,
+    public: Sequence[IPv4Network],
+    mode: str,
+    others: Sequence[str] = (),
+) -> CloudMachine:
+    """Ask the remaining questions, and choose sizes and networks. `others` are the addresses of further machines."""
     if args.interface and not public:
         raise UsageError("--interface is only valid with --public-addresses")
 
@@ -114,9 +167,9 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
             guessed.append(option)
     disk = min(max(machine.free_space - _other_space(machine), _MIN_DISK), _USUAL_DISK) if machine else _USUAL_DISK
 
-    uplink = choose_uplink(public, mode=args.uplink or "", machine=machine, interface=answers["interface"], address=address)
-    used = [*public, *(machine.networks if machine else ()), *([IPv4Network(address)] if address else ())]
-    cloud = CloudMachine(
+    uplink = choose_uplink(public, mode=mode, machine=machine, interface=answers["interface"], address=address)
+    used = [*public, *(machine.networks if machine else ()), *map(IPv4Network, filter(None, (address, *others)))]
+    return CloudMachine(
         name=name,
         host=answers["host_name"],
         address=address,
@@ -129,12 +182,6 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
         backups=parse_backup_place(_ask(args, "backups"), address),
         guessed=tuple(guessed),
     )
-    _check(cloud, machine)
-    if public:
-        print_line(describe_uplink(uplink))
-    for warning in list_warnings(cloud, machine) if machine else ():
-        print_line(f"Warning: {warning}")
-    return cloud
 
 
 def _ask(args: Namespace, option: str, default: str = "") -> str:
@@ -151,6 +198,23 @@ def _look_at(address: str) -> Machine | None:
     except ConnectError as error:
         print_line(f"Cannot read {address or 'this machine'}: {error}\nThe inventory marks what is only guessed.\n")
         return None
+    _show(machine)
+    return machine
+
+
+def _read_one_of_three(address: str) -> Machine:
+    """Read a machine, and say what it has. A bridge cannot be guessed, so it must answer."""
+    try:
+        machine = read_machine(address)
+    except ConnectError as error:
+        raise UsageError(
+            f"--address: cannot read {address}: {error}\nEach of three machines must accept `ssh root@ADDRESS`."
+        ) from None
+    _show(machine)
+    return machine
+
+
+def _show(machine: Machine) -> None:
     lease = " by DHCP" if machine.interface in machine.dhcp_links else ""
     print_line(
         f"{machine.name} has {machine.cpus} processors, {machine.memory} GiB of memory, and {machine.free_space} GiB of free space.\n"
@@ -158,7 +222,6 @@ def _look_at(address: str) -> Machine | None:
         f"  networks: {shorten_list(list(map(str, machine.networks))) or 'none'}\n"
         f"  firewall: {machine.firewall or 'none'}\n"
     )
-    return machine
 
 
 def choose_networks(used: Sequence[IPv4Network], public: IPv4Network | None) -> dict[str, IPv4Network]:
@@ -238,8 +301,11 @@ def _parse_gib(option: str, text: str) -> int:
     return int(number)
 
 
-def _parse_address(text: str) -> str:
+def _parse_addresses(text: str) -> list[str]:
     try:
-        return text and str(IPv4Address(text))
+        addresses = [str(IPv4Address(word)) for word in text.replace(",", " ").split()]
     except ValueError:
         raise UsageError(f"--address: expected the IPv4 address of the machine, found '{text}'") from None
+    if len(addresses) > 1 and not len(addresses) == len(set(addresses)) == MACHINES:
+        raise UsageError("--address: name one machine, or three different ones. Two would stop whenever one of them does.")
+    return addresses

@@ -1,4 +1,4 @@
-"""`init --cloud`: the inventory of a cloud on one machine, from a few answers."""
+"""`init --cloud`: the inventory of a cloud on one or three machines, from a few answers."""
 
 from __future__ import annotations
 
@@ -6,11 +6,13 @@ import re
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
+from secrets import token_hex
 from typing import TYPE_CHECKING, Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from nornir_stack.cli.cloud_backups import describe_backup_place
+from nornir_stack.cli.cloud_machines import Hypervisor
 from nornir_stack.cli.output import print_line
 from nornir_stack.lab.keys import create_key_pair, create_password
 
@@ -68,13 +70,18 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
     )
     addresses = list(machine.uplink.own or machine.networks["public"].hosts())
     inside = [addresses[1], *reversed(addresses)]  # the virtual IP, the floating IP of instance1, and those below it
+    first = Hypervisor(
+        host=machine.host, address=machine.address, interface=machine.interface, has_dhcp_bridge=machine.uplink.has_dhcp_bridge
+    )
+    hypervisors = machine.hypervisors or (first,)
     values: dict[str, Any] = {
         **vars(machine),
         **machine.networks,
         "gateway": addresses[0],
         "virtual_ip": addresses[1],
         "translated": dict(zip(machine.uplink.translated, inside, strict=False)),
-        "is_outside": _is_outside(machine.address, machine),
+        "hypervisors": hypervisors,
+        "outside": [hypervisor.address for hypervisor in hypervisors if _is_outside(hypervisor.address, machine)],
         "has_backup_network": _is_outside(machine.backups.address, machine),
         "domain": _domain_of(machine.name),
         "first": addresses[2],
@@ -109,6 +116,10 @@ def create_secrets(folder: Path) -> str:
             file.write(_IGNORE_ALL)
     for name in ("master", "admin"):
         create_password(folder / name)
+    vrrp = folder / "vrrp"  # also for one machine, which may grow
+    vrrp.touch(mode=0o600)
+    if not vrrp.stat().st_size:
+        vrrp.write_text(f"{token_hex(4)}\n", encoding="utf-8")  # VRRP takes 8 characters
     return create_key_pair(folder / "id_ed25519").strip()
 
 

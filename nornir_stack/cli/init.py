@@ -69,7 +69,7 @@ def command(args: Namespace) -> int:
 
 
 def _write_cloud(args: Namespace, folder: Path) -> int:
-    """Write the inventory of a cloud on one machine, with new keys and passwords."""
+    """Write the inventory of a cloud, with new keys and passwords."""
     machine = ask(args, folder)
     image, secrets = folder / IMAGE_URL.rpartition("/")[2], folder / "secrets"
     paths = {"folder": str(folder / "inventory"), "secrets": str(secrets), "image": str(image)}

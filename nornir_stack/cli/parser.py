@@ -177,12 +177,14 @@ examples:
     source.add_argument(
         "--from-openstack", metavar="CLOUD", help="list the hosts of a running cloud, by its name in clouds.yaml"
     )
-    source.add_argument("--cloud", action="store_true", help="describe a new cloud on one machine, for site.deploy_cloud")
+    source.add_argument(
+        "--cloud", action="store_true", help="describe a new cloud on one or three machines, for site.deploy_cloud"
+    )
     answers = init.add_argument_group(
         "answers for --cloud", "The command reads the machine. In a terminal, it asks for the rest."
     )
     answers.add_argument("--name", help="the cloud's name (default: that of the folder)")
-    answers.add_argument("--address", help="the machine's address for SSH (default: this machine)")
+    answers.add_argument("--address", help="the machine's address for SSH, or a list of three (default: this machine)")
     answers.add_argument(
         "--public-addresses",
         metavar="ADDRESSES",
@@ -195,6 +197,9 @@ examples:
     )
     answers.add_argument(
         "--interface", help="the NIC at which the public addresses arrive (default: that of the default route)"
+    )
+    answers.add_argument(
+        "--data-interface", metavar="NIC", help="what connects three machines with each other: eno2, or a VLAN such as eno1.99"
     )
     answers.add_argument("--host-name", help="the machine's host name (default: its own)")
     answers.add_argument("--memory", metavar="GIB", help="memory of the machine (default: what it has)")

@@ -7,6 +7,7 @@ from pathlib import Path
 from nornir.core.inventory import Inventory
 
 from nornir_stack import (
+    Check,
     DeviceClient,
     LibvirtClient,
     OpenStackClient,
@@ -39,6 +40,7 @@ from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.access import describe_access, read_access
+from nornir_stack.tasks.site.common_networks import common_network_problems, missing_neighbours
 from nornir_stack.tasks.site.growth import growth_blockers
 from nornir_stack.tasks.site.lost_controller import refuse_lost_controllers
 from nornir_stack.tasks.site.machines import check_kvm_again, check_machines
@@ -50,6 +52,8 @@ from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.tasks.vm.uplinks import deploy_uplinks, has_public_network, uplink_rules
+
+_PORT_SECONDS = 60.0  # a switch with STP blocks a new port for up to 50 s (IEEE 802.1D)
 
 
 @chain(
@@ -114,8 +118,7 @@ def deploy_machines(run: Run, untried_kvm: list[str]) -> None:
     hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
     has_uplinks = any(settings_of(host, UplinkSettings).networks for host in hypervisors)
     check_kvm_again(run, untried_kvm)
-    if bridged := [host.name for host in hypervisors if settings_of(host, UplinkSettings).is_bridged]:
-        run.stage("bridges", [links], hosts(*bridged), serial=1)  # a VM does not start without its bridge
+    connect_machines(run)
     if hypervisors:
         run.include(deploy_vms())
         run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs")))
@@ -125,6 +128,17 @@ def deploy_machines(run: Run, untried_kvm: list[str]) -> None:
             run.include(deploy_uplinks())
         else:
             run.stage("isolation", [uplink_rules], hosts(*exposed), serial=1)
+
+
+def connect_machines(run: Run) -> None:
+    """Create the bridges of machines with a bridged uplink, and test that these reach each other. A VM needs its bridges to start."""
+    hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
+    bridged = [host.name for host in hypervisors if settings_of(host, UplinkSettings).is_bridged]
+    if bridged:
+        run.stage("bridges", [links], hosts(*bridged), serial=1)
+    if len(bridged) > 1:
+        reach_each_other = Check(missing_neighbours, common_network_problems, hosts(*bridged), timeout=_PORT_SECONDS)
+        run.stage("common networks", [], hosts(*bridged), before=reach_each_other)
 
 
 def deploy_storage(run: Run, confirm: str) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import islice
 
@@ -54,8 +55,13 @@ def read_machine_network(task: Task) -> Result[MachineNetwork]:
     state = read_network(node)
     taken = []
     for interface, addresses in new_public_addresses(task.nornir.inventory, task.host, state).items():
-        taken += node.read(sh(_FIND_NEIGHBOURS, interface, *addresses, label="ask who has the public addresses")).lines
+        taken += find_neighbours(node, interface, addresses)
     return node.result(MachineNetwork(state, list_wireless_nics(node), tuple(taken), find_firewall(node)))
+
+
+def find_neighbours(node: Node, interface: str, addresses: Sequence[str]) -> list[str]:
+    """Return those of the addresses for which another machine answers ARP requests at an interface."""
+    return list(node.read(sh(_FIND_NEIGHBOURS, interface, *addresses, label=f"ask who has addresses at {interface}")).lines)
 
 
 def find_firewall(node: Node) -> str:
@@ -96,6 +102,8 @@ def network_blockers(host: Host, network: MachineNetwork) -> list[str]:
     problems = [_uplink_problem(host, uplink, network) for uplink in settings_of(host, UplinkSettings).networks.values()]
     for name, virtual in settings_of(host, HypervisorSettings).networks.items():
         problems.append(_collision(host, virtual.network or name, virtual, network.state))
+    if network.state.links:
+        problems += _missing_nics(host, network.state)
     if network.taken:
         problems.append(
             f"other machines already have the public addresses {shorten_list(network.taken)}. Give the cloud free addresses,"
@@ -129,6 +137,17 @@ def _uplink_problem(host: Host, uplink: Uplink, network: MachineNetwork) -> str:
         if _links_with(address, state):
             return f"{address} is an address of the machine itself. Remove it from the machine, or from 'uplinks'."
     return ""
+
+
+def _missing_nics(host: Host, state: NetworkState) -> list[str]:
+    """Name the ports of declared bridges that the machine does not have. Otherwise the machines before it would change first."""
+    links = settings_of(host, NetworkSettings).links
+    problems = []
+    for bridge, link in links.items():
+        for port in link.ports:
+            if port not in state.links and links.get(port, Link()).kind == "ethernet":
+                problems.append(f"{port}, a port of {bridge}, does not exist. Check its name: ip link")
+    return problems
 
 
 def _collision(host: Host, name: str, virtual: VirtualNetwork, state: NetworkState) -> str:

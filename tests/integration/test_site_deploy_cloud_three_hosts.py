@@ -1,4 +1,4 @@
-"""`inventory/three-host-cloud` on three hosts with Debian 13, by the command line, and real clients of this cloud.
+"""`inventory/minimal-cloud` on three hosts with Debian 13, by the command line, and real clients of this cloud.
 
 Nova and Cinder use their fake drivers. test_site_deploy_cloud_ovn.py has real instances.
 """
@@ -76,14 +76,14 @@ def inventory(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pa
     login = {"known_hosts": str(lab.spec.state / "known_hosts"), "client_keys": [str(lab.spec.state / "id_ed25519")]}
     changes = {
         "192.168.10.": f"{controller.rpartition('.')[0]}.",
-        "~/.config/three-host-cloud": str(folder),
-        "inventory/three-host-cloud": str(folder),
+        "~/.config/minimal-cloud": str(folder),
+        "inventory/minimal-cloud": str(folder),
         "/srv/images/debian-13-genericcloud-amd64.qcow2": f"{folder}/image\n          format: raw",
         "username: root": f"username: root\nconnection_options: {{ssh: {{extras: {login}}}}}",
         "workers: 2": "workers: 1\n    compute_driver: fake",
         "volume_group: cinder-volumes": "volume_group: cinder-volumes, backend: fake",
     }
-    for file in (ROOT / "inventory/three-host-cloud").iterdir():
+    for file in (ROOT / "inventory/minimal-cloud").iterdir():
         text = file.read_text()
         for old, new in changes.items():
             text = text.replace(old, new)

@@ -183,7 +183,7 @@ def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatc
     }
     Kernel(site["ctl"])
     site["ctl"].answer("list the wireless NICs", "")
-    site["ctl"].answer("ask who has the public addresses", "")
+    site["ctl"].answer("ask who has addresses", "")
     site["ctl"].answer("find the firewall", "ufw")
     monkeypatch.setattr(parts, "links", note_task("links"))
     site["ctl"].answer("read the state of packages", "ii \tnftables\t1\n")
@@ -217,7 +217,7 @@ def test_one_refusal_names_all_problems(scripted: Script, monkeypatch: pytest.Mo
     Kernel(site["ctl"])
     set_host_name(site["ctl"], "pve")
     site["ctl"].answer("list the wireless NICs", "")
-    site["ctl"].answer("ask who has the public addresses", "")
+    site["ctl"].answer("ask who has addresses", "")
     site["ctl"].answer("find the firewall", "ufw")
     site["ctl"].answer("boot a kernel with KVM", "")
     site["ctl"].answer("read the free space", f"space 1 3 3 {1 << 30}")

@@ -17,6 +17,8 @@ from ruamel.yaml import YAML
 from nornir_stack import ConnectError, role, settings_of
 from nornir_stack.cli.cloud_answers import TAKEN_NAMES, USUAL_NETWORKS, CloudMachine
 from nornir_stack.cli.cloud_inventory import render
+from nornir_stack.cli.cloud_machines import DataLink, Hypervisor
+from nornir_stack.cli.cloud_uplink import CloudUplink
 from nornir_stack.cli.main import main
 from nornir_stack.importers.machine import Machine
 from nornir_stack.inventory import host_rows, load, networks_of
@@ -39,6 +41,15 @@ EXAMPLE = CloudMachine(
     memory=64,
     disk=200,
 )
+LAN = IPv4Network("192.168.1.0/24")
+THREE_MACHINES = replace(
+    EXAMPLE,
+    address="192.168.1.21",
+    networks=USUAL_NETWORKS | {"public": LAN},
+    uplink=CloudUplink(mode="bridged", network=LAN, own=(LAN[1], *IPv4Network("192.168.1.192/27").hosts())),
+    hypervisors=tuple(Hypervisor(host=f"host{n}", address=f"192.168.1.2{n}", interface="eno1") for n in (1, 2, 3)),
+    data_link=DataLink("eno2"),
+)
 SERVER = Machine(name="host1", cpus=8, memory=64, free_space=900, kvm="works", links=("eno1", "eno2"), interface="eno1")
 PUBLIC = ("--public-addresses", "203.0.113.8/29")
 
@@ -52,20 +63,21 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Mock:
     return read
 
 
-def test_the_example_is_what_the_command_writes() -> None:
+@pytest.mark.parametrize(("name", "answers"), [("one-host-cloud", EXAMPLE), ("three-host-cloud", THREE_MACHINES)])
+def test_the_example_is_what_the_command_writes(name: str, answers: CloudMachine) -> None:
     """Change the templates of the command, not the example."""
-    folder = ROOT / "inventory/one-host-cloud"
+    folder = ROOT / "inventory" / name
     files = render(
-        EXAMPLE,
-        folder="inventory/one-host-cloud",
-        secrets="~/.config/one-host-cloud",
+        answers,
+        folder=f"inventory/{name}",
+        secrets=f"~/.config/{name}",
         image="/srv/images/debian-13-genericcloud-amd64.qcow2",
         public_key=KEY,
     )
     assert {path.name: path.read_text() for path in folder.iterdir()} == files
 
 
-@pytest.mark.parametrize("name", ["demo-cloud", "notebook-cloud", "one-host-cloud", "three-host-cloud"])
+@pytest.mark.parametrize("name", ["demo-cloud", "minimal-cloud", "notebook-cloud", "one-host-cloud", "three-host-cloud"])
 def test_the_examples_have_no_problems(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     """`nornir-stack inventory check` accepts them without a warning."""
     assert main(["inventory", "check", "-i", str(ROOT / "inventory" / name)]) == 0
@@ -125,13 +137,13 @@ def test_names_that_the_cloud_needs(tmp_path: Path, machine: Mock, capsys: pytes
     """The cloud and the machine get another name if theirs is that of a VM. The machine may have that of a group."""
     assert main(["init", str(tmp_path / "cloud"), "--cloud"]) == 0
     inventory = load(tmp_path / "cloud/inventory").inventory
-    assert {*inventory.groups, *inventory.hosts, "backups"} == TAKEN_NAMES | {"my-cloud", "host1"}
+    assert {*inventory.groups, *inventory.hosts, "backups", "control2", "control3"} == TAKEN_NAMES | {"my-cloud", "host1"}
     machine.return_value = replace(SERVER, name="control1")
     assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
     assert "hostnamectl set-hostname host1" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("name", sorted(TAKEN_NAMES - {"control1", "instance1", "backups"}))
+@pytest.mark.parametrize("name", sorted(TAKEN_NAMES - {"control1", "control2", "control3", "instance1", "backups"}))
 def test_a_machine_with_the_name_of_a_group_keeps_it(tmp_path: Path, machine: Mock, name: str) -> None:
     """The group still has its own hosts."""
     machine.return_value = replace(SERVER, name=name)

@@ -79,7 +79,7 @@ def mappings(data: Any, path: DataPath = ()) -> Iterator[DataPath]:
         yield from mappings(value, (*path, key))
 
 
-_ADDRESSES = ("vm", "networks")  # by any name. The schema accepts each text as an address
+_ADDRESSES = {("vm", "networks"), ("public", "static")}  # by any name. The schema accepts each text as an address
 
 
 def with_wrong_key(data: Any, path: DataPath) -> Any:
@@ -103,7 +103,7 @@ def test_schema_and_check_refuse_the_same_keys(schema: dict[str, Any], example: 
     known = [problems(file, data) for file, data in original.items()][-1]  # the secrets, which are plain text in JSON
     differences = []
     for file, data in original.items():
-        for path in (each for each in mappings(data) if each[-2:] != _ADDRESSES):
+        for path in (each for each in mappings(data) if each[-2:] not in _ADDRESSES):
             changed = with_wrong_key(data, path)
             if bool(problems(file, changed) - known) != bool(errors(schema, file, changed)):
                 differences.append((file, path))

@@ -1,0 +1,5 @@
+controller: {}
+network: {}
+storage: {}
+compute: {}
+cloud: {}

@@ -1,0 +1,149 @@
+"""The networks of `init --cloud` grow from one machine to three. Each test continues where the last one ended.
+
+A network namespace at the bridge answers in place of each control VM. A VM without a system shows that libvirt keeps its NIC there.
+"""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from dataclasses import dataclass
+from importlib import import_module
+from typing import TYPE_CHECKING
+from unittest.mock import patch
+
+import pytest
+
+from nornir_stack import all_hosts, chain, survey
+from nornir_stack.cli.main import main
+from nornir_stack.importers import machine
+from nornir_stack.inventory import load
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks.vm.deploy import HYPERVISORS
+from nornir_stack.tasks.vm.install import libvirt
+from nornir_stack.tasks.vm.networks import networks
+from nornir_stack.tasks.vm.uplinks import uplink_rules
+from tests.integration.cloud_lab import address, enter, well
+from tests.integration.conftest import nornir
+from tests.integration.scans import neighbour
+from tests.integration.test_site_deploy_cloud_real_instance import TAPS
+from tests.unit.scripted import reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from nornir_stack import Report, Run
+    from nornir_stack.lab import Lab
+
+cloud = import_module("nornir_stack.tasks.site.cloud")
+HOSTS = ("host1", "host2", "host3")
+IN_A_CONTAINER = """printf '%s\\n' 'security_driver = "none"' 'cgroup_controllers = [ ]' 'namespaces = [ ]' 'remember_owner = 0' \\
+    >>/etc/libvirt/qemu.conf"""
+STAND_IN = """set -e
+ip netns add vm
+ip link add to-vm type veth peer name eth1 netns vm
+ip link set to-vm master br-data up
+ip -n vm address add "172.16.99.$1/24" dev eth1
+ip -n vm link set eth1 up
+"""
+EMPTY_VM = """set -e
+echo "<domain type='qemu'><name>empty</name><memory unit='MiB'>16</memory><os><type>hvm</type></os><devices>
+<interface type='network'><source network='data'/><target dev='empty0'/></interface></devices></domain>" >/root/vm.xml
+virsh define /root/vm.xml
+virsh start --paused empty
+"""
+CONNECT_TO_SSH = ("timeout", "2", "bash", "-c", "exec 3<>/dev/tcp/$0/22")
+CUT_CABLE = "nft 'add table arp cut; add chain arp cut c { type filter hook input priority 0; }; add rule arp cut c iifname br-data drop'"
+
+
+@chain("networks of the machines", hosts=HYPERVISORS)
+def deploy_networks(run: Run) -> None:
+    cloud.connect_machines(run)
+    run.stage("hypervisors", [libvirt, networks, uplink_rules], HYPERVISORS)
+
+
+@dataclass(frozen=True)
+class Machines:
+    lab: Lab
+    folder: Path
+
+    def init(self, name: str, *hosts: str) -> None:
+        """Write an inventory from the real machines. Only the login is that of the lab."""
+        with nornir(self.lab, {"hypervisor": list(hosts)}) as nr:
+            found = {address(self.lab, host): facts for host, facts in survey(nr, machine._read, all_hosts).items()}
+        options = ["--name", "shop", "--address", ",".join(found), "--public-addresses", f"{self.lab.spec.network[64]}/28"]
+        options += ["--data-interface", "data0"] if len(hosts) > 1 else ["--uplink", "bridged"]
+        with patch("nornir_stack.cli.cloud_answers.read_machine", found.get):
+            assert main(["init", str(self.folder / name), "--cloud", *options, "--memory", "16"]) == 0
+
+    def deploy(self, name: str, *, dry_run: bool = False) -> Report:
+        with load(self.folder / name / "inventory").require().nornir() as nr:
+            logins = nornir(self.lab, {"hypervisor": list(HYPERVISORS.resolve(nr.inventory))})
+            for host in logins.inventory.hosts.values():
+                nr.inventory.hosts[host.name].connection_options = host.connection_options
+            return deploy_networks().run(nr, dry_run=dry_run)
+
+    def vm_reaches(self, host: str, number: int) -> bool:
+        return self.lab.enter(host, "ip", "netns", "exec", "vm", "ping", "-c1", "-w3", f"172.16.99.{number}").returncode == 0
+
+
+@pytest.fixture(scope="module")
+def machines(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Machines:
+    lab = boot(*HOSTS, image="cloud", nics={host: {"data0": "data"} for host in HOSTS})
+    enter(lab, "host1", IN_A_CONTAINER)
+    enter(lab, "host1", TAPS)
+    machines = Machines(lab, tmp_path_factory.mktemp("inventories"))
+    machines.init("one", "host1")
+    machines.init("three", *HOSTS)
+    well(machines.deploy("one"))
+    enter(lab, "host1", STAND_IN, "11")
+    enter(lab, "host1", EMPTY_VM)
+    return machines
+
+
+def test_a_missing_cable_is_named(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first machine already has its bridge then, and its VM has not noticed."""
+    monkeypatch.setattr(cloud, "_PORT_SECONDS", 3)
+    enter(machines.lab, "host3", CUT_CABLE)
+    enter(
+        machines.lab,
+        "host1",
+        "systemd-run --quiet --unit ping sh -c 'exec ip netns exec vm ping -i 0.2 172.16.99.1 >/root/ping'",
+    )
+    assert machines.deploy("three", dry_run=True).exit_code == 3
+    assert "host3 does not reach host1 and host2 through br-data" in reasons(machines.deploy("three"))
+    enter(machines.lab, "host3", "nft delete table arp cut")
+
+
+def test_the_vms_of_three_machines_reach_each_other(machines: Machines) -> None:
+    """The VM on the first machine keeps its link, and a second run changes nothing."""
+    well(machines.deploy("three"))
+    assert well(machines.deploy("three")).changed == ()
+    summary = enter(machines.lab, "host1", "systemctl kill --signal INT ping; sleep 1; cat /root/ping")
+    sent, received = map(int, re.findall(r"(\d+) packets transmitted, (\d+) received", summary)[0])
+    assert sent - received <= 5, "more than one second"
+    assert "master br-data" in enter(machines.lab, "host1", "ip link show empty0")
+    enter(machines.lab, "host2", STAND_IN, "12")
+    assert [machines.vm_reaches("host2", number) for number in (1, 3, 11)] == [True, True, True]
+
+
+def test_a_neighbour_does_not_reach_the_shared_network(machines: Machines) -> None:
+    with neighbour(machines.lab, router=address(machines.lab, "host2")) as run_there:
+        run_there(*CONNECT_TO_SSH, address(machines.lab, "host2"))
+        with pytest.raises(subprocess.CalledProcessError):
+            run_there(*CONNECT_TO_SSH, "172.16.99.2")
+        enter(machines.lab, "host2", "ip -n vm route add default via 172.16.99.2")
+        with pytest.raises(subprocess.CalledProcessError):
+            run_there("ping", "-c1", "-w2", "172.16.99.12")
+
+
+def test_the_first_machine_returns_after_a_power_cut(machines: Machines) -> None:
+    """Its network manager creates the bridge now, and libvirt uses it."""
+    machines.lab.kill("host1")
+    machines.lab.start("host1")
+    wait_for(lambda: machines.vm_reaches("host2", 1), 60, "the bridge of host1")
+    enter(machines.lab, "host1", TAPS)
+    enter(machines.lab, "host1", "virsh start --paused empty")
+    assert "master br-data" in enter(machines.lab, "host1", "ip link show empty0")
+    assert well(machines.deploy("three")).changed == ()
