@@ -86,6 +86,8 @@ def status(
         down = [name for name in members.hosts if name not in view.available]
         run.conclude(describe_effect(view), is_outage=view.is_outage, down=down)
         raise explain_problems(view, problems, lost=lost)
+    for remarks in run.read(find_blocked_logins, hosts(*view.available[:1]), name="users").values():
+        run.warn(remarks)
     health = describe_health(members, thresholds)
     run.explain(health)
     ist_window, is_too_short = _ist_window(members)
@@ -94,8 +96,6 @@ def status(
     elif ist_window:
         run.explain([ist_window])
 
-    for remarks in run.read(find_blocked_logins, hosts(*view.available[:1]), name="users").values():
-        run.warn(remarks)
     lines = {name: format_metrics(member) for name, member in members.items()}
     run.stage("summary", [bind(show_summary, lines=lines)], hosts(*lines))  # the report ends with these lines
     run.conclude(" ".join([describe_writes(view), *health]))

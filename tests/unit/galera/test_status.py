@@ -17,6 +17,7 @@ from nornir_stack import Node
 from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason, RefusedError
 from nornir_stack.execution.threads import survey
 from nornir_stack.reports.headline import headline
+from nornir_stack.reports.summary import summary_lines
 from nornir_stack.results import Survey
 from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
@@ -131,8 +132,10 @@ def test_how_long_a_member_may_be_away(
     """The smallest gcache and the average rate of the longest running member decide. Less than 10 minutes is a warning after an hour."""
     longest = strained(written=written, uptime=uptime, gcache_size=256 << 20)
     site = measured(watched(db2=longest, db3=strained(written=10**12, uptime=60, gcache_size=128 << 20)))
-    members = site.run(status()).stage("clients")
-    assert (members.decided[1:], members.warnings) == (((), (said,)) if "only" in said else ((said,), ()))
+    report = site.run(status())
+    last_read = report.stage("users")
+    assert (last_read.decided[1:], last_read.warnings) == (((), (said,)) if "only" in said else ((said,), ()))
+    assert said in " ".join(line.plain for line in summary_lines(report))
 
 
 @pytest.mark.parametrize(
