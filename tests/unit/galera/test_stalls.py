@@ -16,7 +16,13 @@ from nornir_stack.tasks.galera.planning.member import Member, Session
 from nornir_stack.tasks.galera.planning.plan import Blocked, Evict, Resync
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery, plan_unblocking
 from nornir_stack.tasks.galera.planning.restart_order import stop_blockers
-from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, link_problems, stall_problems, stop_risks
+from nornir_stack.tasks.galera.planning.stalls import (
+    eviction_blockers,
+    link_problems,
+    list_expelled_members,
+    stall_problems,
+    stop_risks,
+)
 from nornir_stack.tasks.galera.status import explain_problems
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.system.services import restart_service
@@ -225,6 +231,41 @@ def test_a_hanging_server_that_the_others_have_expelled() -> None:
     assert explain_problems(ClientView(members), [], lost=()).run == "galera.evict member=db3"
     still_listed = cluster({**dict.fromkeys(WELL, "synced A 9 lists=db1,db2,db3"), "db3": "silent A"})
     assert explain_problems(ClientView(still_listed), [], lost=()).run == ""
+
+
+@pytest.mark.parametrize(
+    ("others", "expelled"),
+    [
+        (("synced A 9 lists=db1,db2 size=3", "synced A 9 lists=db1,db2 size=3"), ["db3"]),  # the third is an arbitrator
+        (("synced A 9 lists=db1,db2", "synced A 9 lists=db1,db2,db3"), []),
+        (("outside A 9 lists=db1,db2", "outside A 9 lists=db1,db2"), []),
+    ],
+)
+def test_only_a_whole_primary_component_expels(others: tuple[str, str], expelled: list[str]) -> None:
+    assert list_expelled_members(cluster({"db1": others[0], "db2": others[1], "db3": "silent A"})) == expelled
+
+
+def test_several_members_search_a_table_without_a_key() -> None:
+    """The eviction of one helps only if it is the last that searches."""
+    searching: dict[str, object] = {"is_stalled": True, "keyless_tables": ("shop.log",)}
+    both = changed(WELL, db2=searching, db3={**searching, "keyless_tables": ("shop.other",)})
+    assert stall_problems(both)[0].startswith("db2 and db3 search the whole table shop.log")
+    assert eviction_blockers(both, "db3") == stall_problems(both)
+    assert eviction_blockers(changed(WELL, db3=searching), "db3") == []
+
+
+def test_an_eviction_needs_one_other_member_that_gets_clients() -> None:
+    assert eviction_blockers(cluster({**WELL, "db1": "synced A 9 drained"}), "db3") == []
+    assert eviction_blockers(cluster({"db3": "synced A 9"}), "db3") == ["Without db3, no member would serve clients."]
+
+
+def test_an_unfinished_restore_is_given_up_only_by_name() -> None:
+    """Otherwise the recovery would bring back the data that the operator wanted to replace."""
+    members = cluster({"db1": "unsafe restoring databases=app", "db2": "down A 9 flag", "db3": "down A 9"})
+    blocked = plan_recovery(members)
+    assert isinstance(blocked, Blocked)
+    assert blocked.reason.startswith("db1 has the data of an unfinished restore")
+    assert not isinstance(plan_recovery(members, keep="db2"), Blocked)
 
 
 def test_a_server_that_gives_no_answer_is_not_a_silent_host(galera: NewCluster) -> None:
