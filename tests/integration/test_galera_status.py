@@ -22,6 +22,11 @@ if TYPE_CHECKING:
     from nornir_stack import Report
     from nornir_stack.lab import Lab
 
+# A server that starts with only one port may not find the cluster. So its connections move to that port while it runs.
+ONE_PORT = """sysctl -w net.ipv4.ip_local_port_range='40000 40000' net.ipv4.tcp_max_tw_buckets=0 &&
+nft 'add table ip f; add chain ip f c { type filter hook input priority 0; }; add rule ip f c tcp dport 40000 accept'"""
+END_OTHER_LINKS = """nft add rule ip f c ip saddr {0} tcp sport 4567 reject with tcp reset &&
+nft add rule ip f c ip saddr {0} tcp dport 4567 reject with tcp reset"""
 BEAT = "INSERT INTO my_test_db.beat VALUES ()"
 # More write sets than flow control lets wait.
 MANY_BEATS = f"systemd-run --quiet sh -c \"yes '{BEAT};' | head -n 300 | mariadb\""
@@ -144,19 +149,18 @@ def test_the_relay_is_not_stopped(cluster: Twins) -> None:
         assert "db1 and db3 do not reach each other" in refusal(status(cluster))
         assert "db1 and db3 do not reach each other" in refusal(cluster.run(galera.rolling_restart(members=["db2"])))
         assert can_write(cluster)
-    # The next test restarts db2 by hand.
     wait_for(lambda: cluster.run(galera.status(disk_free=0), dry_run=True).ok, 120, "a link between db1 and db3")
 
 
 def test_two_connections_from_one_port(cluster: Twins) -> None:
     """The kernel may give the same port to connections with different hosts. By chance, that happens once in 14,000 starts."""
     ports = inside(cluster.lab, "db2", "sysctl -n net.ipv4.ip_local_port_range").strip()
-    inside(cluster.lab, "db2", "sysctl -w net.ipv4.ip_local_port_range='40000 40000'")
-    # Otherwise another member may be faster, and connect to db2.
-    chain = "add table ip f; add chain ip f c { type filter hook input priority 0; }"
-    inside(cluster.lab, "db2", f"nft '{chain}; add rule ip f c tcp dport 4567 reject with tcp reset'")
+    inside(cluster.lab, "db2", ONE_PORT)
     try:
-        inside(cluster.lab, "db2", "systemctl restart mariadb")
+        for peer in map(cluster.address, ("db1", "db3")):
+            inside(cluster.lab, "db2", END_OTHER_LINKS.format(peer))
+            link = f"ss -Htn state established 'sport = :40000 and dst {peer}:4567'"
+            wait_for(lambda link=link: inside(cluster.lab, "db2", link) != "", 60, f"a new connection to {peer}")  # type: ignore[misc]
     finally:
         inside(cluster.lab, "db2", f"sysctl -w net.ipv4.ip_local_port_range='{ports}'; nft delete table ip f")
     assert inside(cluster.lab, "db2", "ss -Htn state established 'sport = :40000 and dport = :4567'").count(":40000") == 2
