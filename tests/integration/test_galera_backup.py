@@ -417,7 +417,7 @@ def test_point_in_time(cluster: Kept) -> None:
     later = cluster.run(
         restore(until="2099-01-01 00:00:00", storage_host=STORE, replace_cluster="t", member="db1", backup_first=False)
     )
-    assert "before 2099-01-01 00:00:00" in " ".join(problem for stage in later.stages for problem in stage.problems)
+    assert "2099-01-01 00:00:00 UTC is in the future" in refusal(later)
     assert cluster.uuid() == old, "nobody was stopped for it"
 
     with cluster.bank():  # clients write until the restore stops the members
