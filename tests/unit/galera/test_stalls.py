@@ -266,6 +266,8 @@ def test_an_unfinished_restore_is_given_up_only_by_name() -> None:
     assert isinstance(blocked, Blocked)
     assert blocked.reason.startswith("db1 has the data of an unfinished restore")
     assert not isinstance(plan_recovery(members, keep="db2"), Blocked)
+    has_started = cluster({"db1": "down B 3 flag restoring", "db2": "empty", "db3": "empty"})
+    assert not isinstance(plan_recovery(has_started), Blocked)
 
 
 def test_a_server_that_gives_no_answer_is_not_a_silent_host(galera: NewCluster) -> None:
