@@ -9,9 +9,7 @@ from nornir_stack import Run, Survey, bind, hosts
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.maintenance.outage.ceph_flag import has_noout, set_noout
 from nornir_stack.tasks.maintenance.outage.note import UNIT, resume_at_boot, write_note
-from nornir_stack.tasks.maintenance.outage.plan import (
-    Outage,
-)
+from nornir_stack.tasks.maintenance.outage.plan import Outage
 from nornir_stack.tasks.maintenance.outage.vms import shut_down_vms
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates
 from nornir_stack.tasks.maintenance.resume import end_outage
