@@ -366,3 +366,9 @@ def test_a_table_without_a_primary_key(galera: NewCluster) -> None:
     assert "db2 and db3 search the whole table shop.log" in model.refuse(commands.evict(member="db2"))
     model.site["db3"].answer_sql("TABLE_CONSTRAINTS", [{"1": 1}])
     assert "db2 does not apply writes" in model.refuse(commands.rolling_restart(members=["db1"]))
+
+
+def test_a_server_without_a_free_connection_is_not_blamed_on_the_login() -> None:
+    full: dict[str, object] = {"is_crowded": True, "sql_error": "all its connections are in use"}
+    problems = " ".join(stop_problems(changed({**WELL, "db3": "silent A"}, db3=full)))
+    assert ("Restart the busiest one" in problems, "Check the login" in problems) == (True, False)

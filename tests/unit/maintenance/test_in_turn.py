@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import inspect
 import json
+import os
+import signal
+import time
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -11,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Check, Node, hosts
+from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
@@ -213,3 +217,24 @@ def test_the_machine_of_the_command(scripted: Script, monkeypatch: pytest.Monkey
     assert reasons(report) == ""
     assert machines.steps[: len(turn(2))] == turn(2)
     assert [step for step in machines.steps if "reboot" in step][-1].startswith(last)
+
+
+def test_what_is_unknown_forbids_the_reboot(machines: Machines) -> None:
+    del machines.nodes["hv1"]
+    machines.site["hv2"].answer(LIST_VMS, Reply(exit_code=1, err="no libvirt"))
+    pending = warnings(machines.site.run(patch(nodes=["hv1", "hv2"])))
+    assert ("Nova does not have a compute node hv1" in pending, "no libvirt" in pending, machines.steps) == (True, True, [])
+
+
+def test_ctrl_c_lets_the_machine_return(machines: Machines) -> None:
+    """The next one does not leave."""
+
+    def interrupt(_: object) -> None:
+        machines.flags.add("noout")
+        os.kill(os.getpid(), signal.SIGINT)
+        time.sleep(0.2)
+
+    machines.site["hv1"].answer("osd set", interrupt)
+    with pytest.raises(Interrupted):
+        machines.site.run(patch())
+    assert machines.steps == turn(1)

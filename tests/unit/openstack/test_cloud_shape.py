@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -11,12 +12,23 @@ from urllib.parse import urlsplit
 import pytest
 
 import nornir_stack
-from nornir_stack import Chain, MemberState, Run, Stage, UsageError, chain, hosts
+from nornir_stack import Chain, MemberState, Run, Stage, UsageError, bind, chain, hosts
 from nornir_stack.tasks.openstack.deployment import api_proxy, https
 from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import bootstrap_rabbitmq, prepare_rabbitmq, with_erlang_options
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import (
+    bootstrap_rabbitmq,
+    forget_rabbitmq_member,
+    prepare_rabbitmq,
+    with_erlang_options,
+)
 from nornir_stack.tasks.openstack.deployment.register import service_entries
-from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, format_options, parse_ovn, prepare_ovn
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import (
+    bootstrap_ovn,
+    forget_ovn_member,
+    format_options,
+    parse_ovn,
+    prepare_ovn,
+)
 from nornir_stack.tasks.openstack.services import glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
@@ -264,3 +276,22 @@ def test_erlang_keeps_the_arguments_of_the_operator() -> None:
     assert with_erlang_options(lines) == lines
     script = "\n".join([*lines, "echo $SERVER_ADDITIONAL_ERL_ARGS"])
     assert subprocess.check_output(["sh", "-c", script], text=True).startswith("+S 2 -proto_dist inet_tls ")
+
+
+@pytest.mark.parametrize("is_listed", [True, False])
+def test_rabbitmq_forgets_only_an_earlier_member(nr: Nornir, scripted: Script, is_listed: bool) -> None:
+    site = scripted(nr)
+    members = ["rabbit@control1", "rabbit@control2" if is_listed else "rabbit@control22"]
+    site["control1"].answer("read the cluster of RabbitMQ", f"data\n{json.dumps({'disk_nodes': members})}")
+    assert site.run(bind(forget_rabbitmq_member, member="control2"), on=hosts("control1")).ok
+    assert site.changes == (["control1: forget the lost member control2"] if is_listed else [])
+
+
+@pytest.mark.parametrize(("address", "reason"), [(CONTROLLER, "until OVN_Northbound has removed"), (f"{CONTROLLER}1", "")])
+def test_ovn_forgets_only_an_earlier_member(nr: Nornir, scripted: Script, address: str, reason: str) -> None:
+    """This one never leaves the list, so no other may join at its address."""
+    site = scripted(nr)
+    site["control1"].answer("cluster/status", f"Servers:\n    ab12 (ab12 at ssl:{address}:6643)\n")
+    report = site.run(bind(forget_ovn_member, member="control1"), on=hosts("control1"))
+    assert (report.ok, bool(site.changes)) == (not reason, bool(reason))
+    assert reason in reasons(report)
