@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from nornir_stack import Report, Run
+    from nornir_stack import Chain, Report, Run
     from nornir_stack.lab import Lab
 
 cloud = import_module("nornir_stack.tasks.site.cloud")
@@ -77,14 +77,16 @@ class Machines:
         options = ["--name", "shop", "--address", ",".join(found), "--public-addresses", f"{self.lab.spec.network[64]}/28"]
         options += ["--data-interface", "data0"] if len(hosts) > 1 else ["--uplink", "bridged"]
         with patch("nornir_stack.cli.cloud_answers.read_machine", found.get):
-            assert main(["init", str(self.folder / name), "--cloud", *options, "--memory", "16"]) == 0
+            assert main(["init", str(self.folder / name), "--cloud", *options, "--memory", "16", "--disk", "30"]) == 0
+        defaults = self.folder / name / "inventory/defaults.yaml"
+        defaults.write_text(defaults.read_text().replace("    workers:", "    compute_driver: qemu\n    workers:"))
 
-    def deploy(self, name: str, *, dry_run: bool = False) -> Report:
+    def deploy(self, name: str, steps: Callable[[], Chain] = deploy_networks, *, dry_run: bool = False) -> Report:
         with load(self.folder / name / "inventory").require().nornir() as nr:
             logins = nornir(self.lab, {"hypervisor": list(HYPERVISORS.resolve(nr.inventory))})
             for host in logins.inventory.hosts.values():
                 nr.inventory.hosts[host.name].connection_options = host.connection_options
-            return deploy_networks().run(nr, dry_run=dry_run)
+            return steps().run(nr, dry_run=dry_run)
 
     def vm_reaches(self, host: str, number: int) -> bool:
         return self.lab.enter(host, "ip", "netns", "exec", "vm", "ping", "-c1", "-w3", f"172.16.99.{number}").returncode == 0
@@ -92,7 +94,7 @@ class Machines:
 
 @pytest.fixture(scope="module")
 def machines(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Machines:
-    lab = boot(*HOSTS, image="cloud", nics={host: {"data0": "data"} for host in HOSTS})
+    lab = boot(*HOSTS, image="cloud", disk_mib=24 << 10, nics={host: {"data0": "data"} for host in HOSTS})
     enter(lab, "host1", IN_A_CONTAINER)
     enter(lab, "host1", TAPS)
     machines = Machines(lab, tmp_path_factory.mktemp("inventories"))
@@ -102,6 +104,17 @@ def machines(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory)
     enter(lab, "host1", STAND_IN, "11")
     enter(lab, "host1", EMPTY_VM)
     return machines
+
+
+def test_the_dry_run_of_the_whole_cloud(machines: Machines) -> None:
+    """It plans each machine with its bridge, its VM and its part of Ceph."""
+    file = machines.folder / "three/inventory/hosts.yaml"
+    for host in HOSTS:
+        file.write_text(file.read_text().replace("file_size: 30G", f"disks: [{machines.lab.container(host).attach_disk()}]", 1))
+    report = machines.deploy("three", cloud.deploy_cloud, dry_run=True)
+    assert well(report).exit_code == 3
+    changes = "\n".join(report.changed)
+    assert all(f"control{number}" in changes for number in (1, 2, 3))
 
 
 def test_a_missing_cable_is_named(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
