@@ -75,7 +75,7 @@ def test_the_folder_of_the_binary_logs() -> None:
 
 
 def test_the_text_of_a_member_has_no_long_details() -> None:
-    assert [name for name in ("files", "sessions", "links") if f" {name}=" in repr(Member())] == []
+    assert [name for name in ("files", "sessions", "keyless_tables", "links") if f" {name}=" in repr(Member())] == []
 
 
 @pytest.mark.parametrize(
@@ -481,3 +481,9 @@ def test_partial_sst(words: dict[str, Any], *, half: bool) -> None:
     """The marker shows an interrupted SST. An empty state file without user databases also shows it."""
     cut = Member(has_data=True, databases=("app",), grastate=Grastate(empty=True), sst_marker=True)
     assert replace(cut, **words).is_partial_sst == half
+
+
+def test_a_drain_flag_does_not_make_another_state() -> None:
+    """A member is neither drained nor restoring, unless the probe says so."""
+    assert (Member().is_drained, Member().is_restoring) == (False, False)
+    assert Member(is_drained=True) == Member()

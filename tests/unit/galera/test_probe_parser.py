@@ -350,3 +350,9 @@ def test_the_files_of_a_server() -> None:
     files = find_files(probe, "/data")
     assert (files.binlog_folder, files.outside) == ("/my logs", ("innodb_undo_directory=/undo",))
     assert probe.other_folders == {"/my logs": 1536}
+
+
+@pytest.mark.parametrize("word", ["", "restoring", "drained"])
+def test_the_marks_of_a_restore_and_of_a_drain(word: str) -> None:
+    member = build_member(parse_probe(f"{word} yes\nfiles\n".encode() + END), None, unit="u")
+    assert (member.is_restoring, member.is_drained) == (word == "restoring", word == "drained")
