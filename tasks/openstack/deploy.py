@@ -307,7 +307,8 @@ def _deploy_network_and_compute(run: Run, agents: tuple[tuple[str, str], ...], t
     """Install the network and compute nodes. `agents` has the host and the program of each agent that must report."""
     if not agents:
         return
-    agents_report = Check(agent_status, partial(agent_problems, expected=agents), CLOUD, timeout=timeout)
+    problems = partial(agent_problems, expected=agents, allow_evacuated=True)
+    agents_report = Check(agent_status, problems, CLOUD, timeout=timeout)
     run.stage("network", [network_node], NETWORK | COMPUTE)
     run.stage("compute", [compute_node], COMPUTE)
     run.stage("agents", [agent_status], CLOUD, after=agents_report)

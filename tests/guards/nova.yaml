@@ -5,6 +5,9 @@ dangerous:
   tasks/openstack/nova/nodes.py:
     danger: Builds the chains that drain, evacuate and remove compute nodes.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py, tests/unit/openstack/test_systems.py]
+  tasks/openstack/nova/identity.py:
+    danger: Lets a new installation start the instances of an old one.
+    tests: [tests/unit/openstack/nova/test_nodes_guards.py, tests/unit/site/test_replace_machine.py]
   tasks/openstack/nova/node_rules.py:
     danger: Decides whether a compute node may be drained, evacuated or removed.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py]

@@ -52,12 +52,14 @@ class Agent:
         binary: The program, such as `neutron-l3-agent`.
         alive: The agent still reports to the cloud.
         mappings: Physical network to bridge. Only Open vSwitch agents and ovn-controller have mappings.
+        forced_down: Nova ignores the reports of this service, since an evacuation.
     """
 
     host: str
     binary: str
     alive: bool
     mappings: Mapping[str, str]
+    forced_down: bool = False
 
 
 def require_own_switch(node: Node, topology: Topology) -> None:
@@ -126,7 +128,10 @@ def agent_status(task: Task) -> Result[tuple[Agent, ...]]:
 
 def _list_agents(cloud: Any) -> tuple[Agent, ...]:
     agents = [Agent(agent.host, agent.binary, bool(agent.is_alive), _mappings_of(agent)) for agent in cloud.network.agents()]
-    services = [Agent(service.host, service.binary, service.state == "up", {}) for service in cloud.compute.services()]
+    services = [
+        Agent(service.host, service.binary, service.state == "up", {}, forced_down=bool(service.is_forced_down))
+        for service in cloud.compute.services()
+    ]
     return (*agents, *services)
 
 
@@ -161,18 +166,25 @@ def expected_agents(inventory: Inventory) -> tuple[tuple[str, str], ...]:
     return tuple(found)
 
 
-def agent_problems(survey: Survey[tuple[Agent, ...]], *, expected: Iterable[tuple[str, str]]) -> list[str]:
+def agent_problems(
+    survey: Survey[tuple[Agent, ...]], *, expected: Iterable[tuple[str, str]], allow_evacuated: bool = False
+) -> list[str]:
     """Return a problem for each expected agent that does not report to the cloud.
 
     Args:
         survey: The agents that the cloud knows.
         expected: Host and program of each agent.
+        allow_evacuated: An evacuated compute node is no problem. It cannot report until `nova.add_node` returns it to service.
     """
     problems = survey.missing_problems()
     for agents in survey.values():
         alive = {(agent.host, agent.binary): agent.alive for agent in agents}
+        evacuated = {(agent.host, agent.binary) for agent in agents if agent.forced_down}
         for host, binary in expected:
-            if not alive.get((host, binary)):
+            if (host, binary) in evacuated:
+                if not allow_evacuated:
+                    problems.append(f"{host} was evacuated. To return it to service, run nova.add_node node={host}.")
+            elif not alive.get((host, binary)):
                 since = "no longer reports" if (host, binary) in alive else "never reported"
                 problems.append(f"{host}: {binary} {since} to the cloud. Read its log.")
     return problems

@@ -14,6 +14,7 @@ from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_st
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.deregister import COMPUTE_UNITS, deregister_node, stop_compute_services
+from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restore_identity, was_reinstalled
 from nornir_stack.tasks.openstack.nova.migrate import (
     clear_forced_down,
     disable_node,
@@ -54,7 +55,7 @@ _AGENT_SECONDS = 180.0
 
 @chain("nova.add_node", hosts=CLOUD, needs=[OpenStackClient])
 def add_node(run: Run, *, node: str) -> None:
-    """Install a compute node and enable it, or return a drained or evacuated one to service.
+    """Install a compute node and enable it, or return a drained or evacuated one to service, also after a new installation.
 
     A new node and the controller need Debian 13. A node of an older cloud returns to service with the packages that it has.
 
@@ -78,6 +79,10 @@ def add_node(run: Run, *, node: str) -> None:
             require_distinct_initiators(run, COMPUTE)
         controllers = run.read(check_secret, CONTROLLER, name="secret")
         controllers.require_all()
+        lost = known if known and was_reinstalled(run, known) else None
+        if lost and lost.instances:
+            remedy = "Turn it off and run nova.evacuate_node. In a cloud of three machines, run site.replace_machine instead."
+            run.refuse([f"{describe_stranded(lost)} {remedy}"])
         others = [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]
         run.include(deploy_firewall(lost=[host for host in nodes.declared if host not in (node, *others)]))
         if topology.is_encrypted:
@@ -85,6 +90,8 @@ def add_node(run: Run, *, node: str) -> None:
         run.stage("network", [network_node], hosts(node))
         if node not in NETWORK.resolve(run.inventory):
             run.stage("bridges", [compute_bridges], hosts(node))
+        if lost:
+            run.stage("identity", [bind(restore_identity, uuid=lost.provider)], hosts(node))
         run.stage("compute", [compute_node, protect_files], hosts(node))
         if others:
             run.stage("migration", [migration_access], hosts(*others))

@@ -175,7 +175,7 @@ class ComputeCloud(MemoryCloud):
         ]
 
     def _services(self) -> list[Item]:
-        return [Item(service) for service in self.state.services_shown()]
+        return [Item(service, is_forced_down=service["forced_down"]) for service in self.state.services_shown()]
 
     def _request(self, service: str, method: str, url: str, *, microversion: str = "", json: Any = None) -> Any:
         parts = urlsplit(url)

@@ -8,6 +8,15 @@ from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from tests.unit.openstack.test_topology import inventory
 
 
+def test_an_evacuated_compute_node_does_not_stop_a_deployment() -> None:
+    """Nova ignores its reports, so its log would show no fault."""
+    agents, expected = Survey({"cloud1": (Agent("n1", "nova-compute", False, {}, forced_down=True),)}), [("n1", "nova-compute")]
+    assert agent_problems(agents, expected=expected, allow_evacuated=True) == []
+    assert agent_problems(agents, expected=expected) == [
+        "n1 was evacuated. To return it to service, run nova.add_node node=n1."
+    ]
+
+
 def test_missing_and_stopped_agents_are_problems() -> None:
     """A compute node needs the Open vSwitch agent, but not the L3 agent."""
     expected = expected_agents(inventory())

@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.nova.deregister import deregister_node
 from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node, migrate_instances
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
-from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF
+from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, COMPUTE_ID
 from nornir_stack.tasks.openstack.topology import COMPUTE
 from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, has_firewall, unit_changes
@@ -54,6 +54,7 @@ def build(scripted: Script, **roles: list[str]) -> Site:
     for name in ("n1", "n2"):
         script_compute_node(site[name], "nova-compute", "neutron-openvswitch-agent", "ceilometer-agent-compute")
         site[name].files[COMPUTE_CONF] = "[DEFAULT]\ncompute_driver = libvirt.LibvirtDriver\n"
+        site[name].files[COMPUTE_ID] = "an earlier start wrote this"
         for probe in PROBES.values():
             site[name].answer(probe)
     return site
@@ -481,6 +482,18 @@ def test_an_evacuated_node_returns_after_it_deleted_its_copies(site: Site, cloud
         "cloud1: accept reports of n1 again",
         "cloud1: enable n1",
     ]
+
+
+@pytest.mark.usefixtures("cell")
+def test_a_reinstalled_node_gets_its_uuid_only_if_it_is_empty(site: Site, cloud: ComputeCloud) -> None:
+    """With its UUID it would start the instances, which may still run on the old installation."""
+    del site["n1"].files[COMPUTE_ID]
+    cloud.state.at("n1").update(DRAINED, up=False)
+    cloud.state.boot("web", "n1")
+    assert "Nova still has these instances on it: web. Turn it off" in site.refusal(add_node(node="n1"))
+    cloud.server("web")["host"] = "n2"
+    site.run(add_node(node="n1"))
+    assert cloud.state.providers[site["n1"].files[COMPUTE_ID].strip()] == "n1"
 
 
 @pytest.mark.usefixtures("cell")
