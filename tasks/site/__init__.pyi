@@ -4,6 +4,7 @@ from .cloud import deploy_cloud as deploy_cloud
 from .database import deploy_database as deploy_database
 from .list_backups import list_backups as list_backups
 from .list_backups import verify_backups as verify_backups
+from .replace_machine import replace_machine as replace_machine
 from .restore import restore as restore
 from .settings import BackupSettings as BackupSettings
 from .status import status as status

@@ -53,14 +53,11 @@ from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.tasks.vm.uplinks import deploy_uplinks, has_public_network, uplink_rules
 
+SITE_HOSTS = ((HYPERVISORS | OPENSTACK_HOSTS | CLOUD_CEPH) - VMS) | CLOUD  # the VMs may not exist yet
 _PORT_SECONDS = 60.0  # a switch with STP blocks a new port for up to 50 s (IEEE 802.1D)
 
 
-@chain(
-    "site.deploy_cloud",
-    hosts=((HYPERVISORS | OPENSTACK_HOSTS | CLOUD_CEPH) - VMS) | CLOUD,
-    needs=[DeviceClient, LibvirtClient, OpenStackClient],
-)
+@chain("site.deploy_cloud", hosts=SITE_HOSTS, needs=[DeviceClient, LibvirtClient, OpenStackClient])
 def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     """Deploy a cloud, from the hypervisors to an instance with a floating IP.
 

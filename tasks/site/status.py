@@ -56,6 +56,8 @@ def status(run: Run) -> None:
     run.conclude("\n".join([answer, *lines]), is_outage=is_outage, down=list(found.missing))
     if found.unreachable.keys() - found.failed:
         problems.append("Start these hosts. If a machine stays off, nova.evacuate_node starts its instances on the others.")
+        if topology.is_redundant:
+            problems.append("If it is lost for good, install a new one and run site.replace_machine.")
     run.refuse(problems, run="" if found.missing else "site.deploy_cloud")
 
 

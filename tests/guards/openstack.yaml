@@ -6,6 +6,9 @@ dangerous:
   tasks/site/lost_controller.py:
     danger: Keeps a deployment from starting an empty cloud on the disks of a lost one.
     tests: [tests/unit/site/test_lost_controller.py]
+  tasks/site/replace_machine.py:
+    danger: Gives up what a lost machine had, and starts its instances on another one.
+    tests: [tests/unit/site/test_replace_machine.py]
   tasks/site/restore.py:
     danger: Replaces the files and the databases of a cloud.
     tests: [tests/unit/site/test_restore.py]

@@ -13,7 +13,7 @@ import pytest
 import requests
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks import maintenance, site
+from nornir_stack.tasks import maintenance, openstack, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_load import Clients, under_load
@@ -191,6 +191,47 @@ def test_a_machine_loses_its_power(cloud: Cloud, number: int) -> None:
     wait_for_redundancy(cloud)
     wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
     wait_for_answer(cloud.address(SECOND), "hostname", "second")
+
+
+def test_a_machine_is_isolated(cloud: Cloud) -> None:
+    """Unlike a dead machine, it returns with its old state, and may still have the virtual IPs."""
+    with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
+        cloud.lab.disconnect("host3", "control3")
+        time.sleep(30)
+        load.wait_for_all(120)
+        cloud.lab.reconnect()
+        time.sleep(30)
+    measured(f"the isolation of machine 3, and its return: {load}")
+    wait_for_redundancy(cloud)
+    clients_of(cloud).assert_nothing_is_lost()
+
+
+def test_the_first_machine_stays_dead(cloud: Cloud) -> None:
+    """Its instance starts on another one, although its volume was attached when Ceph had only that machine's monitor."""
+    cloud.lab.kill("host1", "control1")
+    evacuate = openstack.nova.evacuate_node(node="host1", fenced="host1")
+    wait_for(lambda: cloud.run(evacuate, dry_run=True).exit_code == 3, 300, "Nova misses the node")
+    well(cloud.run(evacuate))
+    wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
+
+
+def test_the_smoke_tests_pass_without_a_machine(cloud: Cloud) -> None:
+    measured(f"with a dead machine: {well(cloud.run(openstack.verify())).answer}")
+
+
+def test_the_first_machine_is_replaced(cloud: Cloud) -> None:
+    old = describe_machine(cloud, 1)
+    cloud.lab.reset("host1", "control1")
+    prepare_containers(cloud.lab, "host1", "control1")
+    cloud.edit("hosts", old, describe_machine(cloud, 1))  # its new disk may have another name
+    replace = site.replace_machine(machine="host1")
+    assert cloud.run(replace, dry_run=True).exit_code == 3
+    with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
+        report = well(cloud.run(replace))
+    measured(f"the replacement of machine 1: {report.duration:.0f} s. Longest pauses: {load}")
+    assert well(cloud.run(replace)).changed == ()
+    assert cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES)
+    clients_of(cloud).assert_nothing_is_lost()
 
 
 def test_all_machines_reboot_in_turn(cloud: Cloud) -> None:

@@ -10,7 +10,9 @@ from tests.unit.openstack.test_topology import inventory
 
 def test_an_evacuated_compute_node_does_not_stop_a_deployment() -> None:
     """Nova ignores its reports, so its log would show no fault."""
-    agents, expected = Survey({"cloud1": (Agent("n1", "nova-compute", False, {}, forced_down=True),)}), [("n1", "nova-compute")]
+    evacuated = Agent("n1", "nova-compute", False, {}, forced_down=True)
+    agents: Survey[tuple[Agent, ...]] = Survey({"cloud1": (evacuated,)})
+    expected = [("n1", "nova-compute")]
     assert agent_problems(agents, expected=expected, allow_evacuated=True) == []
     assert agent_problems(agents, expected=expected) == [
         "n1 was evacuated. To return it to service, run nova.add_node node=n1."
