@@ -47,6 +47,8 @@ _MIGRATION_URI = "qemu+ssh://nova@%s/system"
 METADATA_PORT = 8775
 MIGRATION_PORT = 8022  # of the second sshd, as in Kolla Ansible
 CONSOLE_PATH = "console"  # of the proxy behind Apache
+# Until then the scheduler still chooses a dead node. A node reports every 10 s, so it may miss one report. Nova's default is 60.
+_DOWN_SECONDS = 25
 # Nova creates config drives with genisoimage, and consoles need QEMU's module for SPICE. The other packages only recommend both.
 COMPUTE_PACKAGES = ("nova-compute", "nova-compute-qemu", "genisoimage", "qemu-system-modules-spice")
 # A template, so that no password is on a command line or twice in a database (Nova's manual, "Template URLs for cell mappings").
@@ -136,6 +138,8 @@ def _configuration(topology: Topology) -> Files:
         "DEFAULT": {"allow_resize_to_same_host": True},
         "neutron": {"service_metadata_proxy": True, "metadata_proxy_shared_secret": topology.password("metadata")},
     }
+    if topology.is_redundant:
+        api = merge_sections(api, {"DEFAULT": {"service_down_time": _DOWN_SECONDS}})
     sections: dict[str, Section] = {
         **merge_sections(_common(topology, topology.address), proxy_tls(topology.console), api),
         **BEHIND_PROXY,
