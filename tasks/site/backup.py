@@ -13,7 +13,7 @@ from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import ELSEWHERE, LAST_BACKUP, ON_THE_MACHINE
-from nornir_stack.tasks.maintenance.redundancy import machine_of
+from nornir_stack.tasks.maintenance.redundancy import machine_of, redundant_machines
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
@@ -86,9 +86,12 @@ def backup(run: Run) -> None:
 def silent_host_blockers(states: Survey[HostState], inventory: Inventory) -> list[str]:
     """Name the hosts without an answer. A backup can do without a host that only runs instances."""
     blockers = states.missing_problems()
-    for host in (COMPUTE - CONTROLLER - NETWORK - STORAGE - CLOUD_CEPH).resolve(inventory):
-        if host in states.missing:
+    only_compute = (COMPUTE - CONTROLLER - NETWORK - STORAGE - CLOUD_CEPH).resolve(inventory)
+    for host in states.missing:
+        if host in only_compute:
             blockers.append(f"While {host} is down, take it out of the inventory. The disks of its instances are still saved.")
+        elif host in redundant_machines(inventory):
+            blockers.append(f"A backup needs all machines. Start {host}. If it is lost for good, run site.replace_machine.")
     return blockers
 
 

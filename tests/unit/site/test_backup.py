@@ -306,14 +306,14 @@ def test_the_drill(new_cloud: NewCloud) -> None:
     assert "has lost databases" in reasons(cloud.site.run(site.verify_backups()))
 
 
-@pytest.mark.parametrize(("host", "has_way_out"), [("host1", False), ("host2", True)])
-def test_a_backup_can_do_without_a_compute_node(tmp_path: Path, host: str, has_way_out: bool) -> None:
+@pytest.mark.parametrize(("host", "advice"), [("host1", "run site.replace_machine"), ("host2", "take it out of the inventory")])
+def test_a_backup_can_do_without_a_compute_node(tmp_path: Path, host: str, advice: str) -> None:
     own = "host2: {hostname: 10.77.32.32, groups: [compute"
     inventory = open_cloud(
         tmp_path, changes={f"{own}, ceph, network], data: {{ceph: {{file_size: 20G}}}}": f"{own}]"}
     ).inventory
     blockers = silent_host_blockers(Survey(missing={host: "timed out"}), inventory)
-    assert ("take it out of the inventory" in blockers[-1]) == has_way_out
+    assert [advice in blocker for blocker in blockers] == [False, True]
 
 
 def test_no_backup_is_taken_without_a_host(new_cloud: NewCloud) -> None:
