@@ -47,6 +47,7 @@ DEBIAN_12 = ("--suite=bookworm",)
 ALL_CASES = ("--campaign",)
 # The two halves of a campaign are in one file, and each gets its own lab.
 HALVES = ("--dist=load",)
+REDUNDANT = "tests/integration/test_site_deploy_cloud_redundant.py"
 KILLED_DEPLOY = "tests/integration/test_galera_deploy_killed.py"
 # A deployment has about 200 events, and a rolling restart 130. Each takes a lab for one or two minutes.
 THIRDS = ("early", "middle", "late")
@@ -210,6 +211,8 @@ PROOFS = (
         labs=1,
         data=TENANT_CLOUD,
     ),
+    Proof("cloud-redundant", (*CLOUD, *CLUSTER, "ceph"), (REDUNDANT,), ("-k", "not interop"), labs=1, data=TENANT_CLOUD),
+    Proof("cloud-redundant-interop", (*CLOUD, "ceph"), (REDUNDANT,), ("-k", "interop"), labs=1, data=TENANT_CLOUD),
     Proof(
         "cloud-firewall", ("openstack/firewall", "openstack/services", "system"), on_hosts("openstack_deploy_firewall"), labs=1
     ),

@@ -9,6 +9,7 @@ import threading
 import time
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 from uuid import uuid4
 
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
 
 _ERRORS = (OSError, pymysql.MySQLError, subprocess.CalledProcessError, KeyError)  # those of requests are OSErrors
 _SECONDS = 10  # after which a client gives up, and tries again
+_INSTANCE_SECONDS = 30
+_SERVERS = "/compute/v2.1/servers"
 # The guest notes each block after the disk has acknowledged it. /dev is in memory.
 _WRITER = (
     "[ -e /dev/written ] || { touch /dev/written; (n=$(wc -l </blocks); while n=$((n + 1)); echo $n >>/blocks; do"
@@ -42,9 +45,8 @@ class Clients:
         self.cloud = cloud
         self.rows: list[str] = []
         self.objects: list[str] = []
-        with nornir_stack.open(cloud.folder) as nr:
-            self._password = get_topology(nr.inventory).password("database placement").reveal()
         self.token = ""
+        self._password = ""
         self._project = ""
         self.log_in()
         self.request("PUT", f":8443/v1/AUTH_{self._project}/load")
@@ -69,6 +71,9 @@ class Clients:
             return [row[0] for row in cursor.fetchall()]
 
     def log_in(self) -> None:
+        """Get a token, and the present password of the database."""
+        with nornir_stack.open(self.cloud.folder) as nr:
+            self._password = get_topology(nr.inventory).password("database placement").reveal()
         domain = {"name": "Default"}
         identity = {"methods": ["password"], "password": {"user": {"name": "alice", "domain": domain, "password": ALICE}}}
         scope = {"project": {"name": "main", "domain": domain}}
@@ -76,7 +81,7 @@ class Clients:
         self.token, self._project = answer.headers["X-Subject-Token"], answer.json()["token"]["project"]["id"]
 
     def read_api(self) -> None:
-        self.request("GET", "/compute/v2.1/servers")
+        self.request("GET", _SERVERS)
 
     def write_row(self) -> None:
         row = uuid4().hex
@@ -112,6 +117,32 @@ class Clients:
             if volume["status"] in {"available", "error"}:
                 self.request("DELETE", f"{volumes}/{volume['id']}")
 
+    @cached_property
+    def blank_instance(self) -> dict[str, Any]:
+        """The request for an instance with an empty disk. It has nothing to boot, so its emulation needs little of the processor."""
+
+        def describe(api: Any) -> dict[str, Any]:
+            image = api.create_image("blank", data=bytes(1 << 20), disk_format="raw", container_format="bare", wait=True)
+            flavor, network = api.compute.find_flavor("tiny"), api.network.find_network("main")
+            return {"name": "load", "imageRef": image.id, "flavorRef": flavor.id, "networks": [{"uuid": network.id}]}
+
+        return {"server": self.cloud.login("alice")(describe)}
+
+    def create_instance(self) -> None:
+        """Wait until it is active, which needs all parts of the cloud."""
+        self.delete_instances()
+        path = f"{_SERVERS}/{self.request('POST', _SERVERS, json=self.blank_instance).json()['server']['id']}"
+        end, status = time.monotonic() + _INSTANCE_SECONDS, "BUILD"
+        while status == "BUILD" and time.monotonic() < end:
+            time.sleep(1)
+            status = self.request("GET", path).json()["server"]["status"]
+        if status != "ACTIVE":
+            raise TimeoutError(status)
+
+    def delete_instances(self) -> None:
+        for server in self.request("GET", f"{_SERVERS}?name=^load$").json()["servers"]:
+            self.request("DELETE", f"{_SERVERS}/{server['id']}")
+
     def assert_nothing_is_lost(self) -> None:
         assert set(self.rows) <= set(self.query("SELECT id FROM load_rows"))
         for name in self.objects:
@@ -142,8 +173,11 @@ class Load:
 
 
 @contextmanager
-def under_load(clients: Clients, guest: str) -> Iterator[Load]:
-    """Run all clients, and let the instance at `guest` write. Afterwards `pauses` has the longest time between two successes."""
+def under_load(clients: Clients, guest: str, *, instances: bool = False) -> Iterator[Load]:
+    """Run all clients, and let the instance at `guest` write. Afterwards `pauses` has the longest time between two successes.
+
+    With `instances`, one client also creates instances. A node with such a busy instance cannot be drained.
+    """
 
     def ping() -> None:
         subprocess.run(["ping", "-q", "-c", "1", "-W", "1", guest], check=True, capture_output=True)
@@ -156,6 +190,8 @@ def under_load(clients: Clients, guest: str) -> Iterator[Load]:
         "new networks": (clients.create_network, 4),
         "new volumes": (clients.create_volume, 4),
     }
+    if instances:
+        probes["new instances"] = (clients.create_instance, 2)
     load, stop = Load({name: [] for name in probes}), threading.Event()
 
     def repeat(name: str) -> None:

@@ -1,12 +1,9 @@
-"""A cloud in use grows from one machine to three. Then each machine loses its power. Each test continues where the last one ended.
-
-A machine is two containers: the compute node with Ceph and a gateway, and its controller.
-"""
+"""A cloud in use grows from one machine to three. Then each machine loses its power. Each test continues where the last one ended."""
 
 from __future__ import annotations
 
 import time
-from functools import cache
+from statistics import median
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -16,74 +13,47 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import maintenance, openstack, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, enter, well
-from tests.integration.cloud_load import Clients, under_load
+from tests.integration.cloud_load import Load, under_load
 from tests.integration.cluster_lab import measured
 from tests.integration.security_updates import ASKS_FOR_A_BOOT
-from tests.integration.tenant_cloud import Cloud, boot_cloud, create_instance, prepare_containers, wait_for_answer
+from tests.integration.tenant_cloud import Cloud, create_instance, prepare_containers, wait_for_answer
+from tests.integration.three_machines import (
+    HELLO,
+    HOSTS,
+    SURVIVES,
+    boot_machines,
+    clients_of,
+    declare_machine,
+    reinstall,
+    share_virtual_ips,
+    wait_for_redundancy,
+)
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
+    from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
 
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
-HELLO, SECOND = 100, 99  # the floating IPs of the instances on the first machine and on the second
-SURVIVES = "The cloud works, and would survive the loss of any machine."
-_MACHINE = """\
-host{number}:
-  hostname: {host}
-  groups: [compute, ceph, network]
-  data:
-    openstack: {{address: 172.16.99.{number}}}
-    ceph: {{disks: [{disk}]}}
-
-control{number}:
-  hostname: {controller}
-  groups: [controller, storage, db, loadbalancer]
-
-"""
-_BALANCER = """\
-loadbalancer:
-  data:
-    loadbalancer:
-      virtual_address: {internal}
-      name: services.demo.internal
-      public: {{name: demo.internal, address: {public}}}
-      listeners:
-        writes: {{port: 3306, mode: single-writer}}
-"""
+SECOND = 99  # the floating IP of the instance on the second machine
 
 
-def describe_machine(cloud: Cloud, number: int) -> str:
-    lab, host = cloud.lab, f"host{number}"
-    disk = lab.container(host).attach_disk()
-    return _MACHINE.format(number=number, host=address(lab, host), controller=address(lab, f"control{number}"), disk=disk)
-
-
-def create_cloud(boot: Callable[..., Lab], folder: Path) -> Cloud:
-    """Boot three machines, and deploy the cloud on the first."""
-    cloud = boot_cloud(boot, folder, spare=("control2", "host3", "control3"), disk_mib=24 << 10)
-    hosts = folder / "hosts.yaml"
-    hosts.write_text(describe_machine(cloud, 1) + "demo:" + hosts.read_text().partition("\ndemo:")[2])
-    cloud.edit("groups", "loadbalancer: {}\n", _BALANCER.format(internal=cloud.address(10), public=cloud.address(20)))
+@pytest.fixture(scope="module")
+def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
+    cloud = boot_machines(boot, tmp_path_factory.mktemp("cloud"))
     well(cloud.run(site.deploy_cloud()))
     return cloud
 
 
 @pytest.fixture(scope="module")
-def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
-    return create_cloud(boot, tmp_path_factory.mktemp("cloud"))
-
-
-@cache
-def clients_of(cloud: Cloud) -> Clients:
-    return Clients(cloud)
-
-
-def wait_for_redundancy(cloud: Cloud) -> None:
-    wait_for(lambda: cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES), 900, "full redundancy")
+def power_cuts() -> Iterator[list[Load]]:
+    """Collect the load of each power cut, and print the table of faults at the end."""
+    loads: list[Load] = []
+    yield loads
+    for client in loads[0].pauses if loads else ():
+        pauses = sorted(load.pauses[client] for load in loads)
+        measured(f"{len(pauses)} power cuts: | {client} | {pauses[0]:.1f} | {median(pauses):.1f} | {pauses[-1]:.1f} |")
 
 
 def start_machines(cloud: Cloud, *numbers: int) -> None:
@@ -108,16 +78,10 @@ def test_one_machine_is_in_use(cloud: Cloud) -> None:
 def test_it_grows_to_three(cloud: Cloud) -> None:
     """Two machines are refused. The instance does not notice the growth, and a second run changes nothing."""
     boot_id = ask_instance("cat /proc/sys/kernel/random/boot_id", address=cloud.address(HELLO))
-    cloud.edit(
-        "groups", "      listeners:", "      keepalived: {virtual_router_id: 51, secret: !secret 'file:vrrp'}\n      listeners:"
-    )
-    cloud.edit("groups", "file:vrrp", f"file:{cloud.folder}/vrrp")
-    (cloud.folder / "vrrp").touch(0o600)
-    (cloud.folder / "vrrp").write_text("kq3Zp8Lw")
-    cloud.edit("hosts", "\ndemo:", f"\n{describe_machine(cloud, 2)}demo:")
+    share_virtual_ips(cloud)
+    declare_machine(cloud, 2)
     assert "The cloud has 2 controllers" in reasons(cloud.run(site.deploy_cloud()))
-    cloud.edit("hosts", "\ndemo:", f"\n{describe_machine(cloud, 3)}demo:")
-    cloud.edit("defaults", "172.16.99.11}", "172.16.99.11, control2: 172.16.99.12, control3: 172.16.99.13}")
+    declare_machine(cloud, 3)
     grow(cloud)
     assert ask_instance("cat /proc/sys/kernel/random/boot_id", address=cloud.address(HELLO)) == boot_id
 
@@ -175,13 +139,14 @@ def test_an_instance_starts_on_a_new_machine(cloud: Cloud) -> None:
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
-def test_a_machine_loses_its_power(cloud: Cloud, number: int) -> None:
+def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number: int) -> None:
     """All clients go on by themselves, and nothing is lost. The machine and its instance return without a command."""
     guest = cloud.address(SECOND if number == 1 else HELLO)
     has_address = cloud.address(10) in enter(cloud.lab, f"control{number}", "ip -o address")
-    with under_load(clients_of(cloud), guest) as load:
+    with under_load(clients_of(cloud), guest, instances=True) as load:
         cloud.lab.kill(f"host{number}", f"control{number}")
         time.sleep(30)  # longer than any timeout of a cluster
+    power_cuts.append(load)
     measured(f"a power cut of machine {number}{', which had the virtual IPs' if has_address else ''}: {load}")
     report = cloud.run(site.status(), dry_run=True)
     assert (report.exit_code, report.answer.startswith("Cloud degraded: it works, but")) == (1, True)
@@ -189,6 +154,7 @@ def test_a_machine_loses_its_power(cloud: Cloud, number: int) -> None:
 
     start_machines(cloud, number)
     wait_for_redundancy(cloud)
+    clients_of(cloud).delete_instances()
     wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
     wait_for_answer(cloud.address(SECOND), "hostname", "second")
 
@@ -220,10 +186,7 @@ def test_the_smoke_tests_pass_without_a_machine(cloud: Cloud) -> None:
 
 
 def test_the_first_machine_is_replaced(cloud: Cloud) -> None:
-    old = describe_machine(cloud, 1)
-    cloud.lab.reset("host1", "control1")
-    prepare_containers(cloud.lab, "host1", "control1")
-    cloud.edit("hosts", old, describe_machine(cloud, 1))  # its new disk may have another name
+    reinstall(cloud, 1)
     replace = site.replace_machine(machine="host1")
     assert cloud.run(replace, dry_run=True).exit_code == 3
     with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
@@ -257,7 +220,7 @@ def test_it_is_backed_up_and_audited(cloud: Cloud) -> None:
 
 
 def test_all_machines_lose_their_power(cloud: Cloud) -> None:
-    cloud.lab.kill(*(f"{kind}{number}" for kind in ("host", "control") for number in (1, 2, 3)))
+    cloud.lab.kill(*HOSTS)
     began = time.monotonic()
     start_machines(cloud, 1, 2, 3)
     well(cloud.run(maintenance.startup()))
