@@ -174,7 +174,7 @@ def agent_problems(
     Args:
         survey: The agents that the cloud knows.
         expected: Host and program of each agent.
-        allow_evacuated: An evacuated compute node is no problem. It cannot report until `nova.add_node` returns it to service.
+        allow_evacuated: Ignore an evacuated compute node. It cannot report until `nova.add_node` returns it to service.
     """
     problems = survey.missing_problems()
     for agents in survey.values():

@@ -55,7 +55,7 @@ _AGENT_SECONDS = 180.0
 
 @chain("nova.add_node", hosts=CLOUD, needs=[OpenStackClient])
 def add_node(run: Run, *, node: str) -> None:
-    """Install a compute node and enable it, or return a drained or evacuated one to service, also after a new installation.
+    """Install a compute node and enable it, or return a drained or evacuated one to service, even after a new installation.
 
     A new node and the controller need Debian 13. A node of an older cloud returns to service with the packages that it has.
 
