@@ -1,7 +1,8 @@
 """Volumes in a real `cinder-volumes` group on a kernel with device mapper: created, attached, and used to boot.
 
 The controller is a host of the lab. A VM with its own kernel has the volume group, tgt, cinder-volume, nova-compute and
-open-iscsi. Its instances are emulated within this VM, so they boot a disk of one sector.
+open-iscsi. Its instances are emulated within this VM, so they boot a disk of one sector. Its kernel has no nftables for IP,
+so only the controller gets the cloud's firewall.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import hashlib
 import threading
 import time
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -101,6 +103,13 @@ def machine(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mach
 @pytest.fixture(scope="module")
 def nr(lab: Lab, machine: Machine, tmp_path_factory: pytest.TempPathFactory) -> Nornir:
     return site(lab, machine, tmp_path_factory.mktemp("site"))
+
+
+@pytest.fixture(autouse=True)
+def no_rules_in_the_vm(monkeypatch: pytest.MonkeyPatch) -> None:
+    firewall = import_module("nornir_stack.tasks.openstack.firewall.deploy")
+    load = firewall._load
+    monkeypatch.setattr(firewall, "_load", lambda node, rules: None if node.name == "v1" else load(node, rules))
 
 
 def site(lab: Lab, machine: Machine, folder: Path) -> Nornir:
