@@ -9,9 +9,8 @@ networkd_text() {
     file=$(sed -n 's/^NETWORK_FILE=//p' "$1" 2>/dev/null)
     case $file in
         /etc/*/05-nornir-stack-*) cat "$file" ;;
-        /*)
-            # shellcheck disable=SC2046  # a list of paths
-            awk 1 "$file" $(sed -n 's/^NETWORK_FILE_DROPINS=//p' "$1" | tr '":' '  ') ;;
+        # The state of a link does not name the drop-ins on Debian 12. cat-config puts each path into a comment.
+        /*) systemd-analyze cat-config "systemd/network/${file##*/}" | grep -v '^# /' ;;
     esac 2>/dev/null
 }
 
