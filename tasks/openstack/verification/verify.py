@@ -27,6 +27,8 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.openstack.certificates import cloud_authority
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.openstack.verification import configuration
@@ -43,6 +45,7 @@ from nornir_stack.tasks.openstack.verification.suites import (
 from nornir_stack.tasks.system.authority import authority_certificate
 
 _MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
+_INSTANCES = {"smoke": 6, "interop": 9, "full": 9}  # three classes of tests run at the same time, each with up to three
 
 
 @dataclass(frozen=True)
@@ -87,6 +90,9 @@ def verify(run: Run, *, suite: Suite = "smoke", tests: str = "", image: str = ""
     plan = possible_tests(select_tests(all_tests, suite, tests), features, can_log_in=bool(user))
     if not plan:
         raise RefusedError(f"No test of the suite {suite} matches '{tests}' in this cloud. Scenarios need user=NAME.")
+    if features.guest and plan.keys() & {"compute", "scenario"}:
+        nodes = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="room"))
+        run.warn(room_warnings(nodes, features.guest, _INSTANCES[suite]))
 
     clean = bind(remove_leftovers, services=tuple(features.services))
     prepare = bind(prepare_tempest, features=features, image=image, user=user, second_image=suite != "smoke")
@@ -118,6 +124,20 @@ def possible_tests(selected: Mapping[str, list[str]], features: CloudFeatures, *
     if not can_log_in:
         possible.pop("scenario", None)
     return possible
+
+
+def room_warnings(nodes: ComputeNodes, guest: Guest, needed: int) -> list[str]:
+    """Warn if fewer instances fit than Tempest may start. Its failures would look like a fault of the cloud."""
+    size = {"VCPU": guest.size["vcpus"], "MEMORY_MB": guest.size["ram"], "DISK_GB": guest.size["disk"]}
+    room = 0
+    for node in nodes.targets(""):
+        room += max(0, min(node.free_resources.get(kind, 0) // amount for kind, amount in size.items() if amount))
+    if room >= needed:
+        return []
+    problem = (
+        f"Tempest may start {needed} instances at the same time, but only {room} fit. Tests can fail with 'No valid host'."
+    )
+    return [f"{problem} Name a smaller flavor=, or make room. nova.node_status shows what is free."]
 
 
 def inspect_cloud(task: Task, *, image: str, flavor: str) -> Result[CloudFeatures]:

@@ -11,10 +11,12 @@ import pytest
 
 from nornir_stack import ApiError, Node, Result, Secret, TempestClient, TempestOutcome, bind
 from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes
 from nornir_stack.tasks.openstack.verification import configuration
-from nornir_stack.tasks.openstack.verification.features import CloudFeatures, PublicNetwork
+from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers
 from nornir_stack.tasks.openstack.verification.suites import interop_tags, outcome_problems, select_tests
+from nornir_stack.tasks.openstack.verification.verify import room_warnings
 from tests.unit.fleets import fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import reasons
@@ -65,6 +67,17 @@ def test_a_run_without_a_passed_test_fails() -> None:
 def test_users_keep_the_last_public_addresses(free: int, is_used: bool) -> None:
     features = CloudFeatures(keystone="", region="", login=LOGIN, public_network=PublicNetwork("the-id", "public", free))
     assert ("the-id" in configuration.format_options(configuration.general_options(features, Path(), ""))) is is_used
+
+
+def test_too_little_room_is_announced() -> None:
+    """The scarcest resource of each enabled node counts."""
+    free = {"VCPU": 8, "MEMORY_MB": 9000, "DISK_GB": 3}
+    nodes = ComputeNodes(
+        tuple(ComputeNode(name, "s", enabled=name != "n3", free_resources=free) for name in ("n1", "n2", "n3"))
+    )
+    guest = Guest("image", "flavor", {"vcpus": 1, "ram": 192, "disk": 1}, volume_size=1)
+    assert room_warnings(nodes, guest, 6) == []
+    assert "may start 7 instances at the same time, but only 6 fit" in room_warnings(nodes, guest, 7)[0]
 
 
 @pytest.fixture
