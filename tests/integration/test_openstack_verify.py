@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks import openstack
+from nornir_stack.tasks import openstack, site
 from tests.integration.cloud_lab import well
 from tests.integration.cluster_lab import measured
-from tests.integration.tenant_cloud import Cloud, deploy_cloud
+from tests.integration.tenant_cloud import Cloud, boot_cloud
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -30,7 +30,11 @@ BEYOND_INTEROP = {
 
 @pytest.fixture(scope="module")
 def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
-    return deploy_cloud(boot, tmp_path_factory.mktemp("cloud"))
+    """Ceph gets a sparse disk, because the file of the other proofs has room for only eight instances."""
+    cloud = boot_cloud(boot, tmp_path_factory.mktemp("cloud"), disk_mib=100 << 10)
+    cloud.edit("hosts", "file_size: 24G", f"disks: [{cloud.lab.container('host1').attach_disk()}]")
+    well(cloud.run(site.deploy_cloud()))
+    return cloud
 
 
 def test_the_interop_list(cloud: Cloud) -> None:

@@ -54,7 +54,7 @@ def _describe_machine(cloud: Cloud, number: int) -> str:
 
 def boot_machines(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
     """Boot three machines. The inventory has only the first one, and the empty hosts `others`."""
-    cloud = boot_cloud(boot, folder, *others, spare=("control2", "host3", "control3"), disk_mib=24 << 10)
+    cloud = boot_cloud(boot, folder, *others, spare=("control2", "host3", "control3"), disk_mib=100 << 10)
     hosts = folder / "hosts.yaml"
     own = "".join(f"{name}: {{hostname: {address(cloud.lab, name)}}}\n" for name in others) + _describe_machine(cloud, 1)
     hosts.write_text(own + "demo:" + hosts.read_text().partition("\ndemo:")[2])
