@@ -48,6 +48,7 @@ from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.systems import SYSTEM, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, get_topology
+from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.services import restart_service, service_status
 
 _AGENT_SECONDS = 180.0
@@ -86,6 +87,7 @@ def add_node(run: Run, *, node: str) -> None:
         others = [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]
         run.include(deploy_firewall(lost=[host for host in nodes.declared if host not in (node, *others)]))
         if topology.is_encrypted:
+            run.stage("names", [hosts_file], hosts(node))  # it reaches the services by the name of the virtual IP
             run.stage("CA", [trust_authority], hosts(node))
         run.stage("network", [network_node], hosts(node))
         if node not in NETWORK.resolve(run.inventory):

@@ -581,7 +581,7 @@ def growing(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
     """Return an encrypted cloud with two controllers, whose tasks only note that they ran. n2 is up, n3 is down, and n1 is new."""
     for name in (
         *("trust_authority", "network_node", "compute_bridges", "compute_node", "protect_files"),
-        *("migration_access", "discover_hosts", "enable_node"),
+        *("hosts_file", "migration_access", "discover_hosts", "enable_node"),
     ):
         monkeypatch.setattr(nodes, name, note_task(name))
     known = ComputeNodes((ComputeNode("n2", "id2"), ComputeNode("n3", "id3", up=False)), declared=("n1", "n2", "n3"))
@@ -601,7 +601,7 @@ def test_a_new_node_is_closed_and_trusts_the_cloud_before_its_services_start(gro
     """The other nodes open their ports for it, except the one that is down."""
     assert growing.run(add_node(node="n1")).ok
     assert sorted(growing.changes[:2]) == ["n1: firewall", "n2: firewall"]
-    assert growing.changes[2:4] == ["n1: trust_authority", "n1: network_node"]
+    assert growing.changes[2:5] == ["n1: hosts_file", "n1: trust_authority", "n1: network_node"]
 
 
 def test_no_node_is_added_if_a_controller_cannot_confirm_the_secret(growing: Site, monkeypatch: pytest.MonkeyPatch) -> None:
