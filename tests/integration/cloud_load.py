@@ -103,11 +103,14 @@ class Clients:
         self.delete_volumes()
         volumes = f"/volume/v3/{self._project}/volumes"
         path = f"{volumes}/{self.request('POST', volumes, json={'volume': {'size': 1, 'name': 'load'}}).json()['volume']['id']}"
-        end, status = time.monotonic() + _SECONDS, "creating"
-        while status == "creating" and time.monotonic() < end:
+        self._wait_for_status(path, "volume", "creating", "available", _SECONDS)
+
+    def _wait_for_status(self, path: str, kind: str, first: str, wanted: str, seconds: float) -> None:
+        end, status = time.monotonic() + seconds, first
+        while status == first and time.monotonic() < end:
             time.sleep(1)
-            status = self.request("GET", path).json()["volume"]["status"]
-        if status != "available":
+            status = self.request("GET", path).json()[kind]["status"]
+        if status != wanted:
             raise TimeoutError(status)
 
     def delete_volumes(self) -> None:
@@ -132,12 +135,7 @@ class Clients:
         """Wait until it is active, which needs all parts of the cloud."""
         self.delete_instances()
         path = f"{_SERVERS}/{self.request('POST', _SERVERS, json=self.blank_instance).json()['server']['id']}"
-        end, status = time.monotonic() + _INSTANCE_SECONDS, "BUILD"
-        while status == "BUILD" and time.monotonic() < end:
-            time.sleep(1)
-            status = self.request("GET", path).json()["server"]["status"]
-        if status != "ACTIVE":
-            raise TimeoutError(status)
+        self._wait_for_status(path, "server", "BUILD", "ACTIVE", _INSTANCE_SECONDS)
 
     def delete_instances(self) -> None:
         for server in self.request("GET", f"{_SERVERS}?name=^load$").json()["servers"]:

@@ -163,10 +163,10 @@ def test_a_machine_is_isolated(cloud: Cloud) -> None:
     """Unlike a dead machine, it returns with its old state, and may still have the virtual IPs."""
     with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
         cloud.lab.disconnect("host3", "control3")
-        time.sleep(30)
+        time.sleep(30)  # longer than any timeout of a cluster
         load.wait_for_all(120)
         cloud.lab.reconnect()
-        time.sleep(30)
+        time.sleep(30)  # the return can pause the clients too
     measured(f"the isolation of machine 3, and its return: {load}")
     wait_for_redundancy(cloud)
     clients_of(cloud).assert_nothing_is_lost()
