@@ -6,8 +6,10 @@ test_site_deploy_cloud_one_machine.py scans a machine, and test_site_deploy_clou
 from __future__ import annotations
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
+from uuid import uuid4
 
 import pytest
 
@@ -91,6 +93,21 @@ def test_wrong_passwords_lock_out_only_people(cloud: Cloud) -> None:
     assert can_log_in(cloud, "bob", logins["bob"])
     assert not any(can_log_in(cloud, user, "a wrong guess") for user in logins for _ in range(5))
     assert [user for user, secret in logins.items() if can_log_in(cloud, user, secret)] == ["nova", "admin"]
+
+
+def test_keystone_does_not_mix_up_two_users(cloud: Cloud) -> None:
+    """An application credential gets the roles of the token with which it is created. An administrator works at the same time."""
+    admin, alice = cloud.login("admin"), cloud.login("alice")
+    path = f"/users/{alice(lambda c: c.current_user_id)}/application_credentials"
+
+    def create_credential(api: Any) -> int:
+        return int(api.identity.post(path, json={"application_credential": {"name": uuid4().hex}}).status_code)
+
+    with ThreadPoolExecutor(1) as pool:
+        statuses = pool.submit(lambda: {alice(create_credential) for _ in range(20)})
+        while not statuses.done():
+            admin(lambda c: c.identity.get("/roles"))
+    assert statuses.result() == {201}
 
 
 def test_defaults(cloud: Cloud) -> None:

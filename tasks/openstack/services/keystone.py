@@ -41,6 +41,9 @@ KEYSTONE = Service(
     private_files=("keystone.conf", "logging.conf"),
     files_owner="keystone",
     uwsgi=("/etc/keystone/keystone-uwsgi.ini",),
+    # AuthContextMiddleware keeps the token of a request in an attribute that all threads share. With Debian's eight threads, a
+    # request can run with the token of another user.
+    threads=1,
     catalog_entry=CatalogEntry("identity", "http://{}:5000/v3"),
     databases=(Database("keystone", "keystone/common/sql/migrations/versions"),),
     migrations=(MigrationCommand(("keystone-manage", "db_sync")),),
