@@ -91,8 +91,9 @@ GLANCE = Service(
     private_files=("glance-api.conf", "glance-api-paste.ini", "rootwrap.conf"),
     uwsgi=("/etc/glance/glance-api-uwsgi.ini",),
     catalog_entry=CatalogEntry("image", "http://{}:9292"),
-    databases=(Database("glance", "glance/db/sqlalchemy/alembic_migrations/versions"),),
-    migrations=(MigrationCommand(("glance-manage", "db_sync")),),
+    databases=(Database("glance", "glance/db/sqlalchemy/alembic_migrations/versions", filled_last="metadef_namespaces"),),
+    # The second command fills the catalog from which Horizon offers the properties of images and flavors.
+    migrations=(MigrationCommand(("glance-manage", "db_sync")), MigrationCommand(("glance-manage", "db_load_metadefs"))),
     # glance-manage(1), "db purge". It keeps the table of images on purpose: the id of a removed image could be given to another
     # image (OSSN-0075). So `db purge_images_table` is left to people.
     purge=Purge(
