@@ -10,6 +10,7 @@ After SIGTERM a worker finishes its test, and lets the class remove what it has 
 from __future__ import annotations
 
 import json
+import os
 import signal
 import socket
 import sys
@@ -93,6 +94,12 @@ def _use_names(names: Mapping[str, str]) -> None:
     socket.getaddrinfo = lambda host, *args, **kwargs: resolve(names.get(host, host), *args, **kwargs)
 
 
+def _trust_authority() -> None:
+    """Let Python trust the configured CA. One of Tempest's clients for Swift ignores that option."""
+    if file := import_module("tempest.config").CONF.identity.ca_certificates_file:
+        os.environ["SSL_CERT_FILE"] = file
+
+
 def _run_class(name: str, tests: list[str], result: _Outcomes) -> dict[str, tuple[str, str]]:
     """Run tests of one class. If the setup of the class fails or skips, all its tests get that outcome."""
     module = unittest.TestLoader().loadTestsFromName(name.rpartition(".")[0])
@@ -109,6 +116,7 @@ def _run_class(name: str, tests: list[str], result: _Outcomes) -> dict[str, tupl
 def _run_plan(plan_file: Path, outcomes_file: Path) -> None:
     plan = json.loads(plan_file.read_text())
     _use_names(plan["names"])
+    _trust_authority()
     result = _Outcomes()
     signal.signal(signal.SIGTERM, lambda *_: result.stop())
     for name, tests in groupby(sorted(plan["tests"]), _class_of):

@@ -45,6 +45,7 @@ def general_options(features: CloudFeatures, folder: Path, authority_file: str) 
         "network-feature-enabled": {
             "api_extensions": ",".join(features.extensions.get("network", ())),
             "floating_ips": network is not None,
+            "ipv6_subnet_attributes": True,
             "port_security": "port-security" in features.extensions.get("network", ()),
         },
         "object-storage-feature-enabled": {
@@ -55,6 +56,7 @@ def general_options(features: CloudFeatures, folder: Path, authority_file: str) 
             "api_extensions": ",".join(features.extensions.get("block-storage", ())),
             "backup": features.has_backups,
             "extend_attached_volume": True,
+            "enable_volume_image_dep_tests": not _is_in_ceph(features),  # Glance refuses to delete an image that has clones
         },
         "volume": {
             "catalog_type": features.volume_type,
@@ -69,7 +71,6 @@ def general_options(features: CloudFeatures, folder: Path, authority_file: str) 
 def compute_options(features: CloudFeatures, guest: Guest, *, other_image: str, other_flavor: str, user: str) -> Sections:
     """Return the options for instances. With `user`, Tempest logs in to them."""
     can_migrate = features.compute_nodes > 1
-    is_in_ceph = features.volume_backend.get("storage_protocol") == "ceph"
     network = usable_network(features)
     return {
         "compute": {
@@ -86,9 +87,9 @@ def compute_options(features: CloudFeatures, guest: Guest, *, other_image: str, 
             "cold_migration": can_migrate,
             "live_migration": can_migrate,
             "volume_backed_live_migration": can_migrate,
-            "block_migration_for_live_migration": can_migrate and not is_in_ceph,
+            "block_migration_for_live_migration": can_migrate and not _is_in_ceph(features),
             "shelve_migrate": can_migrate,
-            "spice_console": True,
+            "spice_console": False,  # its only test connects to QEMU itself, which only the console proxy may do
             "attach_encrypted_volume": False,  # needs Barbican
             "dhcp_domain": '""',
         },
@@ -99,6 +100,10 @@ def compute_options(features: CloudFeatures, guest: Guest, *, other_image: str, 
             "network_for_ssh": network and network.name,
         },
     }
+
+
+def _is_in_ceph(features: CloudFeatures) -> bool:
+    return features.volume_backend.get("storage_protocol") == "ceph"
 
 
 def scenario_options(image: GlanceImage, guest: Guest) -> Sections:
