@@ -209,7 +209,8 @@ def _connect(
     auth: dict[str, Any] = {"auth": {"password": plain}} if plain else {}
     try:
         files = [str(Path(clouds_file).expanduser())] if clouds_file else None
-        config = OpenStackConfig(config_files=files, session_constructor=CheckedSession)
+        # OS_CLIENT_CONFIG_FILE would win over the named file, and may have another cloud of the same name.
+        config = OpenStackConfig(config_files=files, load_envvars=not files, session_constructor=CheckedSession)
         region = config.get_one(cloud=cloud, api_timeout=_ANSWER_SECONDS, **auth)
         # Use Keystone where the login works, whatever the catalog says. Otherwise a wrong entry of Keystone itself would stay.
         region.config.setdefault("identity_endpoint_override", region.config["auth"].get("auth_url"))
@@ -283,7 +284,7 @@ class OpenStackPlugin(Plugin[OpenStackConnection]):
             login: Not used: it may be inherited from hosts.
             cloud: The cloud's name in clouds.yaml.
             clouds_file: The path of clouds.yaml. By default, openstacksdk searches for it: `OS_CLIENT_CONFIG_FILE`,
-                ./clouds.yaml, ~/.config/openstack and /etc/openstack.
+                ./clouds.yaml, ~/.config/openstack and /etc/openstack. With a path, the variables `OS_*` are ignored.
             password: The password. By default, the one in clouds.yaml.
             open_shell: Returns the shell of the jump host for an address, or None if it has none.
             names: DNS names with their addresses. They win over those of this machine.

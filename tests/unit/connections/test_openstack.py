@@ -286,3 +286,15 @@ def test_a_dry_run_may_log_in_again(clouds: tuple[Path, str], monkeypatch: pytes
     api.close()
     assert report.exit_code == 0
     assert [method for method, _ in Server.asked].count("POST") == 2
+
+
+def test_the_named_file_wins_over_the_environment(
+    clouds: tuple[Path, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The operator's shell is set up for another cloud with the same name."""
+    path, url = clouds
+    other = tmp_path / "other.yaml"
+    other.write_text(path.read_text().replace(url, "http://127.0.0.1:1"))
+    monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", str(other))
+    with closing(OpenStackConnection("one", str(path), "a-password")) as api:
+        assert api.read(lambda c: c.session.get(f"{url}/x").status_code) == 200
