@@ -166,8 +166,7 @@ class Container:
 
     def unplug(self) -> None:
         """Take all links of the host down. Its next boot creates new ones."""
-        links = [self.link, *(self._veth_name(nic) for nic, _ in self.host.nics)]
-        for link in filter(None, links):
+        for link in filter(None, [self.link, *self.further_links]):
             run("ip", "link", "set", link, "down", check=False)  # a host that does not run has no links
 
     def _signal_and_wait(self, number: int, what: str) -> None:
@@ -192,7 +191,7 @@ class Container:
             host_system.remove_cgroup(self.name)
         # Use the full name. If systemd-nspawn had to shorten it, the link also has the long name, and a short one may be
         # another host's.
-        for name in {link, f"vb-{self.name}", *(self._veth_name(nic) for nic, _ in self.host.nics)} - {""}:
+        for name in {link, f"vb-{self.name}", *self.further_links} - {""}:
             run("ip", "link", "delete", name, check=False)  # otherwise it disappears a moment later, and disturbs the next boot
         for kind in ("propagate", "unix-export"):  # left by a systemd-nspawn that was killed
             host_system.remove(Path("/run/systemd/nspawn") / kind / self.name)
@@ -273,6 +272,11 @@ class Container:
     def _veth_name(self, nic: str) -> str:
         """Return the name of a NIC's other end on this machine. Linux allows 15 characters."""
         return f"nx-{zlib.crc32(f'{self.name}/{nic}'.encode()):08x}"
+
+    @property
+    def further_links(self) -> list[str]:
+        """The other ends of the host's additional NICs."""
+        return [self._veth_name(nic) for nic, _ in self.host.nics]
 
     def _connect_nics(self) -> None:
         """Connect each NIC to its segment, as soon as systemd-nspawn has created it."""

@@ -230,8 +230,7 @@ class Lab:
 
     def disconnect(self, *names: str) -> None:
         """Disconnect hosts from all other hosts and from this machine."""
-        for link in [self._link(container.host.name) for container in self._booted(names)]:
-            run("ip", "link", "set", link, "down")
+        self._set_links(self._booted(names), "down")
 
     def partition(self, *groups: Sequence[str]) -> None:
         """Separate groups of hosts. This machine still reaches all hosts. A later call replaces an earlier one."""
@@ -251,10 +250,15 @@ class Lab:
     def reconnect(self) -> None:
         """Reconnect all hosts, and end all partitions."""
         host_system.require_root("Reconnecting hosts")
-        for name, container in self.hosts.items():
-            if container.running:
-                run("ip", "link", "set", self._link(name), "up")
+        self._set_links([container for container in self.hosts.values() if container.running], "up")
         run("nft", "delete", "table", *self._table.split(), check=False)
+
+    def _set_links(self, containers: Sequence[Container], state: str) -> None:
+        links = []
+        for container in containers:
+            links += [self._link(container.host.name), *container.further_links]
+        for link in links:
+            run("ip", "link", "set", link, state)
 
     @property
     def _table(self) -> str:
