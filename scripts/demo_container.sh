@@ -5,6 +5,17 @@ set -eu
 systemctl mask --quiet keystone mariadb rabbitmq-server
 # In a container, QEMU can use neither control groups nor its own namespaces.
 printf '%s\n' 'security_driver = "none"' 'cgroup_controllers = [ ]' 'namespaces = [ ]' >>/etc/libvirt/qemu.conf
+# A reboot gives an instance a new NIC with the old name, but Open vSwitch in userspace keeps its socket on the old one.
+# An unknown type makes it close that socket.
+mkdir -p /etc/libvirt/hooks
+cat >/etc/libvirt/hooks/qemu <<'END'
+#!/bin/sh
+[ "$2" = release ] || exit 0
+for nic in $(sed -n "s/.*<target dev='\(tap[^']*\)'.*/\1/p"); do
+    for type in closed '""'; do ovs-vsctl --timeout=10 --if-exists set interface "$nic" type=$type; done
+done
+END
+chmod +x /etc/libvirt/hooks/qemu
 # Open vSwitch in userspace sometimes sets the NIC of an instance down. The kernel must not answer on the provider network's NIC.
 cd /etc/systemd/network
 printf '[Match]\nName=tap*\n[Link]\nActivationPolicy=always-up\n[Network]\nLinkLocalAddressing=no\n' >20-instances.network
