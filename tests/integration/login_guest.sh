@@ -17,10 +17,17 @@ copy /usr/sbin/sshd /usr/lib/openssh/sshd-session /usr/lib/openssh/sshd-auth /us
 copy /usr/sbin/mkfs /usr/sbin/mkfs.ext4 /usr/sbin/mkfs.vfat
 mkdir -p root/etc/ssh root/etc/acpi/PWRF root/root/.ssh root/run/sshd root/sys root/tmp root/mnt root/modules root/var/log root/var/run
 number=10
-for module in virtio-rng evdev button scsi_common scsi_mod libata ata_piix cdrom sr_mod isofs; do
+for module in virtio-rng evdev button libata ata_piix cdrom sr_mod isofs; do
     early/bin/busybox xzcat "$(find packages -name $module.ko.xz)" >root/modules/$number.ko
     number=$((number + 1))
 done
+# One test boots from a SCSI disk.
+for module in scsi_common scsi_mod sd_mod virtio_scsi; do
+    early/bin/busybox xzcat "$(find packages -name $module.ko.xz)" >early/$module.ko
+    sed -i "/^until /i busybox insmod /$module.ko" early/init
+done
+sed -i 's|/dev/vda|/dev/[sv]da|' early/init
+(cd early && find . | bin/busybox cpio -o -H newc >../initrd)
 ssh-keygen -q -t ed25519 -N '' -f root/etc/ssh/ssh_host_ed25519_key
 printf '%s\n' 'HostKey /etc/ssh/ssh_host_ed25519_key' 'StrictModes no' >root/etc/ssh/sshd_config
 printf '%s\n' root:x:0:0::/root:/bin/sh sshd:x:1:1::/run/sshd:/bin/false >root/etc/passwd
@@ -62,5 +69,7 @@ END
 chmod +x root/init root/dhcp root/usr/bin/sudo root/etc/acpi/PWRF/00000080
 rm disk
 mkfs.ext4 -q -d root disk 64M
+# Tempest takes a file that begins with zeros for a tar archive. ext4 does not use its first sector.
+printf 'ext4' | dd of=disk conv=notrunc status=none
 # Before a live migration Nova inspects the kernel as if it were a disk. It takes the boot signature for a damaged partition table.
 printf '\0\0' | dd of=vmlinuz bs=1 seek=510 conv=notrunc status=none

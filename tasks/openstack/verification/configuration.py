@@ -14,6 +14,12 @@ Sections: TypeAlias = dict[str, Mapping[str, object]]
 PREFIX = "nsverify"  # of the names of resources
 # Each running class of tests has up to three projects with a router, and some floating IPs. Users need some addresses too.
 NEEDED_ADDRESSES = 20
+# One scenario leaves a process in the background. Unlike the server of CirrOS, OpenSSH waits as long as that has the session's stderr.
+# So errors go to a file, and appear after a failure. The second line is Tempest's default.
+SHELL_PROLOGUE = (
+    "errors=$(mktemp); exec 2>$errors; trap '[ $? = 0 ] || cat $errors; rm -f $errors' EXIT;"
+    " set -eu -o pipefail; PATH=$PATH:/sbin:/usr/sbin;"
+)
 _SERVICE_NAMES = {
     "nova": "compute",
     "neutron": "network",
@@ -97,6 +103,7 @@ def compute_options(features: CloudFeatures, guest: Guest, *, other_image: str, 
             "run_validation": bool(user),
             "image_ssh_user": user,
             "image_alt_ssh_user": user,
+            "ssh_shell_prologue": SHELL_PROLOGUE,
             "network_for_ssh": network and network.name,
         },
     }
@@ -106,10 +113,17 @@ def _is_in_ceph(features: CloudFeatures) -> bool:
     return features.volume_backend.get("storage_protocol") == "ceph"
 
 
-def scenario_options(image: GlanceImage, guest: Guest) -> Sections:
-    """Return the options for the scenarios that upload the image themselves."""
+def scenario_options(image: GlanceImage | None, guest: Guest) -> Sections:
+    """Return the options for the scenarios. Some upload the file of the declared `image` themselves."""
     properties = ",".join(f"{key}:{value}" for key, value in guest.boot_properties.items() if "," not in value)
-    return {"scenario": {"img_file": image.file, "img_disk_format": image.format, "img_properties": properties}}
+    return {
+        "scenario": {
+            "img_file": image and image.file,
+            "img_disk_format": image and image.format,
+            "img_properties": properties,
+            "dhcp_client": '""',  # otherwise a test renews its lease in a way that only CirrOS understands
+        }
+    }
 
 
 def format_options(sections: Sections) -> str:

@@ -38,6 +38,18 @@ def select_tests(tests: Iterable[str], suite: Suite, pattern: str) -> dict[str, 
     return {service: found for service, found in selected.items() if found}
 
 
+def selection_remedy(tests: Sequence[str], suite: Suite, pattern: str, *, can_log_in: bool) -> str:
+    """Say what to change if none of the selected tests can run."""
+    if not select_tests(tests, "full", pattern):
+        return "Correct tests=."
+    selected = select_tests(tests, suite, pattern)
+    if not selected:
+        return "Add suite=full."
+    if "scenario" in selected and not can_log_in:
+        return "Scenarios need user=NAME."
+    return "The cloud does not have the service that they test."
+
+
 def interop_tags() -> set[str]:
     """Return the tags of the tests that OpenStack's Interop guideline requires. Tests move, but keep their tags."""
     return {line.split()[0] for line in _INTEROP.read_text().splitlines() if line.startswith("id-")}

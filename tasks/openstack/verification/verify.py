@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import re
+import tarfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -29,7 +31,7 @@ from nornir_stack.tasks.openstack.certificates import cloud_authority
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
-from nornir_stack.tasks.openstack.nova.settings import NovaSettings
+from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.configuration import NEEDED_ADDRESSES, PREFIX, usable_network
@@ -41,10 +43,12 @@ from nornir_stack.tasks.openstack.verification.suites import (
     describe_outcomes,
     outcome_problems,
     select_tests,
+    selection_remedy,
 )
 from nornir_stack.tasks.system.authority import authority_certificate
 
 _MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
+_UPLOADING_TESTS = re.compile(r"\.test_(minimum_basic|instances_with_cinder_volumes)\.")
 _INSTANCES = {"smoke": 6, "interop": 9, "full": 9}  # three classes of tests run at the same time, each with up to three
 
 
@@ -75,7 +79,8 @@ def verify(run: Run, *, suite: Suite = "smoke", tests: str = "", image: str = ""
     except re.error as error:
         raise UsageError(f"tests: '{tests}' is not a regular expression: {error}.") from None
     run.refuse(skipped_cloud_blockers(run.inventory))
-    image, flavor = choose_guest(cloud_settings(run.inventory, NovaSettings), image, flavor)
+    nova = cloud_settings(run.inventory, NovaSettings)
+    image, flavor = choose_guest(nova, image, flavor)
     clouds = run.read(bind(inspect_cloud, image=image, flavor=flavor), CLOUD, name="cloud")
     clouds.require_all()
     (features,) = clouds.values()
@@ -87,9 +92,13 @@ def verify(run: Run, *, suite: Suite = "smoke", tests: str = "", image: str = ""
     known = run.read(list_tests, CLOUD, name="tests")
     known.require_all()
     (all_tests,) = known.values()
+    if suite == "full" and user and (obstacle := upload_obstacle(nova.images.get(image))):
+        run.explain([f"The scenarios that upload the image {image} are left out, because {obstacle}."])
+        all_tests = [test for test in all_tests if not _UPLOADING_TESTS.search(test)]
     plan = possible_tests(select_tests(all_tests, suite, tests), features, can_log_in=bool(user))
     if not plan:
-        raise RefusedError(f"No test of the suite {suite} matches '{tests}' in this cloud. Scenarios need user=NAME.")
+        remedy = selection_remedy(all_tests, suite, tests, can_log_in=bool(user))
+        raise RefusedError(f"No test of the suite {suite} matches '{tests}' in this cloud. {remedy}")
     if features.guest and plan.keys() & {"compute", "scenario"}:
         nodes = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="room"))
         run.warn(room_warnings(nodes, features.guest, _INSTANCES[suite]))
@@ -116,6 +125,17 @@ def choose_guest(nova: NovaSettings, image: str, flavor: str) -> tuple[str, str]
     """Return the names of the image and the flavor for Tempest. A name is empty if the inventory has none to offer."""
     smallest = min(nova.flavors, key=lambda name: nova.flavors[name].ram, default="")
     return image or next(iter(nova.images), ""), flavor or smallest
+
+
+def upload_obstacle(image: GlanceImage | None) -> str:
+    """Say why Tempest cannot upload the file of an image, or return ''."""
+    if image is None:
+        return "the inventory does not declare it"
+    if not os.access(image.file, os.R_OK):
+        return f"this machine cannot read {image.file}"
+    if tarfile.is_tarfile(image.file):  # a bare file system begins with zeros, as an empty archive does
+        return f"Tempest would take {image.file} for a tar archive"
+    return ""
 
 
 def possible_tests(selected: Mapping[str, list[str]], features: CloudFeatures, *, can_log_in: bool) -> dict[str, list[str]]:
@@ -174,8 +194,7 @@ def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: st
         sections |= configuration.compute_options(
             features, guest, other_image=other_image or guest.image, other_flavor=other_flavor or "", user=user
         )
-        if declared := cloud_settings(inventory, NovaSettings).images.get(image):
-            sections |= configuration.scenario_options(declared, guest)
+        sections |= configuration.scenario_options(cloud_settings(inventory, NovaSettings).images.get(image), guest)
     tempest.configure({**files, "tempest.conf": configuration.format_options(sections)}, identities)
     return node.result()
 

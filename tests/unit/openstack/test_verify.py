@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING
 from unittest.mock import Mock
@@ -12,11 +13,12 @@ import pytest
 from nornir_stack import ApiError, Node, Result, Secret, TempestClient, TempestOutcome, bind
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes
+from nornir_stack.tasks.openstack.nova.settings import GlanceImage
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers
-from nornir_stack.tasks.openstack.verification.suites import interop_tags, outcome_problems, select_tests
-from nornir_stack.tasks.openstack.verification.verify import room_warnings
+from nornir_stack.tasks.openstack.verification.suites import interop_tags, outcome_problems, select_tests, selection_remedy
+from nornir_stack.tasks.openstack.verification.verify import room_warnings, upload_obstacle
 from tests.unit.fleets import fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import reasons
@@ -78,6 +80,40 @@ def test_too_little_room_is_announced() -> None:
     guest = Guest("image", "flavor", {"vcpus": 1, "ram": 192, "disk": 1}, volume_size=1)
     assert room_warnings(nodes, guest, 6) == []
     assert "may start 7 instances at the same time, but only 6 fit" in room_warnings(nodes, guest, 7)[0]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "remedy"), [("typo", "tests="), ("resize", "suite=full"), ("login", "user="), ("backup", "the service")]
+)
+def test_an_empty_selection_names_its_cause(pattern: str, remedy: str) -> None:
+    tests = ["tempest.api.compute.A.resize[id-1]", "tempest.scenario.B.login[smoke]", "tempest.api.volume.C.backup[smoke]"]
+    assert remedy in selection_remedy(tests, "smoke", pattern, can_log_in=False)
+
+
+def test_scenarios_upload_only_a_usable_file(tmp_path: Path) -> None:
+    file = tmp_path / "disk"
+    image = GlanceImage(file=str(file))
+    assert "does not declare" in upload_obstacle(None)
+    assert "cannot read" in upload_obstacle(image)
+    file.write_bytes(bytes(1024) + b"a file system")
+    assert "tar archive" in upload_obstacle(image)
+    file.write_bytes(b"QFI\xfb" + bytes(1024))
+    assert upload_obstacle(image) == ""
+
+
+@pytest.mark.parametrize(
+    ("command", "exit_code", "output"),
+    [
+        ("sleep 30 >/dev/null &", 0, ""),
+        ("echo answer; echo warning >&2", 0, "answer\n"),
+        ("echo reason >&2; exit 3", 3, "reason\n"),
+    ],
+)
+def test_a_command_in_an_instance_ends_with_its_shell(command: str, exit_code: int, output: str) -> None:
+    """Python waits for the end of both pipes, as OpenSSH does."""
+    argv = ["bash", "-c", f"{configuration.SHELL_PROLOGUE} {command}"]
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=20, check=False)
+    assert (done.returncode, done.stdout) == (exit_code, output)
 
 
 @pytest.fixture
