@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hmac
 import socket
+import subprocess
 import time
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -94,6 +95,25 @@ def test_a_volume_is_restored_from_its_backup(cloud: Cloud) -> None:
     extend = {"json": {"os-extend": {"new_size": 2}}, "microversion": "3.42", "raise_exc": True}
     alice(lambda c: c.block_storage.post(f"/volumes/{volume.id}/action", **extend))
     wait_for_answer(hello, "blockdev --getsize64 /dev/vdb", str(2 << 30))
+
+
+def test_a_volume_from_a_plain_image_becomes_an_image(cloud: Cloud) -> None:
+    """The image has no properties, as after an upload in the dashboard. The client keeps its connection while it polls."""
+    file = cloud.folder / "plain.qcow2"
+    subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", file, "1M"], check=True)
+
+    def use(api: Any) -> None:
+        plain = api.image.post("/images", json={"name": "plain", "disk_format": "qcow2", "container_format": "bare"}).json()
+        binary = {"Content-Type": "application/octet-stream"}
+        answer = api.image.put(f"/images/{plain['id']}/file", data=file.read_bytes(), headers=binary, raise_exc=True)
+        assert "timeout=5," not in answer.headers["Keep-Alive"]
+        volume = api.create_volume(1, image=plain["id"], timeout=300)
+        upload = {"os-volume_upload_image": {"image_name": "uploaded", "disk_format": "qcow2"}}
+        api.block_storage.post(f"/volumes/{volume.id}/action", json=upload, raise_exc=True)
+        api.image.wait_for_status(api.image.find_image("uploaded"), "active", interval=5, wait=300)
+        api.delete_volume(volume.id)
+
+    cloud.login("alice")(use)
 
 
 def test_a_drain_keeps_instances_running(cloud: Cloud) -> None:

@@ -49,6 +49,9 @@ _BACKUPS_IN_SWIFT: dict[str, Section] = {
         "backup_swift_service_auth": True,  # a long backup outlasts the token of its user
     }
 }
+# Cinder's own list, and `signature_verified`. If that is the only other property of a volume, Cinder 26 cannot upload the volume as an
+# image: it filters the property out, and sends Glance an empty mapping (cinder/image/glance.py, _translate_to_glance).
+_CORE_PROPERTIES = "checksum,container_format,disk_format,image_name,image_id,min_disk,min_ram,name,size,signature_verified"
 _DRIVERS = {
     "lvm": "cinder.volume.drivers.lvm.LVMVolumeDriver",
     "fake": "cinder.tests.fake_driver.FakeLoggingVolumeDriver",
@@ -156,6 +159,7 @@ CINDER = Service(
     driver_units=_ceph_programs,
     single_units=("cinder-volume",),  # several would need a service for locks
     configuration=_configuration,
+    defaults={CINDER_CONF: {"DEFAULT": {"glance_core_properties": _CORE_PROPERTIES}}},
     ceph_pools={POOL: "profile rbd", glance.POOL: "profile rbd-read-only"},
     uwsgi=("/etc/cinder/cinder-api-uwsgi.ini",),
     threads=ONE_THREAD,
