@@ -21,6 +21,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.openstack.topology import get_topology
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_site import ALICE
+from tests.integration.tenant_cloud import wait_for_answer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -74,11 +75,15 @@ class Clients:
         """Get a token, and the present password of the database."""
         with nornir_stack.open(self.cloud.folder) as nr:
             self._password = get_topology(nr.inventory).password("database placement").reveal()
+        self.token, self._project = self.create_token()
+
+    def create_token(self) -> tuple[str, str]:
+        """Return a new token, and the ID of its project."""
         domain = {"name": "Default"}
         identity = {"methods": ["password"], "password": {"user": {"name": "alice", "domain": domain, "password": ALICE}}}
         scope = {"project": {"name": "main", "domain": domain}}
         answer = self.request("POST", "/identity/v3/auth/tokens", json={"auth": {"identity": identity, "scope": scope}})
-        self.token, self._project = answer.headers["X-Subject-Token"], answer.json()["token"]["project"]["id"]
+        return answer.headers["X-Subject-Token"], answer.json()["token"]["project"]["id"]
 
     def read_api(self) -> None:
         self.request("GET", _SERVERS)
@@ -171,6 +176,15 @@ class Load:
 
 
 @contextmanager
+def keeping_blocks(guest: str) -> Iterator[None]:
+    """Let an instance write. After the block, its disk must have all that it had acknowledged before."""
+    last = int(ask_instance(f"touch /blocks; {_WRITER}; sleep 5; tail -n 1 /dev/written", address=guest, timeout=60).split()[0])
+    yield
+    compare = f'[ "$(head -n {last} /blocks)" = "$(seq {last})" ] && echo complete'
+    wait_for_answer(guest, f"echo 1 >/proc/sys/vm/drop_caches; {compare}", "complete")
+
+
+@contextmanager
 def under_load(clients: Clients, guest: str, *, instances: bool = False) -> Iterator[Load]:
     """Run all clients, and let the instance at `guest` write. Afterwards `pauses` has the longest time between two successes.
 
@@ -180,10 +194,11 @@ def under_load(clients: Clients, guest: str, *, instances: bool = False) -> Iter
     def ping() -> None:
         subprocess.run(["ping", "-q", "-c", "1", "-W", "1", guest], check=True, capture_output=True)
 
-    probes: dict[str, tuple[Callable[[], None], float]] = {  # each with the seconds between two requests
+    probes: dict[str, tuple[Callable[[], object], float]] = {  # each with the seconds between two requests
         "floating IP": (ping, 0.3),
         "database writes": (clients.write_row, 1),
         "API reads": (clients.read_api, 1),
+        "tokens": (clients.create_token, 5),
         "objects": (clients.store_object, 3),
         "new networks": (clients.create_network, 4),
         "new volumes": (clients.create_volume, 4),

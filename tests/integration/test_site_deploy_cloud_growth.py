@@ -13,7 +13,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import maintenance, openstack, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, enter, well
-from tests.integration.cloud_load import Load, under_load
+from tests.integration.cloud_load import Load, keeping_blocks, under_load
 from tests.integration.cluster_lab import measured
 from tests.integration.security_updates import ASKS_FOR_A_BOOT
 from tests.integration.tenant_cloud import Cloud, create_instance, prepare_containers, wait_for_answer
@@ -174,10 +174,11 @@ def test_a_machine_is_isolated(cloud: Cloud) -> None:
 
 def test_the_first_machine_stays_dead(cloud: Cloud) -> None:
     """Its instance starts on another one, although its volume was attached when Ceph had only that machine's monitor."""
-    cloud.lab.kill("host1", "control1")
     evacuate = openstack.nova.evacuate_node(node="host1", fenced="host1")
-    wait_for(lambda: cloud.run(evacuate, dry_run=True).exit_code == 3, 300, "Nova misses the node")
-    well(cloud.run(evacuate))
+    with keeping_blocks(cloud.address(HELLO)):
+        cloud.lab.kill("host1", "control1")
+        wait_for(lambda: cloud.run(evacuate, dry_run=True).exit_code == 3, 300, "Nova misses the node")
+        well(cloud.run(evacuate))
     wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
 
 
@@ -220,13 +221,14 @@ def test_it_is_backed_up_and_audited(cloud: Cloud) -> None:
 
 
 def test_all_machines_lose_their_power(cloud: Cloud) -> None:
-    cloud.lab.kill(*HOSTS)
-    began = time.monotonic()
-    start_machines(cloud, 1, 2, 3)
-    well(cloud.run(maintenance.startup()))
-    for number in (1, 2, 3):  # the status would take the processor from six hosts that boot
-        cloud.lab.enter(f"control{number}", "systemctl", "is-system-running", "--wait")
-    wait_for_redundancy(cloud)
+    with keeping_blocks(cloud.address(HELLO)):
+        cloud.lab.kill(*HOSTS)
+        began = time.monotonic()
+        start_machines(cloud, 1, 2, 3)
+        well(cloud.run(maintenance.startup()))
+        for number in (1, 2, 3):  # the status would take the processor from six hosts that boot
+            cloud.lab.enter(f"control{number}", "systemctl", "is-system-running", "--wait")
+        wait_for_redundancy(cloud)
     wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
     measured(f"from the start of all machines to the data of the instance: {time.monotonic() - began:.0f} s")
     clients_of(cloud).log_in()
