@@ -10,7 +10,7 @@ printf '%s\n' 'security_driver = "none"' 'cgroup_controllers = [ ]' 'namespaces 
 mkdir -p /etc/libvirt/hooks
 cat >/etc/libvirt/hooks/qemu <<'END'
 #!/bin/sh
-[ "$2" = release ] || exit 0
+[ "$2" = stopped ] || exit 0
 for nic in $(sed -n "s/.*<target dev='\(tap[^']*\)'.*/\1/p"); do
     for type in closed '""'; do ovs-vsctl --timeout=10 --if-exists set interface "$nic" type=$type; done
 done
