@@ -25,6 +25,7 @@ BEYOND_INTEROP = {
     "reboot": r"test_server_connectivity_reboot\[",
     "rescue": r"test_(rescue_unrescue_instance|rescued_vm_detach_volume)\[",
     "shelve": r"test_shelve_instance\[",
+    "only Nova detaches volumes": r"test_server_detach_rules\[",
     "backups": r"test_volumes_backup\.VolumesBackupsTest\.",
     "scenarios": r"test_(server_basic_ops|network_basic_ops|snapshot_pattern|volume_boot_pattern)\[",
 }

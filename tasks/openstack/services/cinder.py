@@ -71,7 +71,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
         # Only a service may detach a volume from an instance (CVE-2023-2088).
         "keystone_authtoken": {
             **authtoken(topology, "cinder"),
-            "service_token_roles": "admin",
+            "service_token_roles": "service",
             "service_token_roles_required": True,
         },
         "service_user": {**keystone_login(topology, "cinder"), "send_service_user_token": True, "region_name": None},
