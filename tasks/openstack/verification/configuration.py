@@ -47,6 +47,8 @@ def general_options(features: CloudFeatures, folder: Path, authority_file: str) 
         "identity": {"uri_v3": features.keystone, "region": features.region, "ca_certificates_file": authority_file},
         "service_available": {**available, "horizon": False},
         "service-clients": {"http_timeout": 180},  # One answer of a busy Nova took 63 s.
+        # Nova 2025.1 registers a snapshot in Ceph by Glance's old API for locations, which computes no checksum.
+        "image-feature-enabled": {"do_secure_hash": not _is_in_ceph(features)},
         "network": {"public_network_id": network and network.id, "floating_network_name": network and network.name},
         "network-feature-enabled": {
             "api_extensions": ",".join(features.extensions.get("network", ())),
