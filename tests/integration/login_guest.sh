@@ -17,7 +17,7 @@ copy /usr/sbin/sshd /usr/lib/openssh/sshd-session /usr/lib/openssh/sshd-auth /us
 copy /usr/sbin/mkfs /usr/sbin/mkfs.ext4 /usr/sbin/mkfs.vfat
 mkdir -p root/etc/ssh root/etc/acpi/PWRF root/root/.ssh root/run/sshd root/sys root/tmp root/mnt root/modules root/var/log root/var/run
 number=10
-for module in virtio-rng evdev button libata ata_piix cdrom sr_mod isofs; do
+for module in virtio-rng evdev button libata ata_piix cdrom sr_mod isofs fat vfat nls_cp437 nls_ascii; do
     early/bin/busybox xzcat "$(find packages -name $module.ko.xz)" >root/modules/$number.ko
     number=$((number + 1))
 done
