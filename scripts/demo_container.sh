@@ -6,11 +6,11 @@ systemctl mask --quiet keystone mariadb rabbitmq-server
 # In a container, QEMU can use neither control groups nor its own namespaces.
 printf '%s\n' 'security_driver = "none"' 'cgroup_controllers = [ ]' 'namespaces = [ ]' >>/etc/libvirt/qemu.conf
 # A reboot gives an instance a new NIC with the old name, but Open vSwitch in userspace keeps its socket on the old one.
-# An unknown type makes it close that socket.
+# An unknown type makes it close that socket. After a stop it would be too early, because libvirt creates the NIC again to delete it.
 mkdir -p /etc/libvirt/hooks
 cat >/etc/libvirt/hooks/qemu <<'END'
 #!/bin/sh
-[ "$2" = stopped ] || exit 0
+[ "$2" = prepare ] || exit 0
 for nic in $(sed -n "s/.*<target dev='\(tap[^']*\)'.*/\1/p"); do
     for type in closed '""'; do ovs-vsctl --timeout=10 --if-exists set interface "$nic" type=$type; done
 done
