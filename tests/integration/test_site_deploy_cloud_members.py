@@ -97,6 +97,21 @@ def test_a_volume_is_restored_from_its_backup(cloud: Cloud) -> None:
     wait_for_answer(hello, "blockdev --getsize64 /dev/vdb", str(2 << 30))
 
 
+def test_cinder_does_not_wait_for_nova_for_good(cloud: Cloud) -> None:
+    """Cinder asks Nova before it refuses to detach a volume. Nova may be waiting for Cinder at that moment."""
+
+    def detach(api: Any) -> None:
+        volume = api.block_storage.find_volume("data")
+        assert not api.block_storage.post(f"/volumes/{volume.id}/action", json={"os-detach": {}}, timeout=90).ok
+        assert api.block_storage.get_volume(volume.id).status == "in-use"
+
+    enter(cloud.lab, "control1", "systemctl kill --signal=STOP nova-api")
+    try:
+        cloud.login("alice")(detach)
+    finally:
+        enter(cloud.lab, "control1", "systemctl kill --signal=CONT nova-api")
+
+
 def test_a_volume_from_a_plain_image_becomes_an_image(cloud: Cloud) -> None:
     """The image has no properties, as after an upload in the dashboard. The client keeps its connection while it polls."""
     file = cloud.folder / "plain.qcow2"

@@ -52,6 +52,8 @@ _BACKUPS_IN_SWIFT: dict[str, Section] = {
 # Cinder's own list, and `signature_verified`. If that is the only other property of a volume, Cinder 26 cannot upload the volume as an
 # image: it filters the property out, and sends Glance an empty mapping (cinder/image/glance.py, _translate_to_glance).
 _CORE_PROPERTIES = "checksum,container_format,disk_format,image_name,image_id,min_disk,min_ram,name,size,signature_verified"
+# The APIs of Cinder and Nova call each other. If all their processes do so at the same time, only a timeout ends the wait.
+_NOVA_SECONDS = 30
 _DRIVERS = {
     "lvm": "cinder.volume.drivers.lvm.LVMVolumeDriver",
     "fake": "cinder.tests.fake_driver.FakeLoggingVolumeDriver",
@@ -75,7 +77,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
             "service_token_roles_required": True,
         },
         "service_user": {**keystone_login(topology, "cinder"), "send_service_user_token": True, "region_name": None},
-        "nova": {**keystone_login(topology, "cinder"), "interface": "internal"},
+        "nova": {**keystone_login(topology, "cinder"), "interface": "internal", "timeout": _NOVA_SECONDS},
         **BEHIND_PROXY,
         **messaging(topology),
     }
