@@ -112,9 +112,9 @@ def image(task: Task, *, image: str) -> Result[str]:
     # Glance's properties of an image with a separate kernel (Nova's manual, "Image metadata").
     boot: dict[str, str] = {}
     if declared.kernel:
-        boot["kernel_id"] = _boot_file(cloud, f"{image}-kernel", declared.kernel)
+        boot["kernel_id"] = _boot_file(cloud, f"{image}-kernel", declared.kernel, "aki")
     if declared.initrd:
-        boot["ramdisk_id"] = _boot_file(cloud, f"{image}-initrd", declared.initrd)
+        boot["ramdisk_id"] = _boot_file(cloud, f"{image}-initrd", declared.initrd, "ari")
     if declared.kernel_cmdline:
         boot["os_command_line"] = declared.kernel_cmdline
 
@@ -128,7 +128,7 @@ def image(task: Task, *, image: str) -> Result[str]:
     image_id = _usable_image(cloud, image, declared.file, checksum, may_differ=may_differ)
     if not image_id:
         check_format(declared.file, declared.format)
-        properties = {"disk_format": declared.format, **declared.properties, **boot}
+        properties = {"disk_format": declared.format, "container_format": "bare", **declared.properties, **boot}
         # Ceph clones only raw images, and would copy another one for each instance. Glance converts an image that it imports.
         if declared.format != "raw" and CLOUD_CEPH.resolve(task.nornir.inventory):
             _wait_for_import(node, image, _upload(cloud, image, declared.file, checksum, {**properties, "use_import": True}))
@@ -159,12 +159,15 @@ def _wait_for_import(node: Node, name: str, image_id: str) -> None:
         )
 
 
-def _boot_file(cloud: OpenStackClient, name: str, path: str) -> str:
-    """Upload a kernel or an initrd if Glance does not have it. Return its ID, which is empty for a new one in a dry run."""
+def _boot_file(cloud: OpenStackClient, name: str, path: str, file_format: str) -> str:
+    """Upload a kernel or an initrd if Glance does not have it. Return its ID, which is empty for a new one in a dry run.
+
+    Their formats are `aki` and `ari`. With any other, Horizon offers them as disks, and such an instance never boots.
+    """
     checksum = compute_sha256(path)
     if image_id := _usable_image(cloud, name, path, checksum):
         return image_id
-    return _upload(cloud, name, path, checksum, {"disk_format": "raw"})
+    return _upload(cloud, name, path, checksum, {"disk_format": file_format, "container_format": file_format})
 
 
 def _usable_image(cloud: OpenStackClient, name: str, path: str, checksum: str, *, may_differ: bool = False) -> str:
@@ -217,9 +220,7 @@ def check_format(path: str, declared: str) -> None:
 def _upload(cloud: OpenStackClient, name: str, path: str, checksum: str, properties: dict[str, Any]) -> str:
     def send(c: Any) -> Any:
         with Path(path).open("rb") as file:
-            return c.image.create_image(
-                name=name, data=file, wait=True, sha256=checksum, visibility="public", container_format="bare", **properties
-            )
+            return c.image.create_image(name=name, data=file, wait=True, sha256=checksum, visibility="public", **properties)
 
     created = cloud.change(
         f"upload image {name} from {path}", send, diff=f"+{name} {properties['disk_format']} sha256 {checksum}\n"

@@ -62,6 +62,18 @@ def test_an_image_for_ceph_is_converted(
     assert "use_import=True" in cloud.requests[0]
 
 
+def test_a_kernel_is_not_offered_as_a_disk(scripted: Script, cloud: MemoryCloud, file: Path) -> None:
+    """Horizon's list of boot sources leaves out the container formats aki and ari."""
+    cloud.effects["create_image"] = lambda name, container_format, **_: cloud.add(
+        "image", name, container=container_format, **UPLOADED
+    )
+    site = build(scripted, file, kernel=str(file), initrd=str(file))
+    assert site.run(IMAGE, on=CLOUD).ok
+    formats = {image.name: image.container for image in cloud.items["image"]}
+    assert formats == {"debian-kernel": "aki", "debian-initrd": "ari", "debian": "bare"}
+    assert site.run(IMAGE, on=CLOUD).changed == ()
+
+
 def test_missing_parts_are_created_once(scripted: Script, cloud: MemoryCloud, file: Path) -> None:
     """The existing file is not downloaded again."""
     site = build(scripted, file, source="http://mirror.invalid/debian")
