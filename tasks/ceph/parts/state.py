@@ -90,7 +90,7 @@ def parse_state(text: str) -> CephState:
     shares = [osd["utilization"] / 100 for osd in answers.get("usage", {}).get("nodes", ())]
     return CephState(
         health=health["status"],
-        checks={name: check["summary"]["message"] for name, check in health["checks"].items() if not check.get("muted")},
+        checks=_current_checks(health["checks"], osd_map["pools"]),
         errors=tuple(name for name, check in health["checks"].items() if check["severity"] == "HEALTH_ERR"),
         own_osds=own_osds,
         pools={pool["pool_name"]: Pool(pool["size"], _is_ours(pool)) for pool in osd_map["pools"]},
@@ -100,6 +100,15 @@ def parse_state(text: str) -> CephState:
         total=space["bytes_total"],
         is_clean=_is_clean(answers.get("groups", {}), osd_map["pools"]),
     )
+
+
+def _current_checks(checks: Mapping[str, Any], pools: Sequence[Mapping[str, Any]]) -> dict[str, str]:
+    """Return the message of each check. A new pool gets its application in a second step, which the checks see seconds later."""
+    messages = {name: check["summary"]["message"] for name, check in checks.items() if not check.get("muted")}
+    # The manager creates its own pool at any moment after the start of the OSDs.
+    if all(pool["application_metadata"] or pool["pool_name"] == ".mgr" for pool in pools):
+        messages.pop("POOL_APP_NOT_ENABLED", None)
+    return messages
 
 
 def _is_clean(groups: Mapping[str, Any], pools: Sequence[Mapping[str, Any]]) -> bool:
