@@ -47,7 +47,8 @@ class CephModel:
 
     Attributes:
         checks: Ceph's health checks, with their severity.
-        pools: The copies of each pool. Those that begin with `own` belong to others.
+        pools: The copies of each pool.
+        applications: Those of the pools that the library has not created.
     """
 
     def __init__(self, scripted: Script, **settings: dict[str, Any]) -> None:
@@ -61,6 +62,7 @@ class CephModel:
         self.hosts = {name: CephHost(InstalledHost(self.site[name])) for name in settings}
         self.checks: dict[str, str] = {}
         self.pools = {"volumes": 1, "own": 1}
+        self.applications: dict[str, dict[str, Any]] = {"own": {"rbd": {}}}
         self.limits = {"nearfull": 0.7, "backfillfull": 0.8, "full": 0.85}
         self.fullest, self.is_clean = 0.1, True
         for name in settings:
@@ -138,7 +140,7 @@ class CephModel:
                 "pool": number,
                 "pool_name": name,
                 "size": size,
-                "application_metadata": {"rbd": {} if name.startswith("own") else {"owner": "nornir-stack"}},
+                "application_metadata": self.applications.get(name, {"rbd": {"owner": "nornir-stack"}}),
             }
             for number, (name, size) in enumerate(self.pools.items())
         ]

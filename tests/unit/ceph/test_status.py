@@ -37,6 +37,18 @@ def test_ceph_fills(scripted: Script, fullest: float, exit_code: int, answer: st
     assert report.is_outage == ("ceph.unfreeze" in [failure.remedy for failure in find_failures(report)])
 
 
+@pytest.mark.parametrize(("pool", "applications", "exit_code"), [("new", ["rbd"], 0), (".mgr", [], 0), ("new", [], 3)])
+def test_only_a_pool_that_stays_without_an_application_is_reported(
+    scripted: Script, pool: str, applications: list[str], exit_code: int
+) -> None:
+    """Ceph's check is some seconds older than its list of pools."""
+    model = deployed(scripted, c1=FILE)
+    model.checks["POOL_APP_NOT_ENABLED"] = "HEALTH_WARN"
+    model.pools[pool] = 1
+    model.applications[pool] = {name: {} for name in applications}
+    assert model.site.run(ceph.status(), dry_run=True).exit_code == exit_code
+
+
 @pytest.mark.parametrize(("names", "answer"), [(["c1"], "Storage down"), (["c1", "c2", "c3"], "Storage degraded")])
 def test_a_stopped_osd_that_the_monitors_have_not_noticed(scripted: Script, names: list[str], answer: str) -> None:
     model = deployed(scripted, **dict.fromkeys(names, FILE))
