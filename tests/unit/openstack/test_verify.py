@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import subprocess
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from unittest.mock import Mock
 
 import pytest
@@ -18,8 +18,9 @@ from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers
 from nornir_stack.tasks.openstack.verification.suites import interop_tags, outcome_problems, select_tests, selection_remedy
-from nornir_stack.tasks.openstack.verification.verify import room_warnings, upload_obstacle
+from nornir_stack.tasks.openstack.verification.verify import room_warnings, upload_obstacle, verify
 from tests.unit.fleets import fleet
+from tests.unit.openstack.cloud_hosts import cloud_fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import reasons
 
@@ -131,6 +132,30 @@ def cloud(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryCloud:
         cloud.add("user", user)
     cloud.add("server", "unnamed", project_id="tempest-ServersTest-1")
     return cloud
+
+
+@pytest.mark.parametrize(
+    ("free", "arguments", "reason"),
+    [
+        (19, {"user": "debian"}, "so Tempest cannot log in to instances"),
+        (20, {"user": "debian", "image": "undeclared"}, "No test of the suite full matches"),
+        (20, {}, "Scenarios need user=NAME"),
+    ],
+)
+def test_a_scenario_that_cannot_pass_does_not_start(
+    scripted: Script, cloud: MemoryCloud, monkeypatch: pytest.MonkeyPatch, *, free: int, arguments: dict[str, Any], reason: str
+) -> None:
+    """The only test uploads the file of the image, and logs in to an instance."""
+    public = PublicNetwork("the-id", "public", free)
+    features = CloudFeatures(
+        keystone="", region="", login=LOGIN, services=frozenset({"compute", "network"}), public_network=public
+    )
+    monkeypatch.setattr(f"{verify.__module__}.read_features", Mock(return_value=features))
+    monkeypatch.setattr(TempestClient, "require_reachable", Mock())
+    monkeypatch.setattr(TempestClient, "list_tests", Mock(return_value=["tempest.scenario.test_minimum_basic.A.test[id-1]"]))
+    report = scripted(cloud_fleet({})).run(verify(suite="full", **arguments))
+    assert reason in reasons(report)
+    assert cloud.requests == []
 
 
 def test_only_tempests_resources_are_deleted(scripted: Script, cloud: MemoryCloud) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from configparser import ConfigParser
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
@@ -115,6 +116,25 @@ def test_existing_cells_are_not_created_again(controller: Controller) -> None:
     assert controller.commands("nova") == ["nova-manage api_db sync", "nova-manage db sync"]
     controller.rows |= {"alembic_version": [("head",)], "cell_mappings": [("cell0",)]}
     assert controller.commands("nova")[2:] == ["nova-manage cell_v2 create_cell"]
+
+
+def test_keystone_has_one_thread(controller: Controller) -> None:
+    """With more, a request can run with the token of another user."""
+    path = "/etc/keystone/keystone-uwsgi.ini"
+    controller.host.files[path] = "[uwsgi]\nthreads = 8\n"
+    controller.commands("keystone")
+    assert "threads = 1\n" in controller.host.files[path]
+
+
+def test_cinder_gets_the_options_that_tempest_found_missing(controller: Controller) -> None:
+    """The proofs cloud-members and cloud-tempest test their effects."""
+    controller.host.files["/etc/cinder/cinder.conf"] = "[keystone_authtoken]\nservice_token_roles = admin\n"
+    controller.commands("cinder")
+    options = ConfigParser(interpolation=None)
+    options.read_string(controller.host.files["/etc/cinder/cinder.conf"])
+    assert options["keystone_authtoken"]["service_token_roles"] == "service"
+    assert options["nova"]["timeout"] == "30"
+    assert "signature_verified" in options["DEFAULT"]["glance_core_properties"]
 
 
 def test_services_keep_their_name(controller: Controller) -> None:

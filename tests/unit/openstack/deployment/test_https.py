@@ -46,6 +46,12 @@ def test_each_service_has_a_public_url() -> None:
     assert {one.name: one.https_url for one in service_entries(site())} == HTTPS_URLS
 
 
+def test_connections_outlast_a_client_that_polls() -> None:
+    """Clients poll every five seconds, which is also the time after which Apache closes a connection by default."""
+    sites = [text for text in render_site(site(), *FILES).split("<VirtualHost") if "ProxyPass" in text]
+    assert ["KeepAliveTimeout 13" in text for text in sites] == [True, True]
+
+
 def test_apache_forwards_each_path_to_its_service() -> None:
     """The configuration has a path for each URL of the catalog. A cloud without instances has no consoles."""
     text = render_site(site(), *FILES)
