@@ -137,7 +137,8 @@ def _read_compute_nodes(cloud: Any, inventory: Inventory) -> ComputeNodes:
     hypervisors = get_json(cloud.compute, "/os-hypervisors/detail", "2.53")["hypervisors"]
     finished = get_json(cloud.compute, "/os-migrations?status=finished", "2.23")["migrations"]
     migrations = {each["instance_uuid"]: (each["source_compute"], each["migration_type"]) for each in finished}
-    servers = list(cloud.compute.servers(details=True, all_projects=True))
+    # Nova still lists an instance for some seconds after it has destroyed it.
+    servers = [server for server in cloud.compute.servers(details=True, all_projects=True) if server.status != "DELETED"]
     unconfirmed = [server for server in servers if server.status == "VERIFY_RESIZE"]
     nodes = []
     for service in services:

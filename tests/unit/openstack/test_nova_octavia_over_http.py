@@ -97,6 +97,14 @@ def test_an_instance_that_is_deleted_during_the_run(pretend: Pretend, monkeypatc
     assert where(state) == {"last": ("n2", "ACTIVE")}
 
 
+def test_a_deleted_instance_does_not_stop_a_drain(pretend: Pretend) -> None:
+    """Its owner deleted it just before the run."""
+    pretend.state.boot("web", "n1")
+    pretend.state.boot("gone", "n1", "DELETED")
+    assert drain_node(node="n1").run(site()).ok
+    assert where(pretend.state) == {"web": ("n2", "ACTIVE"), "gone": ("n1", "DELETED")}
+
+
 def test_a_drain_needs_free_resources(pretend: Pretend) -> None:
     """Placement knows the free resources. If they are not enough, no change is sent."""
     pretend.state.boot("web", "n1")
