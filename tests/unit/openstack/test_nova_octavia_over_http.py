@@ -8,6 +8,7 @@ import pytest
 
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.connections.openstack import OpenStackConnection
+from nornir_stack.connections.plugins import register_connections
 from nornir_stack.selection import role
 from nornir_stack.tasks.openstack.neutron import projects
 from nornir_stack.tasks.openstack.nova.deregister import deregister_node
@@ -35,6 +36,7 @@ CLOUD = role("cloud")
 @pytest.fixture
 def pretend(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pretend]:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    register_connections()
     cloud = Pretend()
     auth = f"{{auth_url: {cloud.url}/identity/v3, username: u, password: a-word, project_name: p, user_domain_name: D,"
     (tmp_path / "clouds.yaml").write_text(f"clouds:\n  one:\n    region_name: r\n    auth: {auth} project_domain_name: D}}\n")
