@@ -87,6 +87,11 @@ def find_provider_network(cloud: Any, name: str | None) -> Any:
         return only_one([each for each in found if each.is_router_external] or found, f"networks {name}")
 
 
+def list_servers(cloud: Any, **filters: str) -> list[Any]:
+    """List the instances of all projects. Leave out deleted ones, which Nova still lists for some seconds."""
+    return [server for server in cloud.compute.servers(all_projects=True, **filters) if server.status != "DELETED"]
+
+
 def find_image(cloud: Any, name: str, project: str = "") -> Any:
     """Return an image, or None. Of several with this name, only public images count, and those of the project with this ID."""
     from openstack.exceptions import DuplicateResource  # noqa: PLC0415  an extra

@@ -8,7 +8,7 @@ from typing import Any
 
 from nornir_stack import RefusedError
 from nornir_stack.settings import Address
-from nornir_stack.tasks.openstack.cloud import find_image, find_provider_network, only_one, project_id
+from nornir_stack.tasks.openstack.cloud import find_image, find_provider_network, list_servers, only_one, project_id
 from nornir_stack.tasks.openstack.neutron.projects import MEMBER_ROLES
 from nornir_stack.tasks.openstack.nova.instance_plan import (
     HostKey,
@@ -32,8 +32,8 @@ def read_instance(cloud: Any, name: str, desired: Instance) -> InstanceState:
     """
     project = project_id(cloud, desired.project)
     # The filter is a regular expression of Nova's database, and a dot is the same in all of them.
-    servers = cloud.compute.servers(all_projects=True, project_id=project, name=f"^{re.sub(r'[^A-Za-z0-9_-]', '.', name)}$")
-    found = [server for server in servers if server.name == name and server.status != "DELETED"]
+    servers = list_servers(cloud, project_id=project, name=f"^{re.sub(r'[^A-Za-z0-9_-]', '.', name)}$")
+    found = [server for server in servers if server.name == name]
     if len(found) > 1:
         raise RefusedError(f"The project {desired.project} has {len(found)} instances {name}. Delete all but one.")
     if not found:

@@ -11,6 +11,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, Result
+from nornir_stack.tasks.openstack.cloud import list_servers
 from nornir_stack.tasks.openstack.neutron.agents import switch_agent
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.topology import COMPUTE
@@ -137,8 +138,7 @@ def _read_compute_nodes(cloud: Any, inventory: Inventory) -> ComputeNodes:
     hypervisors = get_json(cloud.compute, "/os-hypervisors/detail", "2.53")["hypervisors"]
     finished = get_json(cloud.compute, "/os-migrations?status=finished", "2.23")["migrations"]
     migrations = {each["instance_uuid"]: (each["source_compute"], each["migration_type"]) for each in finished}
-    # Nova still lists an instance for some seconds after it has destroyed it.
-    servers = [server for server in cloud.compute.servers(details=True, all_projects=True) if server.status != "DELETED"]
+    servers = list_servers(cloud)
     unconfirmed = [server for server in servers if server.status == "VERIFY_RESIZE"]
     nodes = []
     for service in services:

@@ -9,7 +9,7 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, RefusedError, Result, Run, TimedOutError, bind, chain
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings
+from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, list_servers
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.instance_api import CREATED_BY
@@ -88,7 +88,7 @@ def list_instances(cloud: Any) -> list[CloudInstance]:
     ports = {each.device_id: each for each in cloud.network.ports()}
     floating_ips = {each.port_id: each.floating_ip_address for each in cloud.network.ips()}
     found = []
-    for server in cloud.compute.servers(all_projects=True):
+    for server in list_servers(cloud):
         port = ports.get(server.id)
         found.append(
             CloudInstance(
