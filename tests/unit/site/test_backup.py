@@ -7,6 +7,7 @@ import subprocess
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
+from threading import Lock
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
@@ -63,10 +64,12 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
 
     def create(**settings: object) -> SavedCloud:
         cloud = SavedCloud(scripted, monkeypatch, tmp_path, **settings)
+        store_lock = Lock()  # the hosts save at the same time
 
         def save(command: Command) -> None:
             (tags,) = [word for word in command.argv if word.startswith("label=")]
-            cloud.stored = [*(cloud.stored or ()), *snapshots(NEW, tags.rpartition("part=")[2])]
+            with store_lock:
+                cloud.stored = [*(cloud.stored or ()), *snapshots(NEW, tags.rpartition("part=")[2])]
 
         for name in ("host1", "control1"):
             cloud.site[name].answer("restic backup", save)
