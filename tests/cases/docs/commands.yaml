@@ -54,6 +54,7 @@ not_run:
     - python benchmarks/scale.py
     - python benchmarks/start.py
     - sudo .venv/bin/python benchmarks/round_trips.py
+    - sudo .venv/bin/python -m benchmarks.cloud
     - sudo .venv/bin/python -m benchmarks.life
     - PYTHONPATH=. python benchmarks/far_site.py
   They differ from tested commands only in the Python packages that they install:
