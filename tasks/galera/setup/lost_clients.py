@@ -21,9 +21,10 @@ SELECT IF(@@log_bin, @@log_bin_basename, '') AS log_bin, @@datadir AS datadir, @
 (SELECT GROUP_CONCAT(User, '@', Host) FROM mysql.user
  WHERE Host REGEXP '[a-z]' AND Host NOT LIKE '%:%' AND Host NOT IN ('localhost', @@hostname)) AS users
 """
-# The server's addresses that clients use now, with the addresses of the clients. A load balancer on this host has the same port.
+# The server's addresses that clients use now, with the addresses of the clients. A load balancer on this host has the same port,
+# and `ss` shows its newest connections without a program.
 _CONNECTIONS = """
-ss -H -t -n -p state established 'sport = :3306' 2>/dev/null | grep -v '"haproxy"' |
+ss -H -t -n -p state established 'sport = :3306' 2>/dev/null | grep -E '"(mariadbd|mysqld)"' |
     while read -r _ _ here there _; do echo "${here%:*} ${there%:*}"; done
 """
 _ALL_ADDRESSES = frozenset({"", "*", "::", "0.0.0.0"})  # noqa: S104  compared only

@@ -17,9 +17,12 @@ from nornir_stack.tasks.galera.adopt import (
     propose_inventory,
 )
 from nornir_stack.tasks.galera.setup.install import overridden_options
-from nornir_stack.tasks.galera.setup.lost_clients import ServerUse, lost_clients
+from nornir_stack.tasks.galera.setup.lost_clients import _CONNECTIONS, ServerUse, lost_clients
+from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from tests.unit.galera.model_cluster import NewCluster
 
 DECLARED = {
@@ -182,3 +185,16 @@ def test_clients_that_a_restart_would_lock_out(options: dict[str, str], part: st
     assert len(found) == bool(part)
     assert part in "".join(found)
     assert lost_clients(ServerUse(log_bin="/a/b", datadir="/a"), options) == []
+
+
+def test_only_connections_of_the_server_count(tmp_path: Path) -> None:
+    """`ss` reads the processes first, so a connection that HAProxy has just accepted has no program."""
+    sockets = [
+        '0 0 10.0.0.1:3306 10.0.0.7:41000 users:(("mariadbd",pid=7,fd=5))',
+        '0 0 10.0.0.20:3306 10.0.0.8:41000 users:(("haproxy",pid=8,fd=9))',
+        "0 0 10.0.0.20:3306 10.0.0.9:41000",
+    ]
+    shell = Shell(tmp_path)
+    shell.write({"sockets": "\n".join(sockets)})
+    shell.replace("ss", "cat sockets")
+    assert shell.run(_CONNECTIONS).stdout == "10.0.0.1 10.0.0.7\n"
