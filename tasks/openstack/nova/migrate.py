@@ -249,9 +249,8 @@ def _wait_until_moved(cloud_host: Node, cloud: OpenStackClient, instance: NodeIn
     _wait_until(cloud_host, instance.name, lambda: not _is_moving(cloud, instance, node))
     host, status, _ = _read_instance_state(cloud, instance)
     if host == node or (status == "ERROR" and instance.status != "ERROR"):
-        raise RefusedError(
-            f"{instance.name} did not leave {node} properly: it is {status} on {host}. Read the log of nova-compute on {host}."
-        )
+        remedy = f"`openstack server event list {instance.id}` shows what failed. Then run this command again."
+        raise RefusedError(f"{instance.name} did not leave {node} properly: it is {status} on {host}. {remedy}")
 
 
 def _is_moving(cloud: OpenStackClient, instance: NodeInstance, node: str) -> bool:

@@ -196,10 +196,13 @@ def own_probe_blockers(answers: Survey[Any], host: str) -> list[str]:
 
 
 def controller_probe_blockers(answers: Survey[str], host: str) -> list[str]:
-    """Report a compute node that answers a controller, and controllers that could not ask it."""
+    """Report a compute node that answers a controller, and controllers that could not ask it.
+
+    A controller may be silent if another one has asked, because a machine takes its control VM with it.
+    """
     if not answers.hosts:
         return [f"The inventory has no host with the role controller, which must check whether {host} answers."]
-    blockers = answers.missing_problems()
+    blockers = [answers.describe_missing(name) for name in answers.missing if name in answers.failed or not answers]
     for controller, answer in answers.items():
         if answer:
             blockers.append(f"{host} answers {controller}: {answer}. Cut its power before an evacuation.")
@@ -225,14 +228,16 @@ def select_instances(nodes: ComputeNodes, host: str, names: Sequence[str]) -> tu
     return tuple(each for each in instances if not names or each.id in names or each.name in names)
 
 
-def describe_rebuilds(node: ComputeNode, instances: Iterable[NodeInstance]) -> list[str]:
+def describe_rebuilds(node: ComputeNode, instances: Iterable[NodeInstance], *, has_ceph: bool = False) -> list[str]:
     """Describe what an evacuation does to each instance."""
-    warning = " WARNING: the data on its local disk is lost, unless the compute nodes share their instance directory."
+    disk = " WARNING: the data on its local disk is lost, unless the compute nodes share their instance directory."
+    if has_ceph:
+        disk = " It keeps its disk, which is in Ceph."
     return [
         f"{each.name} is already being rebuilt on another compute node."
         if is_rebuilding(each)
         else f"{each.name} ({each.status}) will be rebuilt on another compute node than {node.host}."
-        f"{warning if each.has_local_disk else ''}"
+        f"{disk if each.has_local_disk else ''}"
         for each in instances
     ]
 

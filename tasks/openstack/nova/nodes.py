@@ -47,7 +47,7 @@ from nornir_stack.tasks.openstack.permissions import protect_files
 from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.systems import SYSTEM, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, get_topology
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.services import restart_service, service_status
 
@@ -162,7 +162,7 @@ def evacuate_node(run: Run, *, node: str, fenced: str = "", instances: Sequence[
     if source is None or (source.forced_down and not source.enabled and not selected):
         run.explain([f"{node} is already disabled and has no instances."])
         return
-    run.explain(describe_rebuilds(source, selected))
+    run.explain(describe_rebuilds(source, selected, has_ceph=bool(CLOUD_CEPH.resolve(run.inventory))))
 
     own_probe = bind(service_status, unit=COMPUTE_UNITS[0])
     run.refuse(own_probe_blockers(run.read(own_probe, hosts(node), name="probe from this machine"), node))

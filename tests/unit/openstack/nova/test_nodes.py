@@ -212,6 +212,12 @@ def test_a_node_that_answers_cannot_be_evacuated() -> None:
     assert controller_probe_blockers(Survey({"c1": ""}), "n1") == []
 
 
+def test_the_controller_of_a_dead_machine_does_not_block_its_evacuation() -> None:
+    answers = Survey({"c2": "", "c3": ""}, {"c1": "timeout"})
+    assert controller_probe_blockers(answers, "n1") == []
+    assert controller_probe_blockers(replace(answers, failed=frozenset({"c1"})), "n1") == ["c1: timeout"]
+
+
 def test_a_refused_connection_is_an_answer() -> None:
     """A host that refuses a connection is running. If sshd forbids forwarding, the state of the host is unknown."""
     for reason, answer in (
@@ -230,6 +236,7 @@ def test_an_evacuation_warns_of_the_loss_of_local_data() -> None:
     assert reason.startswith(
         "web (ACTIVE) will be rebuilt on another compute node than n1. WARNING: the data on its local disk"
     )
+    assert describe_rebuilds(DEAD, DEAD.instances, has_ceph=True)[0].endswith("It keeps its disk, which is in Ceph.")
 
 
 def test_an_evacuation_needs_free_resources_on_other_nodes() -> None:
