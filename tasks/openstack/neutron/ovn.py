@@ -51,6 +51,7 @@ _GATEWAY = "enable-chassis-as-gw"
 _WAIT = "for _ in $(seq 120); do ovn-nbctl get-connection && ovn-sbctl get-connection && exit; sleep 0.5; done; exit 1"
 # Milliseconds. With the default of five seconds, OVN disconnects a busy client, which then reads the whole database again.
 _LISTENER_PROBE = 60000
+_CONTROLLER_PROBE = 5000
 
 
 def ovn_databases(task: Task) -> Result[None]:
@@ -211,7 +212,7 @@ def listen(node: Node, program: str, table: str, target: str, *columns: str) -> 
 
 def probe_controllers(node: Node, target: str) -> None:
     """Let the southbound database give up a silent controller soon. Until then, its ovn-northd keeps the others from working."""
-    client, wanted = _client(node, "ovn-sbctl"), str(ovn_probe(get_topology(node.task.nornir.inventory)))
+    client, wanted = _client(node, "ovn-sbctl"), str(_CONTROLLER_PROBE)
     if node.read(*client, "get", "connection", target, "inactivity_probe").text != wanted:
         node.change(*client, "set", "connection", target, f"inactivity_probe={wanted}", idempotent=True, keeps_connection=True)
 

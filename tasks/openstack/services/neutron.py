@@ -122,11 +122,12 @@ def ovn_remote(addresses: Sequence[str], port: int) -> str:
 
 
 def ovn_probe(topology: Topology) -> int:
-    """Return the milliseconds after which OVN's servers and clients probe a silent peer. After as many again they give it up.
+    """Return the milliseconds after which a client probes a silent database of OVN. After as many again it gives that member up.
 
-    A busy client that was disconnected reads the whole database again. That is worth it only if there is another member.
+    A gateway cannot take over a router while it waits for a dead member. A client that is only busy finds the answer when it
+    continues, so a short interval does not disconnect it. Without another member, it would gain nothing.
     """
-    return 5000 if topology.is_redundant else 60000
+    return 2000 if topology.is_redundant else 60000
 
 
 def ovn_probe_option(topology: Topology) -> Section:

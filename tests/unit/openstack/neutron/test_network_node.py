@@ -196,7 +196,7 @@ def test_the_metadata_agent_starts_only_with_its_configuration(scripted: Script,
     assert install.call_args.kwargs["no_start"]
 
 
-@pytest.mark.parametrize(("present", "changes"), [("60000", 0), ("30000", 1)])
+@pytest.mark.parametrize(("present", "changes"), [("5000", 0), ("60000", 1)])
 def test_the_probe_of_controllers_is_set_only_if_it_differs(scripted: Script, present: str, changes: int) -> None:
     """A change of a listener ends its connections."""
 
