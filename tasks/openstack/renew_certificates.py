@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.deployment.access_files import write_access_files
 from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
 from nornir_stack.tasks.openstack.deployment.https import certificate_files, read_site_names
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ
 from nornir_stack.tasks.openstack.neutron import ovn
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_CLIENTS, write_client_certificate, write_member_certificates
 from nornir_stack.tasks.openstack.secret_record import require_same_secret
@@ -48,7 +49,10 @@ def renew_certificates(run: Run) -> None:
     if due:
         controllers = run.read(check_inventory_is_deployed, CONTROLLER, name="controller")
         controllers.require_all()
-        run.stage("renew", [renew_on_host], hosts(*due), serial=1 if get_topology(run.inventory).is_redundant else None)
+        if get_topology(run.inventory).is_redundant:
+            run.stage("renew", [renew_on_host], hosts(*due), serial=1, before=RABBITMQ.guard(), after=RABBITMQ.guard())
+        else:
+            run.stage("renew", [renew_on_host], hosts(*due))
         run.stage("files for clients", [write_access_files], CLOUD)
     run.refuse(found.missing_problems())
     if not any(found.values()):

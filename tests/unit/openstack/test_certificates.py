@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import nornir_stack
-from nornir_stack import Chain, Node, RefusedError, Secret, Stage, hosts
+from nornir_stack import Chain, MemberState, Node, Result, Secret, Stage, hosts
 from nornir_stack.execution import chain_run
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.openstack import certificates, renew_certificates
@@ -158,21 +158,28 @@ def test_a_certificate_is_renewed_half_a_year_early(
     assert bool(site.run(renew_certificates()).changed) is is_due
 
 
-def test_a_redundant_cloud_renews_one_host_at_a_time(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    """If services do not start again on the first host, the second one keeps them running."""
+@pytest.mark.parametrize("healthy_renewals", [0, 1, 2])
+def test_a_redundant_cloud_renews_one_host_at_a_time(
+    site: Site, monkeypatch: pytest.MonkeyPatch, healthy_renewals: int
+) -> None:
+    """As soon as RabbitMQ is incomplete, no further member restarts, and the run fails."""
     begun = []
 
     def renew_on_host(task: Task) -> None:
         begun.append(task.host.name)
-        raise RefusedError("HAProxy does not start")
+
+    def rabbitmq_state(task: Task) -> Result[MemberState]:
+        state = MemberState(has_data=True, healthy=len(begun) < healthy_renewals, members=["control1"])
+        return Node(task).result(state)
 
     write_old_certificates(site, monkeypatch)
     topology = replace(get_topology(site.nr.inventory), controllers={"control1": "10.0.0.1", "control2": "10.0.0.2"})
     monkeypatch.setattr(renewal, "get_topology", lambda _: topology)
     monkeypatch.setattr(renewal, "check_inventory_is_deployed", lambda task: Node(task).result())
     monkeypatch.setattr(renewal, "renew_on_host", renew_on_host)
-    assert "HAProxy does not start" in reasons(site.run(renew_certificates()))
-    assert len(begun) == 1
+    monkeypatch.setattr(renewal, "RABBITMQ", replace(renewal.RABBITMQ, observe=rabbitmq_state))
+    assert "control1 is not healthy" in reasons(site.run(renew_certificates()))
+    assert len(begun) == healthy_renewals
 
 
 def test_renewal_does_not_deploy_a_changed_inventory(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
