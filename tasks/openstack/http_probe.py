@@ -10,7 +10,7 @@ from http.client import HTTPConnection, HTTPException
 from typing import Any
 from urllib.parse import urlsplit
 
-from nornir_stack import ConnectError, Node, UsageError
+from nornir_stack import ConnectError, Node, TimedOutError, UsageError
 from nornir_stack.text import url_host
 
 _TIMEOUT = 20.0
@@ -77,6 +77,7 @@ def http_get(node: Node, base: BaseUrl, path: str = "/") -> ProbeResult:
 
     Raises:
         ConnectError: The host itself is unreachable.
+        TimedOutError: The task has no time left.
     """
     try:
         status, headers, body = node.gate.read(f"GET {base}{path}", lambda: _request(node, base, path))
@@ -86,6 +87,8 @@ def http_get(node: Node, base: BaseUrl, path: str = "/") -> ProbeResult:
         refused = "refused" in str(error).lower()
         address = f"{base.host}:{base.port}"
         return ProbeResult(why=f"nothing listens on {address}" if refused else f"{address} does not answer")
+    except TimedOutError:  # of the task. It is an OSError, too
+        raise
     except (HTTPException, OSError) as error:
         name = type(error).__name__
         return ProbeResult(why=f"the server on {base.host}:{base.port} does not speak {base.scheme.upper()} ({name})")

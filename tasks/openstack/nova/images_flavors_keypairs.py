@@ -13,7 +13,16 @@ from urllib.error import HTTPError
 
 from nornir.core.task import Task
 
-from nornir_stack import DryRunUnknownError, Node, NornirStackError, OpenStackClient, RefusedError, Result, UsageError
+from nornir_stack import (
+    DryRunUnknownError,
+    Node,
+    NornirStackError,
+    OpenStackClient,
+    RefusedError,
+    Result,
+    TimedOutError,
+    UsageError,
+)
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_image
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
@@ -83,6 +92,8 @@ def _download(node: Node, url: str, file: Path, sha256: str | None) -> None:
         if sha256 and (found := compute_sha256(str(part))) != sha256:
             raise RefusedError(f"{url}: the SHA-256 checksum is {found}, but the inventory declares {sha256}.")
         part.rename(file)
+    except TimedOutError:  # of the task. It is an OSError, too
+        raise
     except (OSError, HTTPException) as error:
         if isinstance(error, HTTPError):
             error.close()
