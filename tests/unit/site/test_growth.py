@@ -14,6 +14,8 @@ from nornir_stack.tasks.maintenance.redundancy import HostParts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import render_config
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby
+from nornir_stack.tasks.openstack.services import nova
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.growth import growth_blockers
@@ -75,6 +77,14 @@ def test_each_controller_prefers_its_own_services(tmp_path: Path) -> None:
 
 
 LAYOUT = SwiftLayout(tuple((number, f"10.0.0.{number}", "d1") for number in (1, 2, 3)), 3, ("a", "b", "c"))
+
+
+@pytest.mark.parametrize(("machines", "is_fatal"), [(1, True), (3, False)])
+def test_an_instance_starts_without_the_event_of_its_port(tmp_path: Path, machines: int, is_fatal: bool) -> None:
+    """Neutron loses such events after the death of a controller. With only one controller, a missing event is a real fault."""
+    topology = get_topology(open_cloud(tmp_path, machines).inventory)
+    options = nova.compute_configuration(topology, "10.77.32.31")[nova.COMPUTE_CONF]["DEFAULT"]
+    assert options.get("vif_plugging_is_fatal", True) is is_fatal
 
 
 def rings(devices: int, checksum: str = "") -> RingState:
