@@ -30,10 +30,11 @@ from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import has_critical_queue, rabbitmq_state
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
-from nornir_stack.tasks.openstack.neutron.ovn_cluster import ovn_state
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby, ovn_state
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.service import CatalogEntry
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
+from nornir_stack.tasks.openstack.swift.replication import is_replicated
 from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import (
     CLOUD_CEPH,
@@ -130,8 +131,11 @@ def host_parts(task: Task) -> Result[HostParts]:
         works[APIS] = _has_all_apis(node)
         works[MESSAGES] = rabbitmq_state(task).value.healthy
         works[NETWORKS] = ovn_state(task).value.healthy
-        if works[MESSAGES] and local_topology(task).is_redundant and has_critical_queue(node):
+        is_redundant = local_topology(task).is_redundant
+        if is_redundant and works[MESSAGES] and has_critical_queue(node):
             risks[MESSAGES] = f"a queue would stop without {node.name}"
+        if is_redundant and works[NETWORKS] and has_router_without_standby(node):
+            risks[GATEWAYS] = "a router does not have a second gateway"
     if CLOUD_DB.matches(task.host):
         works[DATABASE] = member_status(task).value.synced
     if CLOUD_CEPH.matches(task.host):
@@ -143,6 +147,8 @@ def host_parts(task: Task) -> Result[HostParts]:
         works[OBJECTS] = _answers(node, OBJECT_STORE)
         if any(not layout.ring_devices(kind) <= ring.devices for kind, ring in ring_status(task).value.rings.items()):
             risks[OBJECTS] = "the rings do not have all devices"
+        elif len(layout.nodes) > 1 and not is_replicated(node):
+            risks[OBJECTS] = f"the replicators of {node.name} have not yet copied everything"
     return node.result(HostParts(tuple(name for name, is_up in works.items() if is_up), risks))
 
 

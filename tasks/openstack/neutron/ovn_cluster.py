@@ -5,9 +5,11 @@ Members and clients use TLS. A chassis has a certificate of another CA than a co
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping, Sequence
 from functools import partial
+from typing import Any
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
@@ -45,6 +47,7 @@ _DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
 _KICK_SECONDS = 60.0
 _MEMBER = re.compile(r"^ +\w+ \(\w+ at ssl:([\d.]+):\d+\)", re.MULTILINE)
 
+_ROUTER_UPLINKS = ("find", "Logical_Router_Port", 'external_ids:"neutron:is_ext_gw"=True')
 
 def write_client_certificate(node: Node, user: str) -> str:
     """Write the certificate by which a Unix user of this controller reaches the databases. Return its path."""
@@ -131,6 +134,19 @@ def parse_ovn(text: str, names: Mapping[str, str]) -> MemberState:
 
 
 def bootstrap_ovn(task: Task) -> Result[None]:
+def has_router_without_standby(node: Node) -> bool:
+    """Tell whether a router has fewer than two gateways. Neutron adds a chassis to the routers only at the moment when it appears."""
+    client = ("ovn-nbctl", "--timeout=20", "--no-leader-only", "--format=json", "--columns=gateway_chassis")
+    ports = json.loads(node.read(*client, *_ROUTER_UPLINKS).stdout)["data"]
+    return any(_count_members(gateways) <= 1 for (gateways,) in ports)
+
+
+def _count_members(value: list[Any]) -> int:
+    """Count the members of a set of OVSDB. A set with one member is written as that member (RFC 7047, section 5.1)."""
+    kind, content = value
+    return len(content) if kind == "set" else 1
+
+
     """Create both databases as clusters of this host."""
     node = Node(task)
     _start(node, seed="")

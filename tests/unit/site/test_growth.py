@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 import nornir_stack
-from nornir_stack import Survey, UsageError
+from nornir_stack import Node, Survey, UsageError, hosts
 from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
 from nornir_stack.tasks.maintenance.redundancy import HostParts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import render_config
-from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby
 from nornir_stack.tasks.openstack.services import nova
+from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.growth import growth_blockers
@@ -24,6 +25,8 @@ from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from tests.unit.scripted import Script
 
 ALL_PARTS = ("virtual IPs", "APIs", "database", "messages", "networks", "gateways", "compute", "disks", "objects")
 THIRD = "10.77.32.43, groups: [controller, storage, db, loadbalancer]"
@@ -76,15 +79,15 @@ def test_each_controller_prefers_its_own_services(tmp_path: Path) -> None:
     assert [cluster.name for cluster in cloud_clusters(inventory)] == ["rabbitmq", "ovn"]
 
 
-LAYOUT = SwiftLayout(tuple((number, f"10.0.0.{number}", "d1") for number in (1, 2, 3)), 3, ("a", "b", "c"))
-
-
 @pytest.mark.parametrize(("machines", "is_fatal"), [(1, True), (3, False)])
 def test_an_instance_starts_without_the_event_of_its_port(tmp_path: Path, machines: int, is_fatal: bool) -> None:
     """Neutron loses such events after the death of a controller. With only one controller, a missing event is a real fault."""
     topology = get_topology(open_cloud(tmp_path, machines).inventory)
     options = nova.compute_configuration(topology, "10.77.32.31")[nova.COMPUTE_CONF]["DEFAULT"]
     assert options.get("vif_plugging_is_fatal", True) is is_fatal
+
+
+LAYOUT = SwiftLayout(tuple((number, f"10.0.0.{number}", "d1") for number in (1, 2, 3)), 3, ("a", "b", "c"))
 
 
 def rings(devices: int, checksum: str = "") -> RingState:
@@ -128,6 +131,19 @@ def test_the_answer_of_the_status(tmp_path: Path, machines: int, silent: str, an
     parts = list(list_parts(inventory, get_topology(inventory), found))
     assert describe_cloud(parts, is_outage=False, has_problems=bool(silent)).startswith(answer)
     assert describe_cloud(parts, is_outage=True, has_problems=True).startswith("Cloud down")
+
+
+@pytest.mark.parametrize(
+    ("gateways", "is_at_risk"),
+    [(["set", []], True), (["uuid", "a"], True), (["set", [["uuid", "a"], ["uuid", "b"]]], False)],
+)
+def test_each_router_needs_a_second_gateway(tmp_path: Path, scripted: Script, gateways: list[Any], is_at_risk: bool) -> None:
+    site = scripted(open_cloud(tmp_path))
+    site["control1"].answer("Logical_Router_Port", json.dumps({"data": [[gateways]]}))
+    answers = nornir_stack.survey(
+        site.nr, lambda task: Node(task).result(has_router_without_standby(Node(task))), hosts("control1")
+    )
+    assert answers["control1"] is is_at_risk
 
 
 def test_hosts_that_could_not_be_read_are_no_outage() -> None:
