@@ -316,7 +316,7 @@ def _deploy_network_and_compute(run: Run, agents: tuple[tuple[str, str], ...], t
 
 
 def _apis_answer(kinds: tuple[str, ...], host: str, timeout: float) -> Check[HostServices]:
-    return Check(service_status, partial(services_not_answering, kinds=kinds), hosts(host), timeout=timeout)
+    return Check(bind(service_status, kinds=kinds), partial(services_not_answering, kinds=kinds), hosts(host), timeout=timeout)
 
 
 def login_page_problems(statuses: Survey[int]) -> list[str]:

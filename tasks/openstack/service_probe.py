@@ -64,21 +64,25 @@ class HostServices:
         return {service.kind for service in self.services if not (self.virtual_ip and service.address == self.virtual_ip)}
 
 
-def service_status(task: Task, *, places: Sequence[str] = (), ports: Sequence[int] = ()) -> Result[HostServices]:
+def service_status(
+    task: Task, *, places: Sequence[str] = (), ports: Sequence[int] = (), kinds: Sequence[str] = ()
+) -> Result[HostServices]:
     """List the OpenStack services that listen on this host, and request URLs from this host.
 
     Args:
         task: Nornir's task.
         places: URLs to request.
         ports: Ports to check besides the default ports.
+        kinds: Check only the default ports of these services, such as `identity`. Another one that hangs then causes no delay.
     """
     node = Node(task)
     script = sh(_LISTENERS_AND_ADDRESSES, label="list listeners and addresses")
     listeners, _, addresses = node.read(script).stdout.partition("----\n")
+    checked = {*ports, *(port for port, kind in PORTS.items() if kind in kinds or not kinds)}
     services = [
         service
         for address, port in parse_listeners(listeners)
-        if port in {*PORTS, *ports} and address != API_GATEWAY and (service := _identify(node, address, port))
+        if port in checked and address != API_GATEWAY and (service := _identify(node, address, port))
     ]
     is_balancer = node.host.has_parent_group("loadbalancer")
     return node.result(
