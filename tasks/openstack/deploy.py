@@ -32,7 +32,7 @@ from nornir_stack.tasks.openstack.deployment.https import (
 from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
 from nornir_stack.tasks.openstack.deployment.ovn_sync import rebuild_ovn
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, prepare_rabbitmq
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import register_services
 from nornir_stack.tasks.openstack.deployment.service import deploy_service
 from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
@@ -41,9 +41,10 @@ from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
 from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
 from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys
+from nornir_stack.tasks.openstack.member_unit import restart_stale_members
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
 from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
-from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.permissions import protect_files
@@ -204,6 +205,8 @@ def _deploy_clusters(run: Run, topology: Topology) -> None:
     run.stage("HAProxy", [api_proxy], CONTROLLER | hosts(*get_layout(run.inventory).nodes))
     run.stage("prepare rabbitmq", [prepare_rabbitmq], CONTROLLER)
     run.include(RABBITMQ.form())
+    if topology.is_redundant:
+        run.include(restart_stale_members(cluster=RABBITMQ, unit=RABBITMQ_UNIT))
     if topology.runs_instances and topology.network_driver == "ovn":
         run.stage("prepare ovn", [prepare_ovn], CONTROLLER)
         run.include(OVN.form())
@@ -259,6 +262,9 @@ def _deploy_services(run: Run, topology: Topology, order: Sequence[str], timeout
     _deploy_object_storage(run, get_layout(run.inventory), timeout)
     _deploy_volumes(run, topology, timeout)
     _deploy_network_and_compute(run, expected_agents(run.inventory), timeout)
+    if has_ovn and topology.is_redundant:
+        # Only now do all clients know all members. After a restart another one leads, and Neutron writes only to the leader.
+        run.include(restart_stale_members(cluster=OVN, unit=OVN_UNIT))
     for service in topology.services:
         if not service.catalog_entry:  # it needs the APIs of the others
             run.stage(service.name, [bind(deploy_service, service=service.name)], hosts(*topology.hosts_of(service)))

@@ -20,18 +20,23 @@ def restart_if_stale(task: Task, *, unit: str, files: Sequence[str]) -> Result[U
     `system.service`.
     """
     node = Node(task)
-    # In a dry run the times on the host are still those of the old files. `would_change` knows the other changes.
-    unchanged = not node.gate.pending
-    times = node.read(
-        sh(_TIMES, unit, *files, label=f"read the start of {unit} and the times of its files"), ignore_pending=unchanged
-    )
-    stale = started_before_change(times.stdout) or any(map(node.would_change, files))
+    stale = is_stale(node, unit, files)
     earlier = len(node.gate.changes)
     state = service(task, unit=unit, state="started", enabled=True).value
     started = any("systemctl start" in change.description for change in node.gate.changes[earlier:])
     if stale and not started:
         state = node.run_task(restart_unit, unit=unit) or state
     return node.result(state)
+
+
+def is_stale(node: Node, unit: str, files: Sequence[str]) -> bool:
+    """Tell whether a unit started before one of its files was written."""
+    # In a dry run the times on the host are still those of the old files. `would_change` knows the other changes.
+    unchanged = not node.gate.pending
+    times = node.read(
+        sh(_TIMES, unit, *files, label=f"read the start of {unit} and the times of its files"), ignore_pending=unchanged
+    )
+    return started_before_change(times.stdout) or any(map(node.would_change, files))
 
 
 def started_before_change(times: str) -> bool:

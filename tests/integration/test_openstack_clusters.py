@@ -10,8 +10,9 @@ from nornir_stack import Chain, Secret, Stage
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import galera
 from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, prepare_rabbitmq
-from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, open_ovn_databases, prepare_ovn
+from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
+from nornir_stack.tasks.openstack.member_unit import restart_stale_members
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.tasks.system.master_secret import next_secret
 from tests.integration.cloud_lab import address, enter, well
@@ -30,8 +31,8 @@ DATA = {"defaults": {"openstack": SETTINGS, "galera": {"cluster_name": "one", "b
 CLUSTERS = Chain(
     "clusters",
     Stage("prepare", [prepare_rabbitmq, prepare_ovn], CONTROLLER),
-    RABBITMQ.form(),
-    OVN.form(),
+    Chain("rabbitmq", RABBITMQ.form(), restart_stale_members(cluster=RABBITMQ, unit=RABBITMQ_UNIT)),
+    Chain("ovn", OVN.form(), restart_stale_members(cluster=OVN, unit=OVN_UNIT)),
 )
 COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 DECLARE_QUEUE = """rabbitmqctl -q eval 'rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"q">>), true, false,

@@ -13,12 +13,11 @@ from nornir_stack.tasks.openstack.certificates import (
     RABBITMQ_CERTIFICATE,
     write_rabbitmq_certificates,
 )
+from nornir_stack.tasks.openstack.member_unit import MemberUnit, start_member
 from nornir_stack.tasks.openstack.topology import CONTROLLER, RABBITMQ_TLS_PORT, address_of, cloud_secret, derive_password
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 
-_UNIT = "rabbitmq-server.service"
 _FOLDER = "/etc/rabbitmq/conf.d"
 _CONFIG = f"{_FOLDER}/50-nornir-stack.conf"
 _HEADER = "# Written by nornir_stack (openstack.deploy). Add your own options in another file of this folder.\n"
@@ -29,6 +28,7 @@ _COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 _REPLACE_COOKIE = read_script("replace_cookie.sh")
 _READ = read_script("read_rabbitmq.sh")
 _READ_SECONDS = 180.0
+RABBITMQ_UNIT = MemberUnit("rabbitmq-server.service", (_CONFIG, _ENVIRONMENT, RABBITMQ_CERTIFICATE, ERLANG_CERTIFICATE))
 
 
 def prepare_rabbitmq(task: Task) -> Result[None]:
@@ -65,7 +65,7 @@ def prepare_rabbitmq(task: Task) -> Result[None]:
     node.make_directory(_FOLDER)
     node.write_file(_CONFIG, _HEADER + "".join(f"{option}\n" for option in options), ignore_pending=True)
     if has_data:
-        node.run_task(restart_if_stale, unit=_UNIT, files=[_CONFIG, _ENVIRONMENT, RABBITMQ_CERTIFICATE, ERLANG_CERTIFICATE])
+        start_member(node, RABBITMQ_UNIT)
     return node.result()
 
 
@@ -133,7 +133,7 @@ def bootstrap_rabbitmq(task: Task) -> Result[None]:
     """Start RabbitMQ for the first time."""
     node = Node(task)
     node.write_file(_COOKIE, _derive_cookie(task), mode="0400", owner="rabbitmq:rabbitmq", ignore_pending=True)
-    node.run_task(service, unit=_UNIT, state="started", enabled=True)
+    node.run_task(service, unit=RABBITMQ_UNIT.name, state="started", enabled=True)
     return node.result()
 
 

@@ -15,6 +15,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, read_script, sh
+from nornir_stack.tasks.openstack.member_unit import MemberUnit, start_member
 from nornir_stack.tasks.openstack.neutron.ovn import (
     AUTHORITY,
     CERTIFICATE,
@@ -34,7 +35,6 @@ from nornir_stack.tasks.openstack.services.neutron import (
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 
 OVN_CLIENTS = ("neutron", "octavia")
@@ -42,12 +42,14 @@ _CONTROLLER_AUTHORITY = f"{OVN_FOLDER}/controller-ca.pem"
 _OPTIONS = "/etc/default/ovn-central"
 _HEADER = "# Written by nornir_stack (openstack.deploy)."
 _UNITS = ("ovn-ovsdb-server-nb.service", "ovn-ovsdb-server-sb.service", "ovn-northd.service")
+# The other units are parts of this one. Without a restart they would go on trusting an old CA.
+OVN_UNIT = MemberUnit("ovn-central.service", (_OPTIONS, OVN_AUTHORITIES))
 _READ = read_script("read_ovn_cluster.sh")
 _DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
 _KICK_SECONDS = 60.0
+_ROUTER_UPLINKS = ("find", "Logical_Router_Port", 'external_ids:"neutron:is_ext_gw"=True')
 _MEMBER = re.compile(r"^ +\w+ \(\w+ at ssl:([\d.]+):\d+\)", re.MULTILINE)
 
-_ROUTER_UPLINKS = ("find", "Logical_Router_Port", 'external_ids:"neutron:is_ext_gw"=True')
 
 def write_client_certificate(node: Node, user: str) -> str:
     """Write the certificate by which a Unix user of this controller reaches the databases. Return its path."""
@@ -106,8 +108,7 @@ def _start(node: Node, *, seed: str) -> None:
     text = format_options(address_of(node.host), addresses, seed or (earlier[1] if earlier else ""))
     node.check_replaceable(_OPTIONS, text, header=_HEADER)
     node.write_file(_OPTIONS, text, ignore_pending=True)
-    # The other units are parts of this one. Without a restart they would go on trusting an old CA.
-    node.run_task(restart_if_stale, unit="ovn-central.service", files=[_OPTIONS, OVN_AUTHORITIES])
+    start_member(node, OVN_UNIT)
     for unit in _UNITS:
         node.run_task(service, unit=unit, state="started")
 
@@ -133,7 +134,6 @@ def parse_ovn(text: str, names: Mapping[str, str]) -> MemberState:
     return MemberState(has_data=data.strip() == "data", healthy=healthy, members=members)
 
 
-def bootstrap_ovn(task: Task) -> Result[None]:
 def has_router_without_standby(node: Node) -> bool:
     """Tell whether a router has fewer than two gateways. Neutron adds a chassis to the routers only at the moment when it appears."""
     client = ("ovn-nbctl", "--timeout=20", "--no-leader-only", "--format=json", "--columns=gateway_chassis")
@@ -147,6 +147,7 @@ def _count_members(value: list[Any]) -> int:
     return len(content) if kind == "set" else 1
 
 
+def bootstrap_ovn(task: Task) -> Result[None]:
     """Create both databases as clusters of this host."""
     node = Node(task)
     _start(node, seed="")

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import json
 from importlib import import_module
 from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Chain, ConnectError, Node, Run, Stage, chain, hosts
+from nornir_stack import Chain, ConnectError, Node, Run, Stage, TimedOutError, chain, hosts
+from nornir_stack.tasks.openstack import http_probe
 from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.keystone.test_fernet_keys import OLD
+from tests.unit.openstack.test_http_probe import KEYSTONE
 from tests.unit.scripted import reasons
 from tests.unit.site.three_machines import open_cloud
 
@@ -24,6 +27,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result
+    from nornir_stack.tasks.openstack.http_probe import BaseUrl
     from tests.unit.scripted import Script, Site
 
 steps = import_module("nornir_stack.tasks.openstack.deploy")
@@ -97,3 +101,37 @@ def test_rings_grow_after_the_new_servers_run(site: Site, monkeypatch: pytest.Mo
     monkeypatch.setattr(steps, "grow_rings", lambda **_: Chain("grow", Stage("grow", [note_task("grow")], first)))
     assert reasons(site.run(deploy_swift())) == ""
     assert [change.partition(": ")[2] for change in site.changes[-2:]] == ["storage_node", "grow"]
+
+
+def test_ovn_restarts_after_its_clients_know_all_members(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """While the cloud grows, the first Neutron knows only its own member. It would hang as soon as another one leads."""
+
+    def noting(name: str) -> Callable[..., None]:
+        return lambda run, *_: run.stage(name, [note_task(name)], hosts("control1"))
+
+    @chain("services", hosts=CONTROLLER)
+    def deploy_services(run: Run) -> None:
+        steps._deploy_services(run, get_topology(run.inventory), (), 1)
+
+    for name in ("_deploy_apis", "_deploy_object_storage", "_deploy_volumes", "_deploy_network_and_compute"):
+        monkeypatch.setattr(steps, name, noting(name))
+    monkeypatch.setattr(steps, "rebuild_ovn", note_task("rebuild"))
+    restart = Chain("restart", Stage("restart", [note_task("restart")], hosts("control1")))
+    monkeypatch.setattr(steps, "restart_stale_members", lambda **_: restart)
+    assert reasons(site.run(deploy_services())) == ""
+    assert site.changes[-2:] == ["control1: _deploy_network_and_compute", "control1: restart"]
+
+
+def test_an_api_that_hangs_does_not_hide_the_others(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Neutron takes all the time of the read. Keystone is not called silent for that, and its own check does not ask Neutron."""
+
+    def request(_node: Node, base: BaseUrl, _path: str) -> tuple[int, dict[str, str], bytes]:
+        if base.port == 9696:
+            raise TimedOutError("the time is up")
+        return 200, {}, json.dumps({"version": KEYSTONE}).encode()
+
+    monkeypatch.setattr(http_probe, "_request", request)
+    site["control1"].answer("list listeners", "LISTEN 0 1 127.0.0.1:9696 *:*\nLISTEN 0 1 127.0.0.1:5000 *:*\n----\n")
+    assert "the time is up" in reasons(site.run(steps.service_status, on=hosts("control1")))
+    answers = steps._apis_answer(("identity",), "control1", 1)
+    assert reasons(site.run(Chain("check", Stage("keystone", [], hosts("control1"), after=answers)))) == ""

@@ -1,0 +1,45 @@
+"""The unit of a cluster's member on the controllers. Members that all restarted at the same time would lose their quorum."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from nornir.core.task import Task
+
+from nornir_stack import Cluster, Node, Result, Run, bind, chain, hosts
+from nornir_stack.tasks.openstack.topology import CONTROLLER
+from nornir_stack.tasks.system.restart_if_stale import is_stale, restart_if_stale
+from nornir_stack.tasks.system.services import service
+
+
+@dataclass(frozen=True)
+class MemberUnit:
+    """A unit, and the files that it reads only at its start."""
+
+    name: str
+    files: tuple[str, ...]
+
+
+def start_member(node: Node, unit: MemberUnit) -> None:
+    """Start a member. The only one also restarts for new files, but one of several waits for `restart_stale_members`."""
+    if len(CONTROLLER.resolve(node.task.nornir.inventory)) == 1:
+        node.run_task(restart_if_stale, unit=unit.name, files=unit.files)
+    else:
+        node.run_task(service, unit=unit.name, state="started", enabled=True)
+
+
+@chain("new files", hosts=CONTROLLER)
+def restart_stale_members(run: Run, *, cluster: Cluster, unit: MemberUnit) -> None:
+    """Restart the members that have new files, one after the other. The cluster must be complete before and after each."""
+    members = run.read(bind(has_new_files, unit=unit), CONTROLLER, name=cluster.name)
+    members.require_all()
+    if stale := [host for host, needs_restart in members.items() if needs_restart]:
+        restart = bind(restart_if_stale, unit=unit.name, files=unit.files)
+        is_complete = cluster.guard()
+        run.stage(f"restart {cluster.name}", [restart], hosts(*stale), serial=1, before=is_complete, after=is_complete)
+
+
+def has_new_files(task: Task, *, unit: MemberUnit) -> Result[bool]:
+    """Show whether a member started before one of its files was written."""
+    node = Node(task)
+    return node.result(is_stale(node, unit.name, unit.files))
