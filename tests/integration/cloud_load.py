@@ -185,25 +185,27 @@ def keeping_blocks(guest: str) -> Iterator[None]:
 
 
 @contextmanager
-def under_load(clients: Clients, guest: str, *, instances: bool = False) -> Iterator[Load]:
+def under_load(clients: Clients, guest: str, *, is_intense: bool = False) -> Iterator[Load]:
     """Run all clients, and let the instance at `guest` write. Afterwards `pauses` has the longest time between two successes.
 
-    With `instances`, one client also creates instances. A node with such a busy instance cannot be drained.
+    An intense load is for short faults. Its costly clients pause less, so their pauses are exact, but they leave no processor time
+    for a deployment. One client also creates instances, and a node with such a busy instance cannot be drained.
     """
 
     def ping() -> None:
         subprocess.run(["ping", "-q", "-c", "1", "-W", "1", guest], check=True, capture_output=True)
 
+    costly_pause = 4 if is_intense else 20
     probes: dict[str, tuple[Callable[[], object], float]] = {  # each with the seconds between two requests
         "floating IP": (ping, 0.3),
         "database writes": (clients.write_row, 1),
         "API reads": (clients.read_api, 1),
-        "tokens": (clients.create_token, 5),
-        "objects": (clients.store_object, 3),
-        "new networks": (clients.create_network, 4),
-        "new volumes": (clients.create_volume, 4),
+        "tokens": (clients.create_token, costly_pause),
+        "objects": (clients.store_object, costly_pause),  # the replicators visit each of them twice a minute
+        "new networks": (clients.create_network, costly_pause),
+        "new volumes": (clients.create_volume, costly_pause),
     }
-    if instances:
+    if is_intense:
         probes["new instances"] = (clients.create_instance, 2)
     load, stop = Load({name: [] for name in probes}), threading.Event()
 
