@@ -42,9 +42,19 @@ control1:"""
 # The console proxy reaches the instances at the addresses of their nodes. Open vSwitch in userspace does not complete checksums.
 _CONTROLLER = """set -e
 dpkg -i /srv/mirror/ethtool_*.deb
-ip address add "172.16.99.1$1/24" dev data1
-ip link set data1 up
-ethtool -K data1 tx off
+cat >/etc/systemd/system/data1.service <<END
+[Unit]
+Before=network.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=ip address add 172.16.99.1$1/24 dev data1
+ExecStart=ip link set data1 up
+ExecStart=ethtool -K data1 tx off
+[Install]
+WantedBy=multi-user.target
+END
+systemctl enable --quiet --now data1.service
 """
 _PROOF_OF_CAPTURE = "sent in clear text on purpose"
 _START_CAPTURE = """set -e
@@ -116,6 +126,7 @@ def boot_cloud(boot: Callable[..., Lab], folder: Path, *others: str, spare: Sequ
 def prepare_containers(lab: Lab, *names: str) -> None:
     """Do what only the lab's hosts need."""
     for name in names:
+        enter(lab, name, "systemctl mask nvmf-autoconnect; systemctl reset-failed")  # it fails with a kernel without NVMe
         if name in TUNNEL_ENDS:
             enter(lab, name, (ROOT / "scripts/demo_container.sh").read_text())
             enter(lab, name, NODE, TUNNEL_ENDS[name])

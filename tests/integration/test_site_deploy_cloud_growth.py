@@ -16,7 +16,7 @@ from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_load import Load, keeping_blocks, under_load
 from tests.integration.cluster_lab import measured
 from tests.integration.security_updates import ASKS_FOR_A_BOOT
-from tests.integration.tenant_cloud import Cloud, create_instance, prepare_containers, wait_for_answer
+from tests.integration.tenant_cloud import Cloud, create_instance, wait_for_answer
 from tests.integration.three_machines import (
     HELLO,
     HOSTS,
@@ -25,6 +25,7 @@ from tests.integration.three_machines import (
     clients_of,
     declare_machine,
     reinstall,
+    restarting_containers,
     share_virtual_ips,
     wait_for_redundancy,
 )
@@ -57,9 +58,7 @@ def power_cuts() -> Iterator[list[Load]]:
 
 
 def start_machines(cloud: Cloud, *numbers: int) -> None:
-    controllers = [f"control{number}" for number in numbers]
-    cloud.lab.start(*controllers, *(f"host{number}" for number in numbers))
-    prepare_containers(cloud.lab, *controllers)
+    cloud.lab.start(*(f"{kind}{number}" for kind in ("control", "host") for number in numbers))
 
 
 def test_one_machine_is_in_use(cloud: Cloud) -> None:
@@ -143,7 +142,7 @@ def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number:
     """All clients go on by themselves, and nothing is lost. The machine and its instance return without a command."""
     guest = cloud.address(SECOND if number == 1 else HELLO)
     has_address = cloud.address(10) in enter(cloud.lab, f"control{number}", "ip -o address")
-    with under_load(clients_of(cloud), guest, instances=True) as load:
+    with under_load(clients_of(cloud), guest, is_intense=True) as load:
         cloud.lab.kill(f"host{number}", f"control{number}")
         time.sleep(30)  # longer than any timeout of a cluster
     power_cuts.append(load)
@@ -202,13 +201,12 @@ def test_all_machines_reboot_in_turn(cloud: Cloud) -> None:
     """The instances migrate, so they do not notice it. Nobody is asked."""
     boot_id = "cat /proc/sys/kernel/random/boot_id"
     before = [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)]
-    machines = ["host1", "host2", "host3"]
-    for machine in machines:
-        enter(cloud.lab, machine, ASKS_FOR_A_BOOT)
-    with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
-        report = well(cloud.run(maintenance.patch(nodes=machines)))
+    for host in HOSTS:
+        enter(cloud.lab, host, ASKS_FOR_A_BOOT)
+    with restarting_containers(cloud.lab), under_load(clients_of(cloud), cloud.address(HELLO)) as load:
+        report = well(cloud.run(maintenance.patch()))
     measured(f"a reboot of all machines in turn: {report.duration:.0f} s. Longest pauses: {load}")
-    assert report.answer == "Patched host1, host2, host3."
+    assert [host for host in HOSTS if cloud.lab.enter(host, "test", "-e", "/run/reboot-required").returncode == 0] == []
     assert [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)] == before
     assert cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES)
     clients_of(cloud).assert_nothing_is_lost()

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from functools import cache
 from typing import TYPE_CHECKING
 
@@ -13,7 +16,7 @@ from tests.integration.cloud_load import Clients
 from tests.integration.tenant_cloud import Cloud, boot_cloud, prepare_containers
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
     from pathlib import Path
 
     from nornir_stack.lab import Lab
@@ -84,6 +87,25 @@ def reinstall(cloud: Cloud, *numbers: int) -> None:
     for number in numbers:
         disk = cloud.lab.container(f"host{number}").attach_disk()
         hosts.write_text(re.sub(rf"(?ms)(^host{number}:.*?disks: \[)[^]]+", rf"\g<1>{disk}", hosts.read_text(), count=1))
+
+
+@contextmanager
+def restarting_containers(lab: Lab) -> Iterator[None]:
+    """Start each container again that ends. That is what a container does when it reboots."""
+    stop = threading.Event()
+
+    def watch() -> None:
+        while not stop.wait(1):
+            if ended := [name for name in HOSTS if not lab.container(name).running]:
+                lab.start(*ended)
+
+    with ThreadPoolExecutor(1) as pool:
+        watching = pool.submit(watch)
+        try:
+            yield
+        finally:
+            stop.set()
+        watching.result()
 
 
 @cache
