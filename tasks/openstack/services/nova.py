@@ -50,7 +50,7 @@ CONSOLE_PATH = "console"  # of the proxy behind Apache
 # Until then the scheduler still chooses a dead node. A node reports every 10 s, so it may miss one report. Nova's default is 60.
 _DOWN_SECONDS = 25
 # For up to three minutes, Neutron still leaves a third of OVN's events to a dead controller (neutron/common/ovn/constants.py,
-# HASH_RING_*). The port of a new or evacuated instance then works, but Nova is never told. It would wait five minutes, and fail.
+# HASH_RING_*). The port of a new or evacuated instance then works, but Nova gets no event. It would wait five minutes, and fail.
 _WITHOUT_PORT_EVENT: Section = {"vif_plugging_is_fatal": False, "vif_plugging_timeout": 15}
 # Nova creates config drives with genisoimage, and consoles need QEMU's module for SPICE. The other packages only recommend both.
 COMPUTE_PACKAGES = ("nova-compute", "nova-compute-qemu", "genisoimage", "qemu-system-modules-spice")
