@@ -41,7 +41,6 @@ from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
 from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
 from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys
-from nornir_stack.tasks.openstack.member_unit import restart_stale_members
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
 from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
@@ -66,6 +65,7 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     local_topology,
 )
+from nornir_stack.tasks.openstack.turns import restart_stale_members, take_turns
 from nornir_stack.tasks.system.master_secret import require_strong
 
 _LOGIN_PAGE = "/horizon/auth/login/"
@@ -136,7 +136,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
         run.stage("https", [https_site], CONTROLLER)
     if horizon:
         page_answers = Check(login_page_status, login_page_problems, CONTROLLER, timeout=120)
-        run.stage("horizon", [deploy_horizon], CONTROLLER, after=page_answers)
+        take_turns(run, "horizon", deploy_horizon, order, after=page_answers)
     run.stage("permissions", [protect_files], OPENSTACK_HOSTS)
     run.include(check_endpoints())
     run.stage("access", [bind(access_info, horizon=horizon)], hosts(topology.controller))
@@ -202,7 +202,7 @@ def _deploy_foundation(run: Run, topology: Topology) -> None:
 
 def _deploy_clusters(run: Run, topology: Topology) -> None:
     """Start HAProxy for the services, and RabbitMQ and OVN as clusters. The units of the services would start RabbitMQ alone."""
-    run.stage("HAProxy", [api_proxy], CONTROLLER | hosts(*get_layout(run.inventory).nodes))
+    run.stage("HAProxy", [api_proxy], CONTROLLER | hosts(*get_layout(run.inventory).nodes), serial=1)
     run.stage("prepare rabbitmq", [prepare_rabbitmq], CONTROLLER)
     run.include(RABBITMQ.form())
     if topology.is_redundant:
@@ -219,7 +219,7 @@ def _deploy_https(run: Run, topology: Topology, old_site: SiteNames | None) -> N
         run.explain([f"The cloud moves from {old_site.public} to {topology.public_host}. The old name stops working."])
         run.stage("client", [require_internal_client], CLOUD)
         run.include(move_public_endpoints(moved=renamed_endpoints(run.inventory, old_site.public)))
-    run.stage("https", [https_site], CONTROLLER)
+    run.stage("https", [https_site], CONTROLLER, serial=1)
 
 
 def _deploy_keystone(run: Run, topology: Topology, timeout: float) -> list[str]:
@@ -291,7 +291,7 @@ def _deploy_object_storage(run: Run, layout: SwiftLayout, timeout: float) -> Non
     proxies_answer = Check(service_status, partial(proxy_problems, port=8080), nodes, timeout=timeout)
     run.stage("prepare storage", [prepare_storage], nodes)
     run.include(create_rings(layout=layout))
-    run.stage("object storage", [storage_node], nodes, after=proxies_answer)
+    take_turns(run, "object storage", storage_node, layout.nodes, after=proxies_answer)
     if get_topology(run.inventory).is_redundant:
         run.include(grow_rings(layout=layout))
 

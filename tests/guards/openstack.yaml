@@ -255,9 +255,9 @@ dangerous:
   tasks/openstack/deployment/api_proxy.py:
     danger: Restarts the HAProxy of the services.
     tests: [tests/unit/openstack/test_cloud_shape.py]
-  tasks/openstack/member_unit.py:
+  tasks/openstack/turns.py:
     danger: Restarts the members of RabbitMQ and OVN.
-    tests: [tests/unit/openstack/test_member_unit.py]
+    tests: [tests/unit/openstack/test_turns.py]
   tasks/openstack/deployment/rabbitmq_cluster.py:
     danger: Bootstraps and restarts RabbitMQ.
     tests: [tests/unit/openstack/test_cloud_shape.py]

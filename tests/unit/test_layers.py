@@ -91,7 +91,7 @@ OPENSTACK = (
         "swift",
     ),
     *("keystone", "service_probe", "http_probe", "config", "certificates", "permissions", "secret_record", "ssh_keys"),
-    *("member_unit", "systems", "topology", "services", "cloud", "settings"),
+    *("turns", "systems", "topology", "services", "cloud", "settings"),
 )
 # Modules that tasks may import, in addition to the names of the package itself.
 PUBLIC = (

@@ -13,8 +13,8 @@ from nornir_stack.tasks.openstack.certificates import (
     RABBITMQ_CERTIFICATE,
     write_rabbitmq_certificates,
 )
-from nornir_stack.tasks.openstack.member_unit import MemberUnit, start_member
 from nornir_stack.tasks.openstack.topology import CONTROLLER, RABBITMQ_TLS_PORT, address_of, cloud_secret, derive_password
+from nornir_stack.tasks.openstack.turns import MemberUnit, start_member
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 

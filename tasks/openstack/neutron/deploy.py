@@ -14,6 +14,7 @@ from nornir_stack.tasks.openstack.neutron.provider_networks import bridges, prov
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.service_probe import service_status, services_not_answering
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK
+from nornir_stack.tasks.openstack.turns import take_turns
 
 _TIMEOUT = 120.0  # seconds until Neutron's server answers and its agents report, after a restart
 
@@ -37,7 +38,7 @@ def deploy_networks(run: Run) -> None:
     nodes = NETWORK.resolve(inventory)
     mapping_problems = partial(bridge_mapping_problems, expected=mappings, binary=switch_agent(inventory))
     server_answers = Check(service_status, partial(services_not_answering, kinds=("network",)), CONTROLLER, timeout=_TIMEOUT)
-    run.stage("server", [ml2_config], CONTROLLER, after=server_answers)
+    take_turns(run, "server", ml2_config, CONTROLLER.resolve(inventory), after=server_answers)
     for node in nodes:  # the later ones cannot report their bridges yet
         agent_reports = Check(agent_status, partial(mapping_problems, nodes=[node]), CLOUD, timeout=_TIMEOUT)
         run.stage(f"bridges on {node}" if len(nodes) > 1 else "bridges", [bridges], hosts(node), after=agent_reports)

@@ -1,12 +1,14 @@
-"""The unit of a cluster's member on the controllers. Members that all restarted at the same time would lose their quorum."""
+"""Restart the copies of a service in turn. If all restarted at the same time, none would serve, and a cluster would lose its quorum."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Cluster, Node, Result, Run, bind, chain, hosts
+from nornir_stack import Check, Cluster, Node, Result, Run, bind, chain, hosts
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.tasks.system.restart_if_stale import is_stale, restart_if_stale
 from nornir_stack.tasks.system.services import service
@@ -18,6 +20,13 @@ class MemberUnit:
 
     name: str
     files: tuple[str, ...]
+
+
+def take_turns(run: Run, name: str, task: Callable[..., object], order: Sequence[str], *, after: Check[Any]) -> None:
+    """Run a task on one host after the other. The check reads only that host, because later ones may not have the service yet."""
+    for host in order:
+        stage = f"{name} on {host}" if len(order) > 1 else name
+        run.stage(stage, [task], hosts(host), after=replace(after, hosts=hosts(host)))
 
 
 def start_member(node: Node, unit: MemberUnit) -> None:

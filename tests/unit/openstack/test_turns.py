@@ -1,4 +1,4 @@
-"""New files for RabbitMQ or OVN never stop the whole cluster."""
+"""New files never stop all copies of a service."""
 
 from __future__ import annotations
 
@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Chain, Cluster, MemberState, Node, Result
-from nornir_stack.tasks.openstack.member_unit import MemberUnit, restart_stale_members, start_member
+from nornir_stack import Chain, Check, Cluster, MemberState, Node, Result, Run, chain
 from nornir_stack.tasks.openstack.topology import CONTROLLER
+from nornir_stack.tasks.openstack.turns import MemberUnit, restart_stale_members, start_member, take_turns
 from tests.unit.installed_host import InstalledHost
+from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.cloud_hosts import cloud_fleet
 from tests.unit.scripted import reasons
 
@@ -96,3 +97,19 @@ def test_no_member_restarts_while_another_is_down(scripted: Script) -> None:
     assert members.site.run(members.restart()).ok
     members.site["c3"].reachable = False
     assert "c3" in members.site.refusal(members.restart())
+
+
+def test_a_service_that_does_not_answer_keeps_its_other_copies_running(scripted: Script) -> None:
+    """c3 does not have the service yet, which does not delay c1."""
+    site = scripted(cloud_fleet({"controller": ["c1", "c2", "c3"]}, {}))
+
+    def answers(task: Task) -> Result[bool]:
+        return Node(task).result(task.host.name == "c1")
+
+    @chain("test", hosts=CONTROLLER)
+    def restart(run: Run) -> None:
+        check = Check(answers, lambda found: [f"{host} is down" for host in found if not found[host]], CONTROLLER)
+        take_turns(run, "restart", note_task("restart"), ("c1", "c2", "c3"), after=check)
+
+    assert "c2 is down" in reasons(site.run(restart()))
+    assert site.changes == ["c1: restart", "c2: restart"]
