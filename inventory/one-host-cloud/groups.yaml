@@ -4,8 +4,8 @@ compute: {}
 ceph: {}
 controller: {}
 network: {}
-storage: {}
 db: {}
+storage: {}
 loadbalancer: {}
 cloud: {}
 

@@ -4,9 +4,12 @@ compute: {}
 ceph: {}
 controller: {}
 network: {}
-storage: {}
 db: {}
 cloud: {}
+
+storage:
+  data:
+    swift: {devices: [d1, d2]} # two folders, so that one can stand in for a machine that is down
 
 loadbalancer:
   data:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import json
 import struct
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -40,6 +41,7 @@ from nornir_stack.text import url_host
 SERVERS = {"account": 6202, "container": 6201, "object": 6200}
 _POWER = "10"  # 1024 partitions, enough for some ten disks
 _REPLICAS = 3
+_ASKED_PER_REPLICA = 2  # devices that the proxy asks for an object (proxy-server.conf, `request_node_count`)
 _MAGIC = struct.Struct("!4sHI")  # swift/common/ring/ring.py, RingData.serialize_v1: R1NG, version, length of the JSON
 _READ_RINGS = read_script("read_rings.sh")
 _CREATE_RING = read_script("create_ring.sh")
@@ -77,6 +79,16 @@ class SwiftLayout:
     devices: tuple[tuple[int, str, str], ...]
     replicas: int
     nodes: tuple[str, ...]
+
+    @property
+    def is_searched_fully(self) -> bool:
+        """Whether the proxy asks all devices for an object, and so finds one that the replicators have not moved yet."""
+        return len(self.devices) <= _ASKED_PER_REPLICA * self.replicas
+
+    @property
+    def survives_a_host(self) -> bool:
+        """Whether each acknowledged object is on at least two hosts."""
+        return min(self.replicas, len(self.nodes)) >= _REPLICAS
 
     def ring_devices(self, kind: str) -> frozenset[str]:
         return frozenset(f"{address}:{SERVERS[kind]}/{name}" for _, address, name in self.devices)
@@ -190,6 +202,7 @@ def create_rings(run: Run, *, layout: SwiftLayout) -> None:
 @chain("more copies", hosts=STORAGE)
 def grow_rings(run: Run, *, layout: SwiftLayout) -> None:
     """Add the declared devices to the rings, after their servers have started. Swift's replicators then copy the objects."""
+    run.warn(handoff_warnings(layout))
     nodes = hosts(*layout.nodes)
     states = run.read(ring_status, nodes, name="rings")
     source = growth_source(states, layout)
@@ -199,13 +212,26 @@ def grow_rings(run: Run, *, layout: SwiftLayout) -> None:
     _copy_rings(run, run.read(ring_status, nodes, name="new rings"), source)
 
 
+def handoff_warnings(layout: SwiftLayout) -> list[str]:
+    """Warn if no device can stand in for those of a dead host.
+
+    The server of each copy of an object updates one copy of the container's list. Without a handoff device one of these updates is
+    lost, even for a list on a host that runs (swift/proxy/controllers/obj.py, `_backend_requests`).
+    """
+    zones = Counter(zone for zone, _, _ in layout.devices)
+    if len(zones) == 1 or len(layout.devices) - max(zones.values()) >= layout.replicas:
+        return []
+    remedy = "Give each storage node a second device, such as 'swift: {devices: [d1, d2]}'. Two folders on one disk are enough."
+    return [f"Swift does not have a handoff device, so the lists of containers would lag while a machine is down. {remedy}"]
+
+
 def growth_source(states: Survey[RingState], layout: SwiftLayout) -> str:
     """Return the host whose rings all others need while Swift gets more devices, or '' if it does not.
 
-    Rings grow only if each device gets a copy of everything. Otherwise objects would move, and be missing meanwhile.
+    Rings grow only if the proxy asks all devices. Otherwise an object that moves would be missing meanwhile.
     """
     complete = {host: state for host, state in states.items() if state.rings.keys() == SERVERS.keys()}
-    if states.missing or not complete or layout.replicas != len(layout.devices):
+    if states.missing or not complete or not layout.is_searched_fully:
         return ""
     if len({state.hash_checksum for state in states.values() if state.rings}) > 1:
         return ""
@@ -231,7 +257,7 @@ def _copy_rings(run: Run, states: Survey[RingState], source: str) -> None:
 
 
 def add_devices(task: Task) -> Result[None]:
-    """Add the declared devices to this host's rings, each with a copy of everything."""
+    """Add the declared devices to this host's rings."""
     node, layout = Node(task), get_layout(task.nornir.inventory)
     for kind, ring in ring_status(task).value.rings.items():
         new = [device for device in layout.devices if f"{device[1]}:{SERVERS[kind]}/{device[2]}" not in ring.devices]

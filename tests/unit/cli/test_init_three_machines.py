@@ -14,6 +14,7 @@ from nornir_stack.inventory import host_rows, load, networks_of
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.openstack.certificates import permitted_names
+from nornir_stack.tasks.openstack.swift.rings import get_layout, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.common_networks import expected_neighbours
 from nornir_stack.tasks.site.growth import growth_blockers
@@ -65,6 +66,7 @@ def test_the_cloud_is_redundant(tmp_path: Path, option: str, port: str) -> None:
     inventory = init(tmp_path, f"{THREE} --data-interface {option}")
     topology, host = get_topology(inventory), inventory.hosts["host2"]
     assert (topology.is_redundant, growth_blockers(inventory, topology)) == (True, [])
+    assert handoff_warnings(get_layout(inventory)) == []
     assert settings_of(host, NetworkSettings).links["br-data"].ports == (port,)
     rows = {row.host: row.connection for row in host_rows(load(tmp_path / "shop/inventory"))}
     assert all(f"through host{number}" in rows[f"control{number}"] for number in (1, 2, 3))
