@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 
@@ -41,6 +41,7 @@ from nornir_stack.tasks.openstack.topology import (
     COMPUTE,
     CONTROLLER,
     NETWORK,
+    STORAGE,
     Topology,
     get_topology,
     local_topology,
@@ -77,6 +78,16 @@ def redundant_machines(inventory: Inventory) -> set[str]:
     if not cloud_clusters(inventory) or not get_topology(inventory).ceph:
         return set()
     return {machine_of(inventory, host) for host in CLOUD_HOSTS.resolve(inventory)}
+
+
+def is_one_spare_machine(inventory: Inventory, down: Collection[str]) -> bool:
+    """Tell whether these hosts belong to one machine of a redundant cloud.
+
+    Without VMs the inventory does not say which hosts share a machine. So this allows one host of each role.
+    """
+    roles = (CONTROLLER, CLOUD_DB, CLOUD_CEPH, STORAGE)
+    counts = [len((role & hosts(*down)).resolve(inventory)) for role in roles]
+    return bool(redundant_machines(inventory)) and max(counts) <= 1
 
 
 def full_redundancy(inventory: Inventory) -> Check[HostParts]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from nornir.core.inventory import Inventory
@@ -13,9 +13,10 @@ from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import ELSEWHERE, LAST_BACKUP, ON_THE_MACHINE
-from nornir_stack.tasks.maintenance.redundancy import machine_of, redundant_machines
+from nornir_stack.tasks.maintenance.redundancy import is_one_spare_machine, machine_of
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
+from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Identity, Manifest, abandoned_parts, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_disks, remove_snapshots, save_disks, snapshot_disks
@@ -24,6 +25,7 @@ from nornir_stack.tasks.site.backups.host_state import HostState, host_state
 from nornir_stack.tasks.site.backups.resources import (
     Resource,
     cloud_contents,
+    compute_ids,
     deleted_instances,
     project_warnings,
     select_resources,
@@ -44,7 +46,7 @@ from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.list_backups import has_failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS
-from nornir_stack.text import shorten_list
+from nornir_stack.text import join_words, shorten_list
 
 _NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them
 _SAVE_MANIFEST = 'printf %s "$2" | restic backup --tag "$1" --stdin --stdin-filename manifest.json'
@@ -57,42 +59,67 @@ def backup(run: Run) -> None:
 
     The inventory names the store (`site_backup`): a folder, another host, or a bucket. restic encrypts the data with a password that
     is derived from the secret of the cloud, and sends only what the store does not have yet. A disk is saved from a snapshot, so it
-    looks as after a power cut. Expired backups are deleted first.
+    looks as after a power cut. Expired backups are deleted first. One of three machines may be down, unless it has the store.
     """
-    store = get_store(run.inventory)
+    inventory = run.inventory
+    get_store(inventory)  # raises for a cloud of another shape
     require_whole_cloud(run, SAVED_HOSTS)
-    run.read(check_secret, CONTROLLER, name="secret").require_all()
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
-    run.refuse(silent_host_blockers(states, run.inventory))
-    controller = get_topology(run.inventory).controller
-    run.refuse(unready_blockers(states, controller))
+    store = get_store(inventory, down=states.missing)
+    run.refuse(silent_host_blockers(states, inventory, store))
+    controllers = [host for host in CONTROLLER.resolve(inventory) if host in states]
+    run.read(check_secret, hosts(*controllers), name="secret").require_all()
+    for controller in controllers:
+        run.refuse(unready_blockers(states, controller))
+    run.warn(silent_host_warnings(states.missing, inventory))
 
-    if open_store(run, SAVED_HOSTS) is None:
-        run.refuse(vanished_store_blockers(store, states[controller].last_store, controller))
+    if open_store(run, hosts(*states)) is None:
+        run.refuse(vanished_store_blockers(store, states))
         run.stage("new store", [create_store], hosts(store.manager))
-    run.include(_save_cloud(states))
+    run.include(_save_cloud(states, store, controllers[0]))
 
     backups = run.read(READ_CONTENTS, hosts(store.manager), name="result").get(store.manager)
     is_elsewhere = _is_elsewhere(run, store)
-    run.stage("record", [bind(record_backup, is_elsewhere=is_elsewhere)], CONTROLLER)
     if not is_elsewhere:
         run.warn([f"{store} is lost with the machine. Set 'host' or 'bucket' under 'site_backup' in the inventory."])
     if run.read(has_failed_check, hosts(store.manager), name="last check").get(store.manager):
         run.warn([f"The last check of {store} has failed, so this backup may be damaged too. Run site.verify_backups."])
+    run.stage("record", [bind(record_backup, is_elsewhere=is_elsewhere)], hosts(*controllers))
     if backups:
         run.conclude(f"The cloud is saved in {store} as {describe_backup(backups[-1])}.")
 
 
-def silent_host_blockers(states: Survey[HostState], inventory: Inventory) -> list[str]:
-    """Name the hosts without an answer. A backup can do without a host that only runs instances."""
+def silent_host_blockers(states: Survey[HostState], inventory: Inventory, store: Store) -> list[str]:
+    """Name the hosts without an answer, unless the others have all their data."""
     blockers = states.missing_problems()
+    if not states.failed and _have_copies(inventory, states.missing):
+        if store.host not in states.missing:
+            return []
+        return [*blockers, f"{store.host} has the store. Start it, or set another 'host' or a 'bucket' under 'site_backup'."]
     only_compute = (COMPUTE - CONTROLLER - NETWORK - STORAGE - CLOUD_CEPH).resolve(inventory)
     for host in states.missing:
         if host in only_compute:
             blockers.append(f"While {host} is down, take it out of the inventory. The disks of its instances are still saved.")
-        elif host in redundant_machines(inventory):
-            blockers.append(f"A backup needs all machines. Start {host}. If it is lost for good, run site.replace_machine.")
     return blockers
+
+
+def _have_copies(inventory: Inventory, down: Collection[str]) -> bool:
+    """Tell whether these hosts are one machine of a redundant cloud, and the others have a copy of each of its objects."""
+    layout = get_layout(inventory)
+    if any(host in layout.nodes for host in down) and not layout.survives_a_host:
+        return False
+    return is_one_spare_machine(inventory, down)
+
+
+def silent_host_warnings(down: Collection[str], inventory: Inventory) -> list[str]:
+    """Say what a backup without these hosts does not have."""
+    if not down:
+        return []
+    warnings = [f"The backup has the databases, disks and objects, but not the /etc of {join_words(list(down))}."]
+    topology = get_topology(inventory)
+    if topology.telemetry and topology.controller in down:
+        warnings.append(f"The backup does not have the measurements of telemetry, because only {topology.controller} has them.")
+    return warnings
 
 
 def unready_blockers(states: Mapping[str, HostState], controller: str) -> list[str]:
@@ -104,21 +131,20 @@ def unready_blockers(states: Mapping[str, HostState], controller: str) -> list[s
     return []
 
 
-def vanished_store_blockers(store: Store, last_store: str, controller: str) -> list[str]:
+def vanished_store_blockers(store: Store, states: Mapping[str, HostState]) -> list[str]:
     """Refuse to create a store where one has been. Its disk may not be mounted."""
-    if last_store != str(store):
+    controllers = [host for host, state in states.items() if state.last_store == str(store)]
+    if not controllers:
         return []
-    return [
-        f"{store} had backups, but is empty now. Mount its disk. To begin a new store, delete {LAST_BACKUP} on {controller}."
-    ]
+    remedy = f"Mount its disk. To begin a new store, delete {LAST_BACKUP} on {join_words(controllers)}."
+    return [f"{store} had backups, but is empty now. {remedy}"]
 
 
 @chain("save", hosts=SAVED_HOSTS)
-def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
-    """Store all parts of a backup, and the manifest last."""
-    inventory = run.inventory
-    manager = hosts(get_store(inventory).manager)
-    run.stage("leftovers", [remove_work_folder], SAVED_HOSTS)
+def _save_cloud(run: Run, states: Survey[HostState], store: Store, controller: str) -> None:
+    """Store all parts of a backup, and the manifest last. `controller` is one that runs."""
+    manager, running = hosts(store.manager), hosts(*states)
+    run.stage("leftovers", [remove_work_folder], running)
     members = read_backup_hosts(run, "databases", folder=DATABASE_FOLDER, storage_host="")
     plan = choose_source(members)
     timeline = member_survey(rolling_targets(members))[plan.member].position.uuid
@@ -128,28 +154,31 @@ def _save_cloud(run: Run, states: Mapping[str, HostState]) -> None:
     try:
         run.include(backup_chain(members, plan, folder=DATABASE_FOLDER))
         # Disks are chosen afterwards, so that the backup has the disk of each resource in its databases.
-        resources, disks = _choose_disks(run)
-        require_space(run, disks)
+        resources, disks = _choose_disks(run, store, controller)
+        require_space(run, store, disks)
         run.stage("snapshots", [remove_snapshots, bind(snapshot_disks, disks=tuple(disks))], manager)
-        run.stage("files", [bind(save_files, identity=identity)], SAVED_HOSTS)
+        run.stage("files", [bind(save_files, identity=identity)], running)
         run.stage("send databases", [bind(save_databases, identity=identity)], hosts(plan.member))
         run.stage("disks", [bind(save_disks, disks=disks, identity=identity)], manager)
     finally:
         run.stage("remove snapshots", [remove_snapshots], manager, always=True)
-        run.stage("clean up", [remove_work_folder], SAVED_HOSTS, always=True)
-    manifest = build_manifest(inventory, states, resources, database_backup=plan.label)
+        run.stage("clean up", [remove_work_folder], running, always=True)
+    manifest = build_manifest(run.inventory, states, resources, database_backup=plan.label)
+    if states.missing:
+        known = read_from(run, controller, compute_ids, name="compute nodes")
+        manifest = replace(manifest, compute_ids={**known, **manifest.compute_ids})
     run.stage("manifest", [bind(save_manifest, identity=identity, manifest=manifest)], manager)
 
-    deleted = read_from(run, get_topology(inventory).controller, deleted_instances, name="deleted instances")
+    deleted = read_from(run, controller, deleted_instances, name="deleted instances")
     if orphans := [disk for resource in resources if resource.id in deleted for disk in resource.disks(disks)]:
         run.stage("deleted disks", [bind(remove_disks, disks=tuple(orphans))], manager)
 
 
-def _choose_disks(run: Run) -> tuple[Sequence[Resource], dict[str, str]]:
+def _choose_disks(run: Run, store: Store, controller: str) -> tuple[Sequence[Resource], dict[str, str]]:
     """Return all resources, and the disks to save, each with its owner in words."""
     projects = cloud_settings(run.inventory, BackupSettings).projects
-    existing = read_from(run, get_store(run.inventory).manager, list_disks, name="Ceph")
-    contents = read_from(run, get_topology(run.inventory).controller, cloud_contents, name="resources")
+    existing = read_from(run, store.manager, list_disks, name="Ceph")
+    contents = read_from(run, controller, cloud_contents, name="resources")
     selected = select_resources(contents, projects)
     run.warn(project_warnings(contents, projects))
     if unknown := unknown_disks(contents.resources, existing):

@@ -5,8 +5,10 @@ from __future__ import annotations
 from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Run, bind, chain, hosts
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, describe_backup
-from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, read_from, run_restic
+from nornir_stack.tasks.site.backups.host_state import host_state
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, backup_manifest, get_store, read_from, run_restic
 from nornir_stack.tasks.site.backups.store_access import open_store
 
 _FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store
@@ -16,29 +18,34 @@ _FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store
 def list_backups(run: Run) -> None:
     """List the backups of the cloud, oldest first.
 
-    Only the first machine and the store must answer. A new machine gets restic and its access to the store first.
+    Only one machine and the store must answer. A new machine gets restic and its access to the store first.
     """
-    backups = read_complete_backups(run)
+    store = _find_store(run)
+    backups = read_complete_backups(run, store)
     run.explain([describe_backup(backup) for backup in backups])
-    run.conclude(f"The newest backup in {get_store(run.inventory)} is {backups[-1].label}.")
+    run.conclude(f"The newest backup in {store} is {backups[-1].label}.")
 
 
 @chain("site.verify_backups", hosts=SAVED_HOSTS)
 def verify_backups(run: Run) -> None:
     """Read and decrypt all data in the store, and check that the newest backup has all its parts.
 
-    This transfers the whole store to the first machine. The weekly job `restore` runs it.
+    This transfers the whole store to one machine. The weekly job `restore` runs it.
     """
-    store = get_store(run.inventory)
-    newest = read_complete_backups(run)[-1]
-    read_manifest(run, newest)
+    store = _find_store(run)
+    newest = read_complete_backups(run, store)[-1]
+    read_manifest(run, store, newest)
     run.stage("read all data", [check_store], hosts(store.manager))
     run.conclude(f"All data in {store} can be read. The newest backup is {newest.label}.")
 
 
-def read_complete_backups(run: Run) -> list[Backup]:
+def _find_store(run: Run) -> Store:
+    """Return the store, with a manager that answers."""
+    return get_store(run.inventory, down=run.read(host_state, CLOUD_CEPH, name="machines").missing)
+
+
+def read_complete_backups(run: Run, store: Store) -> list[Backup]:
     """Return the complete backups, oldest first. Refuse if there is none."""
-    store = get_store(run.inventory)
     backups = [backup for backup in open_store(run, hosts(store.manager)) or () if backup.is_complete]
     if not backups:
         raise RefusedError(
@@ -47,10 +54,9 @@ def read_complete_backups(run: Run) -> list[Backup]:
     return backups
 
 
-def read_manifest(run: Run, backup: Backup) -> Manifest:
+def read_manifest(run: Run, store: Store, backup: Backup) -> Manifest:
     """Return the manifest of a backup. Refuse if the store has lost one of its parts."""
-    manager = get_store(run.inventory).manager
-    manifest = read_from(run, manager, bind(backup_manifest, snapshot=backup.parts[MANIFEST]), name="manifest")
+    manifest = read_from(run, store.manager, bind(backup_manifest, snapshot=backup.parts[MANIFEST]), name="manifest")
     if missing := [part for part in manifest.parts if part not in backup.parts]:
         raise RefusedError(f"The backup {backup.label} has lost {', '.join(missing)}. Use an earlier one, or take a new one.")
     return manifest

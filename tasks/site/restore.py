@@ -13,8 +13,9 @@ from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
 from nornir_stack.tasks.openstack.deployment.ovn_sync import forget_old_databases
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
+from nornir_stack.tasks.openstack.nova.identity import restore_identity
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology
-from nornir_stack.tasks.site.backups.catalog import DATABASES, Backup, Manifest, choose_backup, describe_backup
+from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
 from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, fetch_databases, restore_files
 from nornir_stack.tasks.site.backups.host_state import (
@@ -69,8 +70,8 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
     run.refuse(alive_blockers(states, _CORE.resolve(inventory)))
     untried_kvm = check_site(run, confirm)
-    chosen = choose_backup(read_complete_backups(run), backup or begun_label(states))
-    manifest = read_manifest(run, chosen)
+    chosen = choose_backup(read_complete_backups(run, store), backup or begun_label(states))
+    manifest = read_manifest(run, store, chosen)
     _check_hosts(run, states, chosen, manifest)
     run.explain([f"Restore from {store} the backup {describe_backup(chosen)}."])
 
@@ -103,6 +104,9 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     run.stage("mark as begun", [bind(mark_restore, label=backup.label, phase=BEGUN)], hosts(*empty))
     run.stage("pools", [ceph_access], hosts(CLOUD_CEPH.resolve(inventory)[0]))
     run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
+    for host, uuid in manifest.compute_ids.items():
+        if host in empty and FILES + host not in backup.parts:  # it was down during the backup
+            run.stage(f"identity of {host}", [bind(restore_identity, uuid=uuid)], hosts(host))
     has_files = bind(mark_restore, label=backup.label, phase=HAS_FILES)
     run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty))
     # A surviving nova-compute has tokens of the lost Keystone. And only at its start does it start the instances that should run.

@@ -22,6 +22,7 @@ WHERE deleted = 0 AND host IS NOT NULL AND status <> 'creating'"""
 # An instance that boots from a volume has no image, and a shelved one has no host.
 _INSTANCES = """SELECT uuid, display_name, project_id, host, vm_state = 'active', image_ref <> '' FROM instances
 WHERE deleted = 0 AND host IS NOT NULL"""
+_COMPUTE_IDS = "SELECT host, uuid FROM compute_nodes WHERE deleted = 0"
 _DELETED_INSTANCES = "SELECT uuid FROM instances WHERE deleted <> 0"
 
 
@@ -92,6 +93,12 @@ def deleted_instances(task: Task) -> Result[tuple[str, ...]]:
     node = Node(task)
     rows = query_as_service(node, get_topology(task.nornir.inventory), "nova", _DELETED_INSTANCES)
     return node.result(tuple(uuid for (uuid,) in rows))
+
+
+def compute_ids(task: Task) -> Result[dict[str, str]]:
+    """Show the UUID under which Nova knows each compute node. Run this on the controller."""
+    node = Node(task)
+    return node.result(dict(query_as_service(node, get_topology(task.nornir.inventory), "nova", _COMPUTE_IDS)))
 
 
 def select_resources(contents: CloudContents, projects: Literal["all"] | Sequence[str]) -> list[Resource]:

@@ -17,9 +17,8 @@ _RESERVE = 2 << 30  # bytes, for what has changed on the disks that the store kn
 _MEASURE_SECONDS = 900.0
 
 
-def require_space(run: Run, disks: Collection[str]) -> None:
+def require_space(run: Run, store: Store, disks: Collection[str]) -> None:
     """Refuse a backup whose new disks do not fit into its folder."""
-    store = get_store(run.inventory)
     if store.bucket:
         return
     backups = read_from(run, store.manager, store_contents, name="saved disks") or ()

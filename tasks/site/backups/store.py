@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -74,8 +74,8 @@ class Store:
         return self.repository.removeprefix("s3:") if self.bucket else f"{self.host}:{self.folder}"
 
 
-def get_store(inventory: Inventory) -> Store:
-    """Return the declared store.
+def get_store(inventory: Inventory, down: Collection[str] = ()) -> Store:
+    """Return the declared store. Its manager is the first host with Ceph that is not `down`.
 
     Raises:
         UsageError: The cloud does not have its data in Galera and Ceph.
@@ -88,8 +88,9 @@ def get_store(inventory: Inventory) -> Store:
             " maintenance.backup, and a Galera cluster with galera.backup."
         )
     (name,) = CLOUD.resolve(inventory)
-    manager = ((CLOUD_CEPH - VMS).resolve(inventory) or CLOUD_CEPH.resolve(inventory))[0]
-    host = "" if settings.bucket else settings.host or manager
+    machines = (CLOUD_CEPH - VMS).resolve(inventory) or CLOUD_CEPH.resolve(inventory)
+    manager = next((machine for machine in machines if machine not in down), machines[0])
+    host = "" if settings.bucket else settings.host or machines[0]
     folder = f"{settings.folder.rstrip('/')}/{name}"
     return Store(name=name, host=host, folder=folder, bucket=settings.bucket, manager=manager)
 

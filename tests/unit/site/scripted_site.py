@@ -15,6 +15,7 @@ from nornir_stack.tasks.system.packages import packages
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import Reply
+from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -59,8 +60,14 @@ class SavedCloud:
         disks: Those in Ceph.
     """
 
-    def __init__(self, scripted: Script, monkeypatch: pytest.MonkeyPatch, folder: Path, **settings: object) -> None:
-        init_cloud(folder)
+    def __init__(
+        self, scripted: Script, monkeypatch: pytest.MonkeyPatch, folder: Path, *, machines: int = 1, **settings: object
+    ) -> None:
+        if machines == 1:
+            init_cloud(folder)
+        else:
+            (folder / "inventory").mkdir()
+            open_cloud(folder / "inventory", machines, {"\ndemo: #": "\nshop: #"})
         with (folder / "inventory/hosts.yaml").open("a") as file:
             file.write("vault: {hostname: vault.example.net}\n" if settings.get("host") == "vault" else "")
         nr = nornir_stack.open(folder / "inventory")

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import nornir_stack
-from nornir_stack import Chain, Secret, Stage, Survey, UsageError, hosts
+from nornir_stack import Chain, Node, Secret, Stage, Survey, UsageError, hosts
 from nornir_stack.secret import reveal
 from nornir_stack.tasks import site
 from nornir_stack.tasks.galera.list_backups import local_backups
@@ -23,12 +23,13 @@ from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.site.backup import silent_host_blockers
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
 from nornir_stack.tasks.site.backups.files import WORK
-from nornir_stack.tasks.site.backups.store import SSH_CONFIG
+from nornir_stack.tasks.site.backups.resources import compute_ids
+from nornir_stack.tasks.site.backups.store import SSH_CONFIG, get_store
 from nornir_stack.tasks.site.backups.store_access import with_login
 from nornir_stack.tasks.site.list_backups import _FAILED_CHECK
 from nornir_stack.tasks.system.master_secret import next_secret
 from tests import ROOT
-from tests.unit.maintenance.models import note_task
+from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.scripted import Reply, reasons
 from tests.unit.site.scripted_site import LIST_BACKUPS, NEW, OLD, PARTS, READ_HOST, SavedCloud, complete, snapshots
 from tests.unit.site.three_machines import open_cloud
@@ -62,7 +63,7 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
     for name, value in {**replaced, "backup_chain": galera}.items():
         monkeypatch.setattr(module, name, partial(lambda value, *_, **__: value, value))
 
-    def create(**settings: object) -> SavedCloud:
+    def create(**settings: Any) -> SavedCloud:
         cloud = SavedCloud(scripted, monkeypatch, tmp_path, **settings)
         store_lock = Lock()  # the hosts save at the same time
 
@@ -71,7 +72,7 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
             with store_lock:
                 cloud.stored = [*(cloud.stored or ()), *snapshots(NEW, tags.rpartition("part=")[2])]
 
-        for name in ("host1", "control1"):
+        for name in cloud.site.nr.inventory.hosts:
             cloud.site[name].answer("restic backup", save)
             cloud.site[name].answer(READ_HOST, "deployed yes\n")
         return cloud
@@ -79,8 +80,8 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
     return create
 
 
-def saved_manifest(cloud: SavedCloud) -> Any:
-    (command,) = cloud.site["host1"].commands("save the manifest")
+def saved_manifest(cloud: SavedCloud, manager: str = "host1") -> Any:
+    (command,) = cloud.site[manager].commands("save the manifest")
     return parse_manifest(command.argv[-1])
 
 
@@ -309,14 +310,58 @@ def test_the_drill(new_cloud: NewCloud) -> None:
     assert "has lost databases" in reasons(cloud.site.run(site.verify_backups()))
 
 
-@pytest.mark.parametrize(("host", "advice"), [("host1", "run site.replace_machine"), ("host2", "take it out of the inventory")])
-def test_a_backup_can_do_without_a_compute_node(tmp_path: Path, host: str, advice: str) -> None:
-    own = "host2: {hostname: 10.77.32.32, groups: [compute"
+def test_a_backup_can_do_without_a_compute_node(tmp_path: Path) -> None:
     inventory = open_cloud(
-        tmp_path, changes={f"{own}, ceph, network], data: {{ceph: {{file_size: 20G}}}}": f"{own}]"}
+        tmp_path, 1, {"control1: {h": "host2: {hostname: 10.77.32.32, groups: [compute]}\ncontrol1: {h"}
     ).inventory
-    blockers = silent_host_blockers(Survey(missing={host: "timed out"}), inventory)
-    assert [advice in blocker for blocker in blockers] == [False, True]
+    blockers = silent_host_blockers(Survey(missing={"host2": "timed out"}), inventory, get_store(inventory))
+    assert "take it out of the inventory" in blockers[-1]
+
+
+def test_one_of_three_machines_may_be_down(new_cloud: NewCloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Another machine reads Ceph and the store. A restore gets the identity of the dead compute node from the manifest."""
+    cloud = new_cloud(machines=3, host="vault")
+    stand_in(monkeypatch, compute_ids, lambda task: Node(task).result({"host1": "c1"}))
+    cloud.site["host1"].reachable = cloud.site["control2"].reachable = False
+    report = cloud.site.run(site.backup())
+    assert (report.exit_code, "but not the /etc of host1 and control2" in report.to_json()) == (3, True)
+    manifest = saved_manifest(cloud, "host2")
+    assert manifest.compute_ids == {"host1": "c1"}
+    assert {"databases", "files:control3", "disk:vms/s1_disk"} <= set(manifest.parts)
+    cloud.manifest = manifest
+    assert cloud.site.run(site.verify_backups()).exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("down", "store", "replicas", "reason"),
+    [
+        (("host1",), "host1", 3, "host1 has the store"),
+        (("host1", "host2"), "vault", 3, "No answer from host2"),
+        (("control2", "control3"), "vault", 3, "No answer from control3"),
+        (("control2",), "vault", 1, "No answer from control2"),
+    ],
+)
+def test_the_others_must_have_all_data(
+    new_cloud: NewCloud, down: tuple[str, ...], store: str, replicas: int, reason: str
+) -> None:
+    cloud = new_cloud(machines=3, host=store)
+    cloud.site.nr.inventory.groups["storage"].data["swift"] = {"replicas": replicas}
+    for name in down:
+        cloud.site[name].reachable = False
+    assert reason in cloud.site.refusal(site.backup())
+
+
+def test_a_host_that_fails_is_not_down(new_cloud: NewCloud) -> None:
+    cloud = new_cloud(machines=3, host="vault")
+    cloud.site["host3"].answer(READ_HOST, Reply(exit_code=1, err="Input/output error"))
+    assert "Input/output error" in cloud.site.refusal(site.backup())
+
+
+def test_a_replaced_controller_does_not_hide_a_vanished_store(new_cloud: NewCloud) -> None:
+    cloud = new_cloud(machines=3)
+    cloud.stored = None
+    cloud.site["control2"].answer(READ_HOST, f"deployed yes\nbackup on-the-machine {STORE}\n")
+    assert "had backups, but is empty now" in reasons(cloud.site.run(site.backup()))
 
 
 def test_no_backup_is_taken_without_a_host(new_cloud: NewCloud) -> None:

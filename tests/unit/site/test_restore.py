@@ -12,6 +12,7 @@ import pytest
 
 from nornir_stack import RefusedError, hosts
 from nornir_stack.tasks import site
+from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER, HostState
 from nornir_stack.tasks.site.backups.restore_plan import running_warnings
@@ -85,6 +86,15 @@ def test_all_data_are_in_place_before_a_service_starts(cloud: SavedCloud) -> Non
     assert list(dict.fromkeys(steps)) == expected
     assert len(cloud.changes("restore the files")) == 2
     assert [name for name in ("host1", "control1") if RESTORE_MARKER in cloud.site[name].files] == []
+
+
+def test_a_compute_node_that_was_down_gets_its_identity(cloud: SavedCloud) -> None:
+    """The backup does not have its files, and nova-compute would refuse to start."""
+    parts, uuid = [part for part in MANIFEST.parts if "host1" not in part], "5b0c3f0e-6f53-4d0c-9d3a-1c2f4e5a6b7c"
+    cloud.stored = snapshots(OLD, *parts, "manifest")
+    cloud.manifest = replace(MANIFEST, parts=parts, compute_ids={"host1": uuid})
+    assert cloud.site.run(site.restore()).ok
+    assert cloud.site["host1"].files[COMPUTE_ID] == f"{uuid}\n"
 
 
 def test_a_living_cloud_is_refused_before_any_change(cloud: SavedCloud) -> None:
