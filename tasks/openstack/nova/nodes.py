@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from nornir_stack import Check, OpenStackClient, Run, UsageError, bind, chain, hosts
+from nornir_stack import Check, OpenStackClient, Run, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.openstack.certificates import trust_authority
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cloud import CLOUD
@@ -70,7 +70,9 @@ def add_node(run: Run, *, node: str) -> None:
         run.refuse(enable_blockers(known))
 
     systems = run.read(read_system, hosts(node) | CONTROLLER, name="systems")
-    systems.require_all()
+    dead = _dead_controllers(systems, node) if known else []  # their firewalls would deny a new node after their return
+    run.refuse(systems.describe_missing(host) for host in systems.missing if host not in dead)
+    controllers = CONTROLLER - hosts(*dead)
     if known and SYSTEM not in systems.values():
         run.explain([f"{node} belongs to an older cloud, and keeps its packages and files."])
     else:
@@ -78,14 +80,14 @@ def add_node(run: Run, *, node: str) -> None:
         topology = get_topology(run.inventory)
         if topology.uses_iscsi:
             require_distinct_initiators(run, COMPUTE)
-        controllers = run.read(check_secret, CONTROLLER, name="secret")
-        controllers.require_all()
+        run.read(check_secret, controllers, name="secret").require_all()
         lost = known if known and was_reinstalled(run, known) else None
         if lost and lost.instances:
             remedy = "Turn it off and run nova.evacuate_node. In a cloud of three machines, run site.replace_machine instead."
             run.refuse([f"{describe_stranded(lost)} {remedy}"])
         others = [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]
-        run.include(deploy_firewall(lost=[host for host in nodes.declared if host not in (node, *others)]))
+        down = [host for host in nodes.declared if host not in (node, *others)]
+        run.include(deploy_firewall(lost=[*down, *dead]))
         if topology.is_encrypted:
             run.stage("names", [hosts_file], hosts(node))  # it reaches the services by the name of the virtual IP
             run.stage("CA", [trust_authority], hosts(node))
@@ -106,7 +108,7 @@ def add_node(run: Run, *, node: str) -> None:
     agents = ((node, nodes.switch_agent), (node, "nova-compute"))
     agents_report = Check(agent_status, partial(agent_problems, expected=agents), CLOUD, timeout=_AGENT_SECONDS)
     run.stage("agents", [agent_status], CLOUD, after=agents_report)
-    run.stage("cell", [discover_hosts], CONTROLLER, serial=1)
+    run.stage("cell", [discover_hosts], controllers, serial=1)
     run.stage("enable", [bind(enable_node, node=node)], CLOUD)
     run.conclude(f"{node} is enabled, and takes new instances.")
 
@@ -210,6 +212,13 @@ def replace_node(run: Run, *, old: str, new: str, fenced: str = "") -> None:
     else:
         run.include(drain_node(node=old))
     run.include(remove_node(node=old, fenced=fenced))
+
+
+def _dead_controllers(systems: Survey[tuple[str, str]], node: str) -> list[str]:
+    """Return the controllers that are down, if another one answers. `systems` has them and the compute node."""
+    if not set(systems) - {node}:
+        return []
+    return [host for host in systems.missing if host != node and host not in systems.failed]
 
 
 def _check_migration(run: Run, nodes: ComputeNodes, source: ComputeNode) -> None:

@@ -627,3 +627,15 @@ def test_one_controller_at_a_time_adds_nodes_to_the_cell(growing: Site, monkeypa
     monkeypatch.setattr(nodes, "discover_hosts", discover_hosts)
     assert not growing.run(add_node(node="n1")).ok
     assert asked == ["c1"]
+
+
+def test_only_a_known_node_is_added_while_a_controller_is_down(growing: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A drained node may be needed for an evacuation. A new one would be unknown to the firewall of the dead controller."""
+    monkeypatch.setattr(nodes, "was_reinstalled", lambda *_: False)
+    growing["c1"].reachable = False
+    assert "No answer from c1" in growing.refusal(add_node(node="n1"))
+    growing["c2"].reachable = False
+    assert "No answer from c2" in growing.refusal(add_node(node="n2"))
+    growing["c2"].reachable = True
+    assert growing.run(add_node(node="n2")).ok
+    assert growing.changes[-1].endswith("enable_node n2")
