@@ -167,12 +167,14 @@ def _listener_values(mine: LoadBalancer, name: str, listener: Listener, inventor
     if not backends:
         hint = did_you_mean(listener.backend_role, set(inventory.groups) - {listener.backend_role})
         raise UsageError(f"listener {name}: no backends: no host has the role {listener.backend_role!r}{hint}")
+    # The only member sends the SST when its cluster grows, and clients have no other one.
+    allows_donors = listener.allow_donors or (len(backends) == 1 and listener.backend_role == "db")
     return {
         "name": name,
         "bind": endpoint(mine.virtual_address, listener.port),
         "writer": listener.mode == "single-writer",
         "balance": listener.balance,
-        "check_path": "/donor-ok" if listener.allow_donors else "/",
+        "check_path": "/donor-ok" if allows_donors else "/",
         "check_port": listener.check_port,
         "servers": backends,
     }

@@ -41,7 +41,7 @@ class Listener:
         mode: `balanced` distributes connections over all backends. `single-writer` sends all connections to one backend,
             and moves them to the first one that is up only if that backend fails.
         weights: Weight by host. The default weight is 1, and 0 excludes a backend.
-        allow_donors: True keeps a Galera member in service while it sends an SST.
+        allow_donors: True keeps a Galera member in service while it sends an SST. The only member always stays.
     """
 
     port: Port

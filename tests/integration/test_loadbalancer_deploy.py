@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -21,7 +22,7 @@ from nornir_stack.results import Report, Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import hosts, role
 from nornir_stack.settings import settings_of
-from nornir_stack.tasks import loadbalancer, web
+from nornir_stack.tasks import galera, loadbalancer, web
 from nornir_stack.tasks.galera.health_endpoint import check_health, drain
 from nornir_stack.tasks.galera.listener_probe import ListenerProbe, probe_listener
 from nornir_stack.tasks.galera.steps.checks import health_stage
@@ -472,6 +473,31 @@ def test_everything_is_back_after_a_boot(deployed: Nornir, lab: Lab) -> None:
     lab.up()
     wait_all_up(deployed)
     assert set(through(deployed, "reads").answered) == set(DB)
+
+
+def test_clients_commit_while_the_only_member_sends_an_sst(boot: Callable[..., Lab]) -> None:
+    lab = boot("db1", "db2", image="db")
+    virtual = str(lab.spec.network[20])
+    data: dict[str, Any] = {
+        "db": {"galera": {"cluster_name": "t", "buffer_pool_size": "64M"}},
+        "loadbalancer": {"loadbalancer": {"virtual_address": virtual, "listeners": {"writes": {"port": 3307}}}},
+    }
+    one = nornir(lab, {"db": ["db1"], "loadbalancer": ["db1"]}, data)
+    assert Chain("one", galera.deploy(), loadbalancer.deploy()).run(one).ok
+    table = "CREATE DATABASE d; CREATE TABLE d.t (id SERIAL PRIMARY KEY)"
+    inside(lab, "db1", f"mariadb -e \"{table}; GRANT ALL ON d.* TO app IDENTIFIED BY 'word'\"")
+    two = nornir(lab, {"db": ["db1", "db2"], "loadbalancer": ["db1"]}, data)
+    states = ["Synced"]
+    with ThreadPoolExecutor(1) as pool:
+        growth = pool.submit(galera.add_member(member="db2").run, two)
+        while not growth.done() and (states[-1] != "Synced" or "Donor/Desynced" not in states):
+            with pymysql.connect(host=virtual, port=3307, user="app", password="word", autocommit=True) as link:
+                cursor = link.cursor()
+                cursor.execute("INSERT d.t VALUES ()")
+                cursor.execute("SHOW STATUS LIKE 'wsrep_local_state_comment'")
+                states += [state for _, state in cursor.fetchall()]
+            time.sleep(0.2)
+    assert (growth.result().ok, "Donor/Desynced" in states) == (True, True)
 
 
 def weigh(nr: Nornir, weights: dict[str, int]) -> None:

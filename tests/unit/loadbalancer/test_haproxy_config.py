@@ -70,6 +70,13 @@ def test_configuration_is_as_the_golden_file(case: str, listeners: object, forei
     assert (FOLDER / f"{case}.cfg").read_text() == render_config(known.hosts["lb1"], known, foreign)
 
 
+def test_the_only_member_keeps_its_clients_as_a_donor() -> None:
+    """Otherwise they would wait for the whole SST when the cluster grows."""
+    known = inventory(TWO)
+    del known.hosts["db2"], known.hosts["db3"]
+    assert render_config(known.hosts["lb1"], known, "").count("uri /donor-ok") == len(TWO)
+
+
 def test_monitoring_hosts_may_read_the_metrics() -> None:
     """Only these hosts get an answer. If a section of others shows the metrics already, we add none."""
     known = inventory(TWO)
