@@ -5,12 +5,15 @@ from __future__ import annotations
 import json
 
 from nornir_stack import Node
+from nornir_stack.tasks.openstack.services.common_options import CACHE_RETRY_SECONDS
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 
 _FOLDER = "/etc/openstack-dashboard/local_settings.d"
 SESSIONS = f"{_FOLDER}/_0101_nornir_stack_sessions.py"
 _BACKEND = "django.core.cache.backends.memcached.PyMemcacheCache"
+# By default each page fails for a minute after a gap of memcached (pymemcache, HashClient).
+_OPTIONS = {"dead_timeout": CACHE_RETRY_SECONDS}
 
 
 def share_sessions(node: Node, memcached: str = "") -> bool:
@@ -28,5 +31,5 @@ def share_sessions(node: Node, memcached: str = "") -> bool:
     node.run_task(service, unit="memcached.service", state="started", enabled=True)
     if not memcached and node.file_state(SESSIONS, ignore_pending=True):
         return False
-    cache = {"default": {"BACKEND": _BACKEND, "LOCATION": memcached or "127.0.0.1:11211"}}
+    cache = {"default": {"BACKEND": _BACKEND, "LOCATION": memcached or "127.0.0.1:11211", "OPTIONS": _OPTIONS}}
     return node.write_file(SESSIONS, f"CACHES = {json.dumps(cache)}\n", ignore_pending=True)

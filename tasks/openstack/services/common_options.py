@@ -25,6 +25,9 @@ BEHIND_PROXY: dict[str, Section] = {"oslo_middleware": {"enable_proxy_headers_pa
 CEPH_SHARE = 45
 # An idle service learns only from its next heartbeat that the virtual IP has moved. With the default of 60, that took 30 seconds.
 _HEARTBEAT_SECONDS = 15
+# After one error, as when the virtual IP moves, a client avoids memcached for this long. With the default of 300, each request makes
+# Keystone check its token in the database, and Keystone does not tell the cache about revocations.
+CACHE_RETRY_SECONDS = 2
 
 
 def keystone_login(topology: Topology, user: str) -> dict[str, Value]:
@@ -53,6 +56,7 @@ def authtoken(topology: Topology, user: str) -> dict[str, Value]:
         **keystone_login(topology, user),
         "www_authenticate_uri": topology.keystone_url,
         "memcached_servers": topology.memcached,
+        "memcache_pool_dead_retry": CACHE_RETRY_SECONDS,
     }
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY
+from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, CACHE_RETRY_SECONDS
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
 
 if TYPE_CHECKING:
@@ -24,7 +24,12 @@ def _configuration(topology: Topology) -> Files:
             "token": {"provider": "fernet"},
             **BEHIND_PROXY,
             # Without the cache a request takes five times as long, and each request to a service causes several.
-            "cache": {"enabled": True, "backend": "oslo_cache.memcache_pool", "memcache_servers": topology.memcached},
+            "cache": {
+                "enabled": True,
+                "backend": "oslo_cache.memcache_pool",
+                "memcache_servers": topology.memcached,
+                "memcache_dead_retry": CACHE_RETRY_SECONDS,
+            },
         }
     }
 
