@@ -16,7 +16,7 @@ from pathlib import Path
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result
+from nornir_stack import Node, Result, read_script
 from nornir_stack.tasks.loadbalancer.haproxy import check_config
 from nornir_stack.tasks.loadbalancer.haproxy_config import CLOUD_PROXY_PORT
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT
@@ -46,6 +46,16 @@ _MARK = "# nornir_stack: listen only at this address, because HAProxy has the sa
 SWIFT_GATEWAY_PORT = 8081  # at the loopback address. There Apache reaches the proxies of Swift
 _TEMPLATES = Path(__file__).with_name("templates")
 _HTTPS_PORT = 443
+_HOLD_PROGRAM = "/usr/local/sbin/haproxy-hold-clients"
+_HOLD_SCRIPT = read_script("hold_clients.sh")
+_HOLD_DROP_IN = """\
+# Written by nornir_stack (openstack.deploy).
+[Unit]
+After={proxy}
+
+[Service]
+ExecStartPost=-+{program} {api} {port}
+"""
 
 
 @dataclass(frozen=True)
@@ -138,10 +148,29 @@ def api_proxy(task: Task) -> Result[None]:
         node.edit_lines(START_OPTIONS, with_loopback_address, ignore_pending=True)
     unit_file = f"/etc/systemd/system/{PROXY_UNIT}"
     node.write_file(CONFIG, text, ignore_pending=True)
-    if node.write_file(unit_file, _render(PROXY_UNIT, config=CONFIG, after=(UNIT, PUBLIC_UNIT)), ignore_pending=True):
+    has_new_units = node.write_file(
+        unit_file, _render(PROXY_UNIT, config=CONFIG, after=(UNIT, PUBLIC_UNIT)), ignore_pending=True
+    )
+    if topology.is_redundant and node.name in topology.controllers:
+        has_new_units |= _hold_clients_at_each_start(node, topology.on(node.name))
+    if has_new_units:
         node.change("systemctl", "daemon-reload", idempotent=True)
     node.run_task(restart_if_stale, unit=PROXY_UNIT, files=[CONFIG, unit_file, PROXY_CERTIFICATE])
     return node.result()
+
+
+def _hold_clients_at_each_start(node: Node, topology: Topology) -> bool:
+    """Keep clients from an API that is still loading, whatever has started it. Return whether a unit has changed."""
+    units = {service.name: service.units[0] for service in topology.own_services}
+    units["metadata"] = "nova-api-metadata"
+    node.write_file(_HOLD_PROGRAM, f"#!/bin/sh\n{_HOLD_SCRIPT}", mode="0755", ignore_pending=True)
+    is_changed = False
+    for api, port in list_api_ports(topology).items():
+        folder = f"/etc/systemd/system/{units[api]}.service.d"
+        text = _HOLD_DROP_IN.format(proxy=PROXY_UNIT, program=_HOLD_PROGRAM, api=api, port=port)
+        node.make_directory(folder)
+        is_changed |= node.write_file(f"{folder}/nornir-stack-hold.conf", text, ignore_pending=True)
+    return is_changed
 
 
 def with_loopback_address(lines: list[str]) -> list[str]:

@@ -164,7 +164,7 @@ class Service:
         needed: Tells whether `openstack.deploy` installs the service on the controller of a cloud.
         is_redundant: It runs on each controller. Otherwise only on the first, because it has its data in files.
         packages: Packages on the controller.
-        units: Units on the controller, without `.service`, in the order in which they start.
+        units: Units on the controller, without `.service`, in the order in which they start. The API is the first.
         driver_packages: Returns the further packages that the cloud's driver needs.
         driver_units: Returns the units of these packages.
         single_units: Units whose program may run on only one controller at a time. It runs where the internal virtual IP is.
