@@ -34,9 +34,11 @@ _INSTANCE_SECONDS = 30
 _SERVERS = "/compute/v2.1/servers"
 # The guest notes each block after the disk has acknowledged it. /dev is in memory.
 _WRITER = (
-    "[ -e /dev/written ] || { touch /dev/written; (n=$(wc -l </blocks); while n=$((n + 1)); echo $n >>/blocks; do"
-    ' sync /blocks; echo $n $(cut -d " " -f 1 /proc/uptime) >>/dev/written; sleep 0.5; done) </dev/null >/dev/null 2>&1 & }'
+    "[ -e /dev/writer ] || { touch /dev/written; (n=$(wc -l </blocks); while n=$((n + 1)); echo $n >>/blocks; do"
+    ' sync /blocks; echo $n $(cut -d " " -f 1 /proc/uptime) >>/dev/written; sleep 0.5; done) </dev/null >/dev/null 2>&1 &'
+    " echo $! >/dev/writer; }"
 )
+_STOP_WRITER = "kill $(cat /dev/writer); rm /dev/writer"  # its emulation is costly
 
 
 class Clients:
@@ -217,6 +219,7 @@ def under_load(clients: Clients, guest: str, *, is_intense: bool = False) -> Ite
                 load.successes[name].append(time.monotonic())
             except _ERRORS as error:
                 load.errors[name] = repr(error)
+                print(time.strftime("%X"), f"{name}: {error!r}")  # noqa: T201  the cause of a long pause
 
     clients.log_in()
     ask_instance(f"touch /blocks; {_WRITER}; : >/dev/written", address=guest)
@@ -231,6 +234,7 @@ def under_load(clients: Clients, guest: str, *, is_intense: bool = False) -> Ite
         stop.set()
         for thread in threads:
             thread.join()
-    written = [float(line.split()[1]) for line in ask_instance("cat /dev/written", address=guest, timeout=60).splitlines()]
+    blocks = ask_instance(f"{_STOP_WRITER}; cat /dev/written", address=guest, timeout=60).splitlines()
+    written = [float(line.split()[1]) for line in blocks]
     for name, times in {**load.successes, "disk writes": written}.items():
         load.pauses[name] = max(later - earlier for earlier, later in itertools.pairwise(times))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from statistics import median
 from typing import TYPE_CHECKING, Any
 
@@ -24,9 +25,9 @@ from tests.integration.three_machines import (
     boot_machines,
     clients_of,
     declare_machine,
+    prepare_groups,
     reinstall,
     restarting_containers,
-    share_virtual_ips,
     wait_for_redundancy,
 )
 from tests.unit.scripted import reasons
@@ -61,6 +62,13 @@ def start_machines(cloud: Cloud, *numbers: int) -> None:
     cloud.lab.start(*(f"{kind}{number}" for kind in ("control", "host") for number in numbers))
 
 
+def find_virtual_ips(cloud: Cloud) -> int:
+    """Return the number of the machine that has them."""
+    show = f"ip -o address show to {cloud.address(10)}"
+    (owner,) = [number for number in (1, 2, 3) if enter(cloud.lab, f"control{number}", show)]
+    return owner
+
+
 def test_one_machine_is_in_use(cloud: Cloud) -> None:
     def attach(api: Any) -> None:
         volume = api.create_volume(1, name="data", timeout=300)
@@ -77,7 +85,7 @@ def test_one_machine_is_in_use(cloud: Cloud) -> None:
 def test_it_grows_to_three(cloud: Cloud) -> None:
     """Two machines are refused. The instance does not notice the growth, and a second run changes nothing."""
     boot_id = ask_instance("cat /proc/sys/kernel/random/boot_id", address=cloud.address(HELLO))
-    share_virtual_ips(cloud)
+    prepare_groups(cloud)
     declare_machine(cloud, 2)
     assert "The cloud has 2 controllers" in reasons(cloud.run(site.deploy_cloud()))
     declare_machine(cloud, 3)
@@ -137,11 +145,44 @@ def test_an_instance_starts_on_a_new_machine(cloud: Cloud) -> None:
     wait_for_answer(cloud.address(SECOND), "hostname", "second")
 
 
+def test_other_controllers_answer_while_an_api_loads(cloud: Cloud) -> None:
+    """The port of the API is open, and its processes are paused before they can answer."""
+    clients, controller = clients_of(cloud), f"control{find_virtual_ips(cloud)}"
+    clients.log_in()
+    enter(cloud.lab, controller, "systemctl restart nova-api; until nc -z 127.0.0.1 8774; do sleep 0.1; done")
+    enter(cloud.lab, controller, "systemctl kill --signal=STOP nova-api; sleep 3")
+    try:
+        clients.read_api()
+    finally:
+        enter(cloud.lab, controller, "systemctl kill --signal=CONT nova-api")
+    state = "echo show stat | socat - /run/haproxy-openstack/admin.sock | grep ^nova-tls,local,"
+    wait_for(lambda: ",UP," in enter(cloud.lab, controller, state), 120, "the return of the API")
+
+
+def test_the_apis_return_to_their_cache(cloud: Cloud) -> None:
+    """After a gap of memcached, Nova would otherwise ask Keystone about the token of each request for five minutes."""
+    clients, controller = clients_of(cloud), f"control{find_virtual_ips(cloud)}"
+    count_checks = "grep -c 'GET /v3/auth/tokens' /var/log/keystone/keystone.log"
+
+    def is_cached() -> bool:
+        before = enter(cloud.lab, controller, count_checks)
+        for _ in range(3):
+            clients.read_api()
+        return enter(cloud.lab, controller, count_checks) == before
+
+    clients.log_in()
+    enter(cloud.lab, controller, "systemctl stop memcached")
+    with suppress(requests.RequestException):
+        clients.read_api()
+    enter(cloud.lab, controller, "systemctl start memcached")
+    wait_for(is_cached, 60, "requests without Keystone")
+
+
 @pytest.mark.parametrize("number", [1, 2, 3])
 def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number: int) -> None:
     """All clients go on by themselves, and nothing is lost. The machine and its instance return without a command."""
     guest = cloud.address(SECOND if number == 1 else HELLO)
-    has_address = cloud.address(10) in enter(cloud.lab, f"control{number}", "ip -o address")
+    has_address = find_virtual_ips(cloud) == number
     with under_load(clients_of(cloud), guest, is_intense=True) as load:
         cloud.lab.kill(f"host{number}", f"control{number}")
         time.sleep(30)  # longer than any timeout of a cluster
@@ -160,13 +201,14 @@ def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number:
 
 def test_a_machine_is_isolated(cloud: Cloud) -> None:
     """Unlike a dead machine, it returns with its old state, and may still have the virtual IPs."""
-    with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
-        cloud.lab.disconnect("host3", "control3")
+    number = find_virtual_ips(cloud)
+    with under_load(clients_of(cloud), cloud.address(SECOND if number == 1 else HELLO)) as load:
+        cloud.lab.disconnect(f"host{number}", f"control{number}")
         time.sleep(30)  # longer than any timeout of a cluster
         load.wait_for_all(120)
         cloud.lab.reconnect()
         time.sleep(30)  # the return can pause the clients too
-    measured(f"the isolation of machine 3, and its return: {load}")
+    measured(f"the isolation of the machine with the virtual IPs, and its return: {load}")
     wait_for_redundancy(cloud)
     clients_of(cloud).assert_nothing_is_lost()
 
@@ -224,8 +266,6 @@ def test_all_machines_lose_their_power(cloud: Cloud) -> None:
         began = time.monotonic()
         start_machines(cloud, 1, 2, 3)
         well(cloud.run(maintenance.startup()))
-        for number in (1, 2, 3):  # the status would take the processor from six hosts that boot
-            cloud.lab.enter(f"control{number}", "systemctl", "is-system-running", "--wait")
         wait_for_redundancy(cloud)
     wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
     measured(f"from the start of all machines to the data of the instance: {time.monotonic() - began:.0f} s")

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import openstack, site
 from tests.integration.cloud_lab import enter, well
 from tests.integration.cloud_load import under_load
@@ -18,8 +19,8 @@ from tests.integration.three_machines import (
     boot_machines,
     clients_of,
     declare_machine,
+    prepare_groups,
     reinstall,
-    share_virtual_ips,
     wait_for_redundancy,
 )
 
@@ -44,7 +45,7 @@ _CEPH_ELECTIONS = "ceph quorum_status --format=json-pretty | grep election_epoch
 @pytest.fixture(scope="module")
 def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
     cloud = boot_machines(boot, tmp_path_factory.mktemp("cloud"), "vault")
-    share_virtual_ips(cloud)
+    prepare_groups(cloud)
     declare_machine(cloud, 2)
     declare_machine(cloud, 3)
     report = well(cloud.run(site.deploy_cloud()))
@@ -91,10 +92,14 @@ def test_it_gets_a_new_secret(cloud: Cloud) -> None:
 
 
 def test_it_is_restored_on_empty_machines(cloud: Cloud) -> None:
+    """The backup is from a night on which the first machine was dead."""
     clients = clients_of(cloud)
     cloud.edit("hosts", "    neutron:", "    site_backup: {host: vault}\n    neutron:")
     wait_for_answer(cloud.address(HELLO), "echo saved >/kept && sync && echo written", "written")
+    cloud.lab.kill("host1", "control1")
+    wait_for(lambda: "it works" in cloud.run(site.status(), dry_run=True).answer, 300, "the failover")
     well(cloud.run(site.backup()))
+    well(cloud.run(site.verify_backups()))
     reinstall(cloud, 1, 2, 3)
     measured(f"site.restore on three machines: {well(cloud.run(site.restore())).duration:.0f} s")
     wait_for_redundancy(cloud)

@@ -65,7 +65,9 @@ def boot_machines(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud
     return cloud
 
 
-def share_virtual_ips(cloud: Cloud) -> None:
+def prepare_groups(cloud: Cloud) -> None:
+    """Give the roles the settings that `init --cloud` writes for three machines."""
+    cloud.edit("groups", "storage: {}", "storage: {data: {swift: {devices: [d1, d2]}}}")
     secret = cloud.folder / "vrrp"
     secret.touch(0o600)
     secret.write_text("kq3Zp8Lw")
@@ -114,4 +116,6 @@ def clients_of(cloud: Cloud) -> Clients:
 
 
 def wait_for_redundancy(cloud: Cloud) -> None:
+    for name in HOSTS:  # the status would take the processor from hosts that boot
+        cloud.lab.enter(name, "systemctl", "is-system-running", "--wait")
     wait_for(lambda: cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES), 900, "full redundancy")

@@ -13,14 +13,17 @@ from nornir_stack import Node, Survey, UsageError, hosts
 from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
 from nornir_stack.tasks.maintenance.redundancy import HostParts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.deployment.api_proxy import render_config
+from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy, render_config
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby
 from nornir_stack.tasks.openstack.services import nova
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
-from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source
+from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.growth import growth_blockers
+from nornir_stack.tasks.system.sysctl import sysctl
 from tests.unit.cli.clouds import init_cloud
+from tests.unit.installed_host import InstalledHost
+from tests.unit.maintenance.models import stand_in
 from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
@@ -113,6 +116,18 @@ def test_the_rings_that_others_get(states: tuple[RingState, ...], replicas: int,
 
 
 @pytest.mark.parametrize(
+    ("zones", "grows", "has_handoff"),
+    [("123", True, False), ("1123", True, False), ("12233", True, True), ("112233", True, True), ("1122333", False, True)],
+)
+def test_further_devices(zones: str, grows: bool, has_handoff: bool) -> None:
+    """With seven devices, the proxy would not ask all of them for an object that has not moved yet."""
+    devices = tuple((int(zone), f"10.0.0.{zone}", f"d{number}") for number, zone in enumerate(zones, 1))
+    layout = replace(LAYOUT, devices=devices)
+    assert bool(growth_source(Survey({"a": rings(1), "b": rings(0), "c": rings(0)}), layout)) is grows
+    assert bool(handoff_warnings(layout)) is not has_handoff
+
+
+@pytest.mark.parametrize(
     ("machines", "silent", "answer"),
     [
         (1, "", "The cloud works, but the loss of a machine would take its virtual IPs"),
@@ -159,3 +174,20 @@ def test_two_members_on_one_machine_stop_together() -> None:
     at_risk = replace(part, risk="a queue has one copy")
     assert (at_risk.survives, part_problems([at_risk], silent=())) == (False, ["database: a queue has one copy."])
     assert part_problems([replace(part, working=("a",))], silent=["c"]) == ["database: down on b."]
+
+
+def test_each_api_holds_its_clients_while_it_loads(tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    stand_in(monkeypatch, sysctl, lambda task, **_: Node(task).result())
+    site = scripted(open_cloud(tmp_path))
+    host = site["control2"]
+    InstalledHost(host)
+    host.answer("haproxy -c")
+    host.answer("read the start of")
+    assert site.run(api_proxy, on=hosts("control2")).ok
+    for unit, ending in (
+        ("keystone", "keystone 5000"),
+        ("neutron-api", "neutron 9696"),
+        ("nova-api-metadata", "metadata 8775"),
+    ):
+        assert host.files[f"/etc/systemd/system/{unit}.service.d/nornir-stack-hold.conf"].endswith(f" {ending}\n")
+    assert site.run(api_proxy, on=hosts("control2")).changed == ()
