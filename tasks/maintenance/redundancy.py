@@ -156,7 +156,7 @@ def host_parts(task: Task) -> Result[HostParts]:
             risks[DISKS] = "some data do not have all their copies"
     if node.name in layout.nodes:
         works[OBJECTS] = _answers(node, OBJECT_STORE)
-        if any(not layout.ring_devices(kind) <= ring.devices for kind, ring in ring_status(task).value.rings.items()):
+        if not layout.is_in(ring_status(task).value):
             risks[OBJECTS] = "the rings do not have all devices"
         elif len(layout.nodes) > 1 and not is_replicated(node):
             risks[OBJECTS] = f"the replicators of {node.name} have not yet copied everything"

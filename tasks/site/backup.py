@@ -16,7 +16,7 @@ from nornir_stack.tasks.maintenance.health.checks.cloud_backup import ELSEWHERE,
 from nornir_stack.tasks.maintenance.redundancy import is_one_spare_machine, machine_of
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
-from nornir_stack.tasks.openstack.swift.rings import get_layout
+from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Identity, Manifest, abandoned_parts, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_disks, remove_snapshots, save_disks, snapshot_disks
@@ -69,9 +69,10 @@ def backup(run: Run) -> None:
     run.refuse(silent_host_blockers(states, inventory, store))
     controllers = [host for host in CONTROLLER.resolve(inventory) if host in states]
     run.read(check_secret, hosts(*controllers), name="secret").require_all()
-    for controller in controllers:
-        run.refuse(unready_blockers(states, controller))
-    run.warn(silent_host_warnings(states.missing, inventory))
+    run.refuse(unready_blockers(states, controllers[0]))
+    if states.missing:
+        _require_grown_rings(run, states.missing)
+        run.warn(silent_host_warnings(states.missing, inventory))
 
     if open_store(run, hosts(*states)) is None:
         run.refuse(vanished_store_blockers(store, states))
@@ -111,10 +112,18 @@ def _have_copies(inventory: Inventory, down: Collection[str]) -> bool:
     return is_one_spare_machine(inventory, down)
 
 
+def _require_grown_rings(run: Run, down: Collection[str]) -> None:
+    """Refuse if the growth has not reached Swift. The objects may then be only on the machine that is down."""
+    layout = get_layout(run.inventory)
+    states = run.read(ring_status, hosts(*layout.nodes) - hosts(*down), name="rings")
+    states.require_all()
+    if early := [host for host, state in states.items() if not layout.is_in(state)]:
+        remedy = f"Start {join_words(list(down))}, and run site.deploy_cloud."
+        run.refuse([f"{join_words(early)}: Swift's rings do not have all devices, so objects may be missing. {remedy}"])
+
+
 def silent_host_warnings(down: Collection[str], inventory: Inventory) -> list[str]:
     """Say what a backup without these hosts does not have."""
-    if not down:
-        return []
     warnings = [f"The backup has the databases, disks and objects, but not the /etc of {join_words(list(down))}."]
     topology = get_topology(inventory)
     if topology.telemetry and topology.controller in down:

@@ -93,6 +93,10 @@ class SwiftLayout:
     def ring_devices(self, kind: str) -> frozenset[str]:
         return frozenset(f"{address}:{SERVERS[kind]}/{name}" for _, address, name in self.devices)
 
+    def is_in(self, state: RingState) -> bool:
+        """Tell whether a host has all rings, each with all these devices."""
+        return all(kind in state.rings and self.ring_devices(kind) <= state.rings[kind].devices for kind in SERVERS)
+
     def builder_arguments(self, kind: str) -> tuple[str, ...]:
         """Return the arguments of `swift-ring-builder add`: each device and its weight."""
         hosts = [(zone, url_host(address), name) for zone, address, name in self.devices]

@@ -20,7 +20,7 @@ from nornir_stack.tasks import site
 from nornir_stack.tasks.galera.list_backups import local_backups
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
 from nornir_stack.tasks.openstack.secret_record import RECORD
-from nornir_stack.tasks.site.backup import silent_host_blockers
+from nornir_stack.tasks.site.backup import silent_host_blockers, silent_host_warnings
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
 from nornir_stack.tasks.site.backups.files import WORK
 from nornir_stack.tasks.site.backups.resources import compute_ids
@@ -30,6 +30,7 @@ from nornir_stack.tasks.site.list_backups import _FAILED_CHECK
 from nornir_stack.tasks.system.master_secret import next_secret
 from tests import ROOT
 from tests.unit.maintenance.models import note_task, stand_in
+from tests.unit.openstack.test_deploy import Rings
 from tests.unit.scripted import Reply, reasons
 from tests.unit.site.scripted_site import LIST_BACKUPS, NEW, OLD, PARTS, READ_HOST, SavedCloud, complete, snapshots
 from tests.unit.site.three_machines import open_cloud
@@ -323,6 +324,13 @@ def test_one_of_three_machines_may_be_down(new_cloud: NewCloud, monkeypatch: pyt
     cloud = new_cloud(machines=3, host="vault")
     stand_in(monkeypatch, compute_ids, lambda task: Node(task).result({"host1": "c1"}))
     cloud.site["host1"].reachable = cloud.site["control2"].reachable = False
+    addresses = ("10.77.32.41", "10.77.32.42", "10.77.32.43")
+    Rings(cloud.site["control1"], "aa", addresses)
+    cloud.site["control3"].answer("read Swift's rings", Reply(exit_code=1, err="damaged"))
+    assert "damaged" in cloud.site.refusal(site.backup())
+    Rings(cloud.site["control3"], "aa", addresses[:1])
+    assert "control3: Swift's rings do not have all devices" in cloud.site.refusal(site.backup())
+    Rings(cloud.site["control3"], "aa", addresses)
     report = cloud.site.run(site.backup())
     assert (report.exit_code, "but not the /etc of host1 and control2" in report.to_json()) == (3, True)
     manifest = saved_manifest(cloud, "host2")
@@ -349,6 +357,11 @@ def test_the_others_must_have_all_data(
     for name in down:
         cloud.site[name].reachable = False
     assert reason in cloud.site.refusal(site.backup())
+
+
+def test_a_backup_without_the_first_controller_has_no_telemetry(tmp_path: Path) -> None:
+    inventory = open_cloud(tmp_path, changes={"    workers:": "    telemetry: true\n    workers:"}).inventory
+    assert ["telemetry" in silent_host_warnings([host], inventory)[-1] for host in ("control1", "control2")] == [True, False]
 
 
 def test_a_host_that_fails_is_not_down(new_cloud: NewCloud) -> None:
