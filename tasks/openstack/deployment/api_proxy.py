@@ -163,7 +163,7 @@ def _hold_clients_at_each_start(node: Node, topology: Topology) -> bool:
     """Keep clients from an API that is still loading, whatever has started it. Return whether a unit has changed."""
     units = {service.name: service.units[0] for service in topology.own_services}
     units["metadata"] = "nova-api-metadata"
-    node.write_file(_HOLD_PROGRAM, f"#!/bin/sh\n{_HOLD_SCRIPT}", mode="0755", ignore_pending=True)
+    node.write_file(_HOLD_PROGRAM, f"#!/bin/sh\n{_HOLD_SCRIPT}", mode="0755", owner="root:root", ignore_pending=True)
     is_changed = False
     for api, port in list_api_ports(topology).items():
         folder = f"/etc/systemd/system/{units[api]}.service.d"
