@@ -138,6 +138,7 @@ dangerous:
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/swift/test_rings.py
       - tests/unit/openstack/swift/test_ring_growth.py
+      - tests/unit/site/test_growth.py
     survivors:
       "create_rings: never: not incomplete":
         A stage without hosts sends nothing.
@@ -254,9 +255,9 @@ dangerous:
         The task itself downloads nothing for an image without a source.
   tasks/openstack/deployment/api_proxy.py:
     danger: Restarts the HAProxy of the services.
-    tests: [tests/unit/openstack/test_cloud_shape.py]
+    tests: [tests/unit/openstack/test_cloud_shape.py, tests/unit/site/test_growth.py]
   tasks/openstack/turns.py:
-    danger: Restarts the members of RabbitMQ and OVN.
+    danger: Restarts the members of RabbitMQ and OVN, and the copies of other services.
     tests: [tests/unit/openstack/test_turns.py]
   tasks/openstack/deployment/rabbitmq_cluster.py:
     danger: Bootstraps and restarts RabbitMQ.

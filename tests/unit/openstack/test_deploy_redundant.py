@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Chain, ConnectError, Node, Run, Stage, TimedOutError, chain, hosts
+from nornir_stack import Chain, ConnectError, Node, RefusedError, Run, Stage, TimedOutError, chain, hosts
 from nornir_stack.tasks.openstack import http_probe
 from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
-from tests.unit.maintenance.models import note_task
+from tests.unit.maintenance.models import note_step, note_task
 from tests.unit.openstack.keystone.test_fernet_keys import OLD
 from tests.unit.openstack.test_http_probe import KEYSTONE
 from tests.unit.scripted import reasons
@@ -135,3 +135,34 @@ def test_an_api_that_hangs_does_not_hide_the_others(site: Site, monkeypatch: pyt
     assert "the time is up" in reasons(site.run(steps.service_status, on=hosts("control1")))
     answers = steps._apis_answer(("identity",), "control1", 1)
     assert reasons(site.run(Chain("check", Stage("keystone", [], hosts("control1"), after=answers)))) == ""
+
+
+@pytest.mark.parametrize("name", ["api_proxy", "https_site"])
+def test_a_proxy_that_does_not_start_leaves_the_others_running(site: Site, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    def fail(task: Task) -> None:
+        note_task("restart")(task)
+        raise RefusedError("it does not start")
+
+    @chain("proxies", hosts=CONTROLLER)
+    def deploy_proxies(run: Run) -> None:
+        steps._deploy_https(run, get_topology(run.inventory), None)
+        steps._deploy_clusters(run, get_topology(run.inventory))
+
+    monkeypatch.setattr(steps, "https_site", lambda task: Node(task).result())
+    monkeypatch.setattr(steps, name, fail)
+    assert "it does not start" in reasons(site.run(deploy_proxies()))
+    assert site.changes == ["control1: restart"]
+
+
+def test_rabbitmq_restarts_for_its_new_files(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    @chain("clusters", hosts=CONTROLLER)
+    def deploy_clusters(run: Run) -> None:
+        steps._deploy_clusters(run, get_topology(run.inventory))
+
+    for name in ("api_proxy", "prepare_rabbitmq", "prepare_ovn", "open_ovn_databases"):
+        monkeypatch.setattr(steps, name, lambda task: Node(task).result())
+    for name in ("RABBITMQ", "OVN"):
+        monkeypatch.setattr(steps, name, SimpleNamespace(form=lambda: Chain("form")))
+    monkeypatch.setattr(steps, "restart_stale_members", lambda unit, **_: note_step(unit.name, "control1"))
+    assert reasons(site.run(deploy_clusters())) == ""
+    assert site.changes == ["control1: rabbitmq-server.service"]
