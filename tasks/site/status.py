@@ -45,6 +45,8 @@ def status(run: Run) -> None:
         lines.append(f"Telemetry is not redundant. It runs only on {topology.controller}.")
 
     problems = redundancy_problems(found, inventory=inventory)
+    # The problems of agents name their own remedies. A deployment does not return an evacuated node to service.
+    remedy = "site.deploy_cloud" if problems and not found.missing else ""
     is_outage = not all(part.works for part in parts)
     if not is_outage:  # otherwise the question would only wait for its timeout
         expected = tuple((host, binary) for host, binary in expected_agents(inventory) if host in found)
@@ -58,7 +60,7 @@ def status(run: Run) -> None:
         problems.append("Start these hosts. If a machine stays off, nova.evacuate_node starts its instances on the others.")
         if topology.is_redundant:
             problems.append("If it is lost for good, install a new one and run site.replace_machine.")
-    run.refuse(problems, run="" if found.missing else "site.deploy_cloud")
+    run.refuse(problems, run=remedy)
 
 
 def check_apis(task: Task, *, expected: Sequence[tuple[str, str]]) -> Result[ApiAnswer]:

@@ -11,7 +11,7 @@ import pytest
 import nornir_stack
 from nornir_stack import Node, Survey, UsageError, hosts
 from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
-from nornir_stack.tasks.maintenance.redundancy import HostParts, list_parts
+from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy, render_config
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby
@@ -20,6 +20,7 @@ from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.growth import growth_blockers
+from nornir_stack.tasks.site.status import ApiAnswer, check_apis, status
 from nornir_stack.tasks.system.sysctl import sysctl
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.installed_host import InstalledHost
@@ -191,3 +192,13 @@ def test_each_api_holds_its_clients_while_it_loads(tmp_path: Path, scripted: Scr
     ):
         assert host.files[f"/etc/systemd/system/{unit}.service.d/nornir-stack-hold.conf"].endswith(f" {ending}\n")
     assert site.run(api_proxy, on=hosts("control2")).changed == ()
+
+
+@pytest.mark.parametrize(("working", "needs_deployment"), [(ALL_PARTS, False), (ALL_PARTS[1:], True)])
+def test_the_status_does_not_advise_a_deployment_for_an_evacuated_node(
+    tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, working: tuple[str, ...], needs_deployment: bool
+) -> None:
+    stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(working, {})))
+    stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(("host1 was evacuated.",))))
+    report = scripted(open_cloud(tmp_path)).run(status())
+    assert (report.exit_code, "site.deploy_cloud" in report.to_json()) == (1, needs_deployment)
