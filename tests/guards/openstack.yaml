@@ -216,8 +216,14 @@ dangerous:
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/test_deploy_redundant.py
+  tasks/openstack/shape.py:
+    danger: Refuses a change of shape, which would lose networks, images, disks or queues.
+    tests:
+      - tests/unit/openstack/test_cloud_shape.py
+      - tests/unit/openstack/test_firewall.py
+      - tests/unit/openstack/test_deploy.py
   tasks/openstack/deployment/existing_cloud.py:
-    danger: Refuses a change of shape, which would lose images, disks or queues.
+    danger: Refuses names and secrets with which the services would no longer reach each other.
     tests:
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_secret.py

@@ -85,6 +85,7 @@ OPENSTACK = (
         "octavia",
         "nova",
         "firewall",
+        "shape",
         "cinder",
         "databases",
         "neutron",

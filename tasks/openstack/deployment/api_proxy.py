@@ -24,6 +24,7 @@ from nornir_stack.tasks.openstack.certificates import PROXY_CERTIFICATE, write_s
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import METADATA_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
+from nornir_stack.tasks.openstack.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import (
     MEMCACHED_PORT,
@@ -39,7 +40,6 @@ from nornir_stack.tasks.system.sysctl import sysctl
 from nornir_stack.tasks.system.templates import render
 
 PROXY_UNIT = "haproxy-openstack.service"
-CONFIG = "/etc/haproxy/openstack.cfg"
 # Debian's start scripts of all services read this file after they have set DAEMON_ARGS.
 START_OPTIONS = "/etc/default/openstack"
 _MARK = "# nornir_stack: listen only at this address, because HAProxy has the same ports at the others"
@@ -147,15 +147,15 @@ def api_proxy(task: Task) -> Result[None]:
     if node.name in topology.controllers:
         node.edit_lines(START_OPTIONS, with_loopback_address, ignore_pending=True)
     unit_file = f"/etc/systemd/system/{PROXY_UNIT}"
-    node.write_file(CONFIG, text, ignore_pending=True)
+    node.write_file(PROXY_CONFIG, text, ignore_pending=True)
     has_new_units = node.write_file(
-        unit_file, _render(PROXY_UNIT, config=CONFIG, after=(UNIT, PUBLIC_UNIT)), ignore_pending=True
+        unit_file, _render(PROXY_UNIT, config=PROXY_CONFIG, after=(UNIT, PUBLIC_UNIT)), ignore_pending=True
     )
     if topology.is_redundant and node.name in topology.controllers:
         has_new_units |= _hold_clients_at_each_start(node, topology.on(node.name))
     if has_new_units:
         node.change("systemctl", "daemon-reload", idempotent=True)
-    node.run_task(restart_if_stale, unit=PROXY_UNIT, files=[CONFIG, unit_file, PROXY_CERTIFICATE])
+    node.run_task(restart_if_stale, unit=PROXY_UNIT, files=[PROXY_CONFIG, unit_file, PROXY_CERTIFICATE])
     return node.result()
 
 

@@ -41,6 +41,7 @@ from nornir_stack.tasks.openstack.firewall.ports import (
 from nornir_stack.tasks.openstack.firewall.rules import TABLE, render_rules
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
+from nornir_stack.tasks.openstack.shape import check_shape
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK
 from nornir_stack.tasks.system.firewall import firewall
@@ -91,6 +92,7 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
     other firewalls stay as they are. If a host has ufw, firewalld or its own rules, the needed ports are opened there.
 
     The database cluster may serve more than the cloud. So the chain refuses its first rules if they would deny a client that is connected.
+    It also refuses an inventory that gives an existing cloud another network driver, or adds or removes Ceph or the virtual IPs.
 
     Args:
         lost: Hosts that are down. They keep their old rules.
@@ -106,6 +108,8 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
         run.refuse(source_blockers(run.inventory, name, addresses))
         run.refuse(client_blockers(run.inventory, name, addresses))
         run.explain(operator_notes(run.inventory, name, addresses))
+    # The rules for another shape would close ports that are in use, such as those of the tunnels, or leave them unguarded.
+    run.read(check_shape, CONTROLLER - hosts(*lost), name="shape").require_all()
     run.stage("firewall", [close_ports], remaining - hosts(*silent))
 
 

@@ -2,18 +2,9 @@
 
 from __future__ import annotations
 
-from nornir.core.task import Task
-
-from nornir_stack import Node, RefusedError, Result
+from nornir_stack import Node, RefusedError
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT
-
-
-def check_server_driver(task: Task, *, declared: str) -> Result[None]:
-    """Check that Neutron on this controller has the declared driver."""
-    node = Node(task)
-    require_server_driver(node, declared)
-    return node.result()
 
 
 def require_server_driver(node: Node, declared: str) -> None:

@@ -12,7 +12,6 @@ from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, network_node
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
-from nornir_stack.tasks.openstack.neutron.driver import check_server_driver
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.deregister import COMPUTE_UNITS, deregister_node, stop_compute_services
 from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restore_identity, was_reinstalled
@@ -82,8 +81,6 @@ def add_node(run: Run, *, node: str) -> None:
         if topology.uses_iscsi:
             require_distinct_initiators(run, COMPUTE)
         run.read(check_secret, controllers, name="secret").require_all()
-        # With another driver, the new rules of the firewall would close the tunnels of all nodes.
-        run.read(bind(check_server_driver, declared=topology.network_driver), controllers, name="driver").require_all()
         lost = known if known and was_reinstalled(run, known) else None
         if lost and lost.instances:
             remedy = "Turn it off and run nova.evacuate_node. In a cloud of three machines, run site.replace_machine instead."

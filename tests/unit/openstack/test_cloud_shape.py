@@ -30,6 +30,7 @@ from nornir_stack.tasks.openstack.neutron.ovn_cluster import (
     prepare_ovn,
 )
 from nornir_stack.tasks.openstack.services import glance, nova
+from nornir_stack.tasks.openstack.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import next_secret
@@ -140,8 +141,8 @@ def test_start_options_of_others_stay() -> None:
         ({glance.GLANCE_CONF: "[DEFAULT]\nenabled_backends = files:file\n"}, None, "cannot move to Ceph"),
         ({glance.GLANCE_CONF: "[DEFAULT]\nenabled_backends = ceph:rbd\n"}, ("host1", "ceph"), "has its data in Ceph"),
         ({"/etc/keystone/fernet-keys/0": "key"}, None, "was built without virtual IPs"),
-        ({api_proxy.CONFIG: ""}, ("control1", "loadbalancer"), "is behind virtual IPs"),
-        ({api_proxy.CONFIG: "listen keystone"}, None, "was built without TLS"),
+        ({PROXY_CONFIG: ""}, ("control1", "loadbalancer"), "is behind virtual IPs"),
+        ({PROXY_CONFIG: "listen keystone"}, None, "was built without TLS"),
     ],
 )
 def test_an_existing_cloud_keeps_its_shape(
@@ -188,7 +189,7 @@ def test_a_rejected_configuration_of_haproxy_is_not_written(nr: Nornir, scripted
     site["control1"].answer("read the state of packages", "ii \thaproxy\t1\n")
     site["control1"].answer("haproxy -c", Reply(exit_code=1, err="[ALERT] (1) : config : wrong"))
     assert "HAProxy rejects" in reasons(site.run(api_proxy.api_proxy, on=hosts("control1")))
-    assert api_proxy.CONFIG not in site["control1"].files
+    assert PROXY_CONFIG not in site["control1"].files
 
 
 def test_the_package_does_not_start_its_own_haproxy(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

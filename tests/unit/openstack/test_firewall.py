@@ -180,10 +180,28 @@ def test_an_operator_outside_of_the_private_networks_is_told(site: Site, host: s
     assert ("can use only the public endpoints" in site.run(deploy_firewall()).to_json()) is is_told
 
 
-def test_a_lost_host_keeps_its_rules(site: Site) -> None:
-    site["host1"].reachable = False
+@pytest.mark.parametrize("host", ["host1", "control1"])
+def test_a_lost_host_keeps_its_rules(site: Site, host: str) -> None:
+    site[host].reachable = False
     assert not site.run(deploy_firewall()).ok
-    assert site.run(deploy_firewall(lost=["host1"])).ok
+    assert reasons(site.run(deploy_firewall(lost=[host]))) == ""
+
+
+@pytest.mark.parametrize(
+    ("path", "text", "reason"),
+    [
+        ("/etc/neutron/neutron.conf", "[database]\nconnection = mysql://neutron\n", "uses the network driver 'openvswitch'"),
+        ("/etc/glance/glance-api.conf", "[DEFAULT]\nenabled_backends = files:file\n", "has its data in files"),
+        ("/etc/keystone/fernet-keys/0", "key", "was built without virtual IPs"),
+    ],
+)
+def test_no_rules_for_a_cloud_of_another_shape(site: Site, path: str, text: str, reason: str) -> None:
+    site["control1"].files[path] = text
+    assert reason in site.refusal(deploy_firewall())
+
+
+def test_no_rules_for_a_cloud_whose_shape_is_unknown(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert lose_answer(monkeypatch, "shape", "control1") in site.refusal(deploy_firewall())
 
 
 def test_other_firewalls_get_the_ports_of_openstack(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

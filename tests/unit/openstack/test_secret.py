@@ -12,10 +12,10 @@ import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
 from nornir_stack.tasks.ceph.parts.identity import derive_key, derive_uuid
 from nornir_stack.tasks.openstack.deploy import deploy
-from nornir_stack.tasks.openstack.deployment import api_proxy
 from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
 from nornir_stack.tasks.openstack.secret_record import RECORD, check_secret, record_secret
+from nornir_stack.tasks.openstack.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site import change_secret
@@ -180,7 +180,7 @@ def test_several_controllers_share_the_new_keys_before_their_caches_restart(
 
 @pytest.mark.parametrize(
     ("path", "text", "reason"),
-    [(api_proxy.CONFIG, "no certificate", "without TLS"), ("/etc/os-release", DEBIAN_12, "Debian 13")],
+    [(PROXY_CONFIG, "no certificate", "without TLS"), ("/etc/os-release", DEBIAN_12, "Debian 13")],
 )
 def test_a_cloud_that_cannot_be_deployed_keeps_its_secret(site: Site, path: str, text: str, reason: str) -> None:
     site["control1"].files[path] = text

@@ -586,9 +586,7 @@ def growing(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
         monkeypatch.setattr(nodes, name, note_task(name))
     known = ComputeNodes((ComputeNode("n2", "id2"), ComputeNode("n3", "id3", up=False)), declared=("n1", "n2", "n3"))
     stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(known))
-    monkeypatch.setattr(
-        nodes, "get_topology", lambda _: SimpleNamespace(network_driver="ovn", uses_iscsi=False, is_encrypted=True)
-    )
+    monkeypatch.setattr(nodes, "get_topology", lambda _: SimpleNamespace(uses_iscsi=False, is_encrypted=True))
     monkeypatch.setattr(nodes, "check_secret", lambda task: Node(task).result())
     monkeypatch.setattr(nodes, "agent_status", lambda task: Node(task).result(()))
     monkeypatch.setattr(nodes, "agent_problems", lambda *_, **__: [])
@@ -641,8 +639,3 @@ def test_only_a_known_node_is_added_while_a_controller_is_down(growing: Site, mo
     growing["c2"].reachable = True
     assert growing.run(add_node(node="n2")).ok
     assert growing.changes[-1].endswith("enable_node n2")
-
-
-def test_another_network_driver_is_refused_before_the_firewall_changes(growing: Site) -> None:
-    growing["c1"].files["/etc/neutron/neutron.conf"] = "[database]\nconnection = mysql://neutron\n"
-    assert "the cloud uses the network driver 'openvswitch'" in growing.refusal(add_node(node="n1"))

@@ -1,0 +1,42 @@
+"""The shape of a cloud: its network driver, its storage and its virtual IPs. The first deployment fixes them."""
+
+from __future__ import annotations
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result
+from nornir_stack.remote_files.ini import get_values
+from nornir_stack.tasks.openstack.certificates import PROXY_CERTIFICATE
+from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
+from nornir_stack.tasks.openstack.services import glance
+from nornir_stack.tasks.openstack.topology import Topology, get_topology
+
+PROXY_CONFIG = "/etc/haproxy/openstack.cfg"
+
+
+def check_shape(task: Task) -> Result[None]:
+    """Check that the cloud of this controller has the declared shape."""
+    node = Node(task)
+    require_same_shape(node, get_topology(task.nornir.inventory))
+    return node.result()
+
+
+def require_same_shape(node: Node, topology: Topology) -> None:
+    """Raise RefusedError if an existing cloud has another shape. It would lose its networks, images, disks or queues."""
+    if topology.runs_instances:
+        require_server_driver(node, topology.network_driver)
+    backends = get_values(node.read_file(glance.GLANCE_CONF) or "", "DEFAULT", "enabled_backends")
+    if topology.ceph and glance.FILE_BACKEND in backends:
+        raise RefusedError(f"{node.name}: this cloud has its data in files, and cannot move to Ceph. Remove the role ceph.")
+    if not topology.ceph and glance.CEPH_BACKEND in backends:
+        raise RefusedError(f"{node.name}: this cloud has its data in Ceph. Declare the hosts of the role ceph again.")
+    proxy_config = node.read_file(PROXY_CONFIG)
+    has_proxy = proxy_config is not None
+    if has_proxy and not topology.virtual_ips:
+        raise RefusedError(f"{node.name}: this cloud is behind virtual IPs. Declare 'loadbalancer: public' again.")
+    if proxy_config and PROXY_CERTIFICATE not in proxy_config:
+        raise RefusedError(
+            f"{node.name}: this cloud was built without TLS between its services. Build it again on empty hosts."
+        )
+    if topology.virtual_ips and not has_proxy and node.file_state("/etc/keystone/fernet-keys/0"):
+        raise RefusedError(f"{node.name}: this cloud was built without virtual IPs. Remove 'loadbalancer: public'.")
