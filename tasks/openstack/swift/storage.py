@@ -9,8 +9,10 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.settings import Value
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
+from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
@@ -34,6 +36,8 @@ _BACKGROUND_PROGRAMS = (
 _EXPIRER_CONF = "/etc/swift/object-expirer.conf"
 _SYNC_REALMS = "/etc/swift/container-sync-realms.conf"
 HASHES, OBJECTS = "/etc/swift/swift.conf", "/etc/swift/object-server.conf"
+# Seconds between two passes, as for the other auditors. With Swift's 30, a small store would read all of its objects without a rest.
+_DEFAULTS: Files = {OBJECTS: {"object-auditor": {"interval": 1800}}}
 RSYNCD, MODULES = "/etc/rsyncd.conf", "/etc/rsyncd.d/swift.conf"
 _INCLUDE = "&include /etc/rsyncd.d"  # rsyncd.conf(5)
 _TRUE = frozenset({"true", "1", "yes", "on", "t", "y"})  # swift.common.utils.config_true_value
@@ -92,8 +96,9 @@ def storage_node(task: Task) -> Result[None]:
     common: dict[str, Value] = {"bind_ip": address, "mount_check": _list_mounted(node, devices) == set(devices)}
     if topology.workers is not None:
         common["workers"] = topology.workers
-    for kind in SERVERS:
-        edit_config(node, f"/etc/swift/{kind}-server.conf", {"DEFAULT": common})
+    configuration: Files = {f"/etc/swift/{kind}-server.conf": {"DEFAULT": common} for kind in SERVERS}
+    for path, sections in with_defaults(node, configuration, _DEFAULTS).items():
+        edit_config(node, path, sections)
     _configure_proxy(node, address)
     if len(wanted.devices) > 1:
         _start_rsync(node, sorted({place for _, place, _ in wanted.devices}))

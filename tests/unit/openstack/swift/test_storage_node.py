@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
+
 from nornir_stack import hosts
+from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.swift.rings import _READ_RINGS, SERVERS
 from nornir_stack.tasks.openstack.swift.storage import HASHES, OBJECTS, RSYNCD, storage_node
@@ -13,8 +16,6 @@ from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
-    import pytest
-
     from tests.unit.scripted import Script, Site
 
 OWN_HASHES = "[swift-hash]\nswift_hash_path_suffix = own\nswift_hash_path_prefix = own\n"
@@ -39,6 +40,16 @@ def test_existing_secrets_and_modules_stay(scripted: Script, monkeypatch: pytest
     assert site["st1"].files[HASHES] == OWN_HASHES
     assert "mount_check = true" in site["st1"].files[OBJECTS]
     assert [change for change in site.changes if "rsync" in change] == []
+
+
+@pytest.mark.parametrize(("own", "interval"), [("", "1800"), ("[object-auditor]\ninterval = 60\n", "60")])
+def test_the_auditor_rests_as_long_as_the_operator_wants(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, own: str, interval: str
+) -> None:
+    site = storage(scripted, monkeypatch, "st1")
+    site["st1"].files[OBJECTS] += own
+    assert site.run(storage_node, on=ST1).ok
+    assert list(get_values(site["st1"].files[OBJECTS], "object-auditor", "interval")) == [interval]
 
 
 def test_the_proxy_offers_only_what_works(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
