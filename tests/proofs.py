@@ -183,6 +183,7 @@ PROOFS = (
     Proof("vm-with-debian", ("vm",), on_hosts("vm_deploy_debian"), labs=1, data=("tests/vm",)),
     Proof("ceph", ("ceph",), on_hosts("ceph_deploy"), labs=1),
     Proof("ceph-replace", ("ceph",), on_hosts("ceph_replace"), labs=1),
+    Proof("swift-rings", ("openstack/swift",), on_hosts("swift_rings"), labs=1),
     # Clouds
     Proof("cloud-clusters", ("openstack", "galera", "system"), on_hosts("openstack_clusters"), labs=1),
     Proof("cloud-demo", (*CLOUD, *CLUSTER, "ceph"), on_hosts("demo_cloud"), labs=1, data=("inventory/demo-cloud",)),
