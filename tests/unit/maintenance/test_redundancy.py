@@ -1,0 +1,85 @@
+"""What a controller reports about its parts. `site.status` and the turns of `maintenance.patch` rely on it."""
+
+from __future__ import annotations
+
+import json
+from types import SimpleNamespace
+from typing import TYPE_CHECKING
+
+import pytest
+
+from nornir_stack import hosts, survey
+from nornir_stack.tasks.maintenance import redundancy
+from nornir_stack.tasks.maintenance.redundancy import GATEWAYS, MESSAGES, NETWORKS, OBJECTS, HostParts, host_parts
+from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, get_layout
+from tests.unit.scripted import Reply
+from tests.unit.site.three_machines import open_cloud
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from tests.unit.scripted import Script, Site
+
+ONE_GATEWAY = json.dumps({"data": [[["uuid", "a"]]]})
+FAULTS: dict[str, tuple[str, str | Reply]] = {
+    MESSAGES: ("check_if_node_is_quorum_critical", Reply("", 69)),
+    GATEWAYS: ("Logical_Router_Port", ONE_GATEWAY),
+    OBJECTS: ("read the statistics of Swift's replicators", "object 0"),
+}
+
+
+def set_state(monkeypatch: pytest.MonkeyPatch, reader: str, state: object) -> None:
+    monkeypatch.setattr(redundancy, reader, lambda _: SimpleNamespace(value=state))
+
+
+@pytest.fixture
+def machines() -> int:
+    return 3
+
+
+@pytest.fixture
+def site(tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, machines: int) -> Site:
+    """All programs of control1 serve."""
+    site = scripted(open_cloud(tmp_path, machines))
+    layout = get_layout(site.nr.inventory)
+    set_state(monkeypatch, "ring_status", RingState({kind: Ring("", layout.ring_devices(kind)) for kind in SERVERS}))
+    set_state(monkeypatch, "virtual_ip_status", SimpleNamespace(haproxy=True, keepalived=True, shared=True))
+    set_state(monkeypatch, "member_status", SimpleNamespace(synced=True))
+    set_state(monkeypatch, "rabbitmq_state", SimpleNamespace(healthy=True))
+    set_state(monkeypatch, "ovn_state", SimpleNamespace(healthy=True))
+    monkeypatch.setattr(redundancy, "list_running", lambda _, units: units)
+    monkeypatch.setattr(redundancy, "_answers", lambda *_: True)
+    site["control1"].answer("check_if_node_is_quorum_critical")
+    site["control1"].answer("Logical_Router_Port", json.dumps({"data": []}))
+    site["control1"].answer("read the statistics of Swift's replicators")
+    return site
+
+
+def read_parts(site: Site) -> HostParts:
+    return survey(site.nr, host_parts, hosts("control1"))["control1"]
+
+
+@pytest.mark.parametrize("machines", [1, 3])
+@pytest.mark.parametrize("part", FAULTS)
+def test_a_single_copy_is_a_risk_only_on_several_machines(site: Site, part: str, machines: int) -> None:
+    assert read_parts(site).risks == {}
+    site["control1"].answer(*FAULTS[part])
+    assert list(read_parts(site).risks) == ([part] if machines == 3 else [])
+
+
+def test_rings_that_have_not_grown_are_a_risk(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_state(monkeypatch, "ring_status", RingState({}))
+    assert read_parts(site).risks == {OBJECTS: "the rings do not have all devices"}
+
+
+@pytest.mark.parametrize(
+    ("reader", "part", "risk"), [("rabbitmq_state", MESSAGES, MESSAGES), ("ovn_state", NETWORKS, GATEWAYS)]
+)
+def test_a_member_that_is_down_does_not_judge_its_cluster(
+    site: Site, monkeypatch: pytest.MonkeyPatch, reader: str, part: str, risk: str
+) -> None:
+    set_state(monkeypatch, reader, SimpleNamespace(healthy=False))
+    site["control1"].answer(*FAULTS[risk])
+    parts = read_parts(site)
+    assert part not in parts.working
+    assert parts.risks == {}
