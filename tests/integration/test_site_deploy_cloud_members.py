@@ -6,6 +6,7 @@ import hmac
 import socket
 import subprocess
 import time
+from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
@@ -15,6 +16,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import nova, openstack, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import enter, well
+from tests.integration.cloud_site import ALICE
 from tests.integration.tenant_cloud import Cloud, capture, create_instance, deploy_cloud, wait_for_answer
 from tests.unit.scripted import reasons
 
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
+LOGIN_PAGE = "https://demo.internal/horizon/auth/login/"
 HELLO = 100  # the floating IP of the demo's instance
 
 
@@ -211,6 +214,24 @@ def test_objects(cloud: Cloud) -> None:
         wait_for(lambda: swift.delete("/short").status_code == 204, 700, "the end of the expired object")
 
     cloud.login("alice")(use)
+
+
+def test_downloads_from_the_dashboard_keep_their_names(cloud: Cloud) -> None:
+    """A browser takes the name from the URL if the header has none."""
+    headers = {"plain.txt": 'attachment; filename="plain.txt"', "Grüße aus Köln.txt": "attachment", "報告.txt": "attachment"}
+
+    def download(api: Any) -> None:
+        request = partial(api.session.request, authenticated=False, redirect=False, headers={"Referer": LOGIN_PAGE})
+        token = request(LOGIN_PAGE, "GET").cookies["csrftoken"]
+        form = {"username": "alice", "password": ALICE, "domain": "Default", "region": "default", "csrfmiddlewaretoken": token}
+        assert request(LOGIN_PAGE, "POST", data=form).status_code == 302
+        api.object_store.put("/letters")
+        for name, header in headers.items():
+            api.object_store.put(f"/letters/{name}", data=b"text")
+            answer = request(f"https://demo.internal/horizon/api/swift/containers/letters/object/{name}", "GET")
+            assert (answer.content, answer.headers["Content-Disposition"]) == (b"text", header)
+
+    cloud.login("alice")(download)
 
 
 def test_tempests_smoke_tests_pass_and_leave_nothing(cloud: Cloud) -> None:

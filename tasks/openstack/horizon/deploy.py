@@ -25,6 +25,15 @@ _WSGI_OPTION = f"""\
     LimitRequestBody {_UPLOAD_BYTES}
 </Location>
 """
+# Horizon names a download in Latin-1 or as a MIME word, and browsers mangle that. Without a name they take the end of the URL.
+_DOWNLOAD_NAMES = """\
+<IfModule !headers_module>
+    LoadModule headers_module /usr/lib/apache2/modules/mod_headers.so
+</IfModule>
+<Location /horizon/api/swift/containers>
+    Header edit Content-Disposition "^(=[?]|.*[^ -~]).*" attachment
+</Location>
+"""
 # Horizon also offers formats from which Nova cannot boot, such as Docker and OVA.
 _IMAGE_FORMATS = [["", "Select format"], ["qcow2", "QCOW2"], ["raw", "Raw"], ["iso", "ISO"], ["vmdk", "VMDK"]]
 # The OpenStack Security Guide, Check-Dashboard-08 to 10.
@@ -67,7 +76,7 @@ def deploy_horizon(task: Task) -> Result[None]:
     topology = local_topology(task)
     packages(task, present=("openstack-dashboard-apache",))
     node.write_file(OWN_SETTINGS, dashboard_settings(topology), ignore_pending=True)
-    node.write_file(_WSGI, _WSGI_OPTION, ignore_pending=True)
+    node.write_file(_WSGI, _WSGI_OPTION + _DOWNLOAD_NAMES, ignore_pending=True)
     share_sessions(node, topology.memcached)
     remove_default_site(node)
     files = [OWN_SETTINGS, SESSIONS, _WSGI]
