@@ -177,6 +177,16 @@ def check_data(problems: ProblemList, roles: Roles) -> None:
     if own and isinstance(own, str) and isinstance(networks, Mapping) and own not in networks:
         text = f"{own!r} is not declared under 'networks'{did_you_mean(own, networks)}"
         problems.add_at(sources.defaults, ("data", "lab", "network"), text)
+    _check_backup_host(problems)
+
+
+def _check_backup_host(problems: ProblemList) -> None:
+    """Warn before the first night. An error would also block a recovery after the loss of that host."""
+    inventory = problems.inventory
+    name = schedule_settings(inventory).backup_host
+    if name and name not in inventory.hosts:
+        text = f"scheduled backups will fail, because {name!r} is not a host{did_you_mean(name, inventory.hosts)}"
+        problems.add_at(problems.sources.defaults, ("data", "schedule", "backup_host"), text, warning=True)
 
 
 def _check(

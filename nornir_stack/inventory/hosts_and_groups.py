@@ -122,14 +122,14 @@ def read_entry(source: Source, path: schema.DataPath, cls: type[E], raw: Any, da
     entry, found = schema.validate(cls, parts)
     while entry is None:
         for problem in found:
-            text = _hint(problem, data_keys)
+            text = _hint(problem, data_keys, _name(path))
             source.add_problem((*path, *problem.path), text, _name(path))
         wrong = {problem.path[0] for problem in found if problem.path}
         parts = {key: value for key, value in parts.items() if key not in wrong}
         entry, found = schema.validate(cls, parts)
     for problem in option_problems(entry.connection_options):
         reported = problem.below("connection_options")
-        source.add_problem((*path, *reported.path), _hint(reported, data_keys), _name(path))
+        source.add_problem((*path, *reported.path), _hint(reported, data_keys, _name(path)), _name(path))
     return entry
 
 
@@ -156,9 +156,11 @@ def _name(path: schema.DataPath) -> str:
     return str(path[0]) if path else ""
 
 
-def _hint(problem: schema.ValidationProblem, data_keys: DataKeys) -> str:
+def _hint(problem: schema.ValidationProblem, data_keys: DataKeys, entry: str) -> str:
     where = ".".join(str(step) for step in problem.path)
     if problem.text.startswith("unknown") and len(problem.path) == 1 and where in data_keys():
+        if entry == "data":
+            return "this is read as the name of a host or group. Indent the block below one, or move it to defaults.yaml"
         return f"'{where}' belongs under 'data:'"
     return f"{where}: {problem.text}"
 

@@ -183,6 +183,22 @@ def test_keys_of_a_role_that_no_host_has_are_known(tmp_path: Path) -> None:
     assert [warning.text for warning in fleet.warnings] == ["vm: has no effect: the host does not have the role 'vm'"]
 
 
+def test_data_at_the_top_of_a_file(tmp_path: Path) -> None:
+    """The advice to put the key under 'data:' would be a riddle here."""
+    (tmp_path / "hosts.yaml").write_text("a: {hostname: 10.0.0.1}\n")
+    (tmp_path / "groups.yaml").write_text("data: {galera: {}}\n")
+    (problem,) = load(tmp_path).problems
+    assert "Indent the block below one" in problem.text
+
+
+@pytest.mark.parametrize(("name", "count"), [("store", 0), ("store1", 1)])
+def test_the_backup_host_of_the_schedule_must_exist(tmp_path: Path, name: str, count: int) -> None:
+    (tmp_path / "hosts.yaml").write_text("store: {hostname: 10.0.0.1}\n")
+    (tmp_path / "defaults.yaml").write_text(f"data: {{schedule: {{backup_host: {name}}}}}\n")
+    text = "schedule.backup_host: scheduled backups will fail, because 'store1' is not a host. Did you mean 'store'?"
+    assert [warning.text for warning in load(tmp_path).require().warnings] == [text] * count
+
+
 def test_own_role_that_cannot_be_imported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The error appears although the settings are imported only when a host needs them."""
     monkeypatch.setitem(sys.modules, "nornir_stack.tasks.web.settings", None)
