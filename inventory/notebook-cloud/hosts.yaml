@@ -90,7 +90,7 @@ cloud1: # the API of the cloud
       keypairs:
         ops: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFxCyS7oTl9v6Yc6iZ7i9p0V0k1N6k0uDq7oU9m2bJ5s ops@example.net
 
-instance1: # the proof that all works. Copy it for more hosts in the cloud, and give them roles such as `db`
+instance1: # the proof that all works. Copy it for more hosts in the cloud
   groups: [instance]
   data:
     instance: {address: 10.1.0.11, floating_ip: 203.0.113.14}

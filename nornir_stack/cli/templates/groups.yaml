@@ -17,7 +17,7 @@ db:
       #buffer_pool_size: auto # computed from the host's memory, or a size such as 24G
       #log_file_size: 2G
       #join_timeout: 1800 # seconds that a joining member may go without progress
-      #gcache_size: 4G # how much a member can miss and still catch up by IST
+      #gcache_size: 4G # how much a member can miss and still catch up without a full copy
       #applier_threads: auto # computed from the host's CPUs, or a number
       #max_connections: 1000
       #binlog_expire_days: 7
@@ -45,7 +45,7 @@ db:
       #  name: cloud-backups
       #  access_key: nornir
       #  secret_key: !secret cmd:pass show cloud/s3
-      #backup_password: !secret cmd:pass show cloud/backups # encrypts all backups. Without it they are lost
+      #backup_password: !secret cmd:pass show cloud/backups # encrypts all backups. If you lose it, you lose them
       #server_options: # other options for [mysqld]
       #  innodb_io_capacity: 2000
       #  sql_mode: TRADITIONAL
@@ -71,7 +71,7 @@ loadbalancer:
           mode: balanced
           #balance: leastconn # or roundrobin
           #weights: {db1: 2} # the others have 1
-          #allow_donors: false # true keeps a member in service while it sends an SST
+          #allow_donors: false # true keeps a member in service while it sends a full copy to another
         writes: # one member gets all connections, the others are backups in the order of hosts.yaml. OpenStack needs this
           port: 3307
           mode: single-writer
