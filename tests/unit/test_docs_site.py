@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scripts import diagrams
 from tests import ROOT
 
 if TYPE_CHECKING:
@@ -52,3 +53,10 @@ def test_the_reference_is_up_to_date(tmp_path: Path) -> None:
     written = {page.name: page.read_text("utf-8") for page in tmp_path.glob("*.md")}
     assert written
     assert written == {name: (REFERENCE / name).read_text("utf-8") for name in written}
+
+
+def test_the_diagrams_are_up_to_date() -> None:
+    """Otherwise run scripts/docs."""
+    sources = list(diagrams.FOLDER.glob("*.dot"))
+    assert sources
+    assert [source.name for source in sources if not diagrams.is_drawn(source)] == []
