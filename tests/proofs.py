@@ -187,6 +187,7 @@ PROOFS = (
     # Clouds
     Proof("cloud-clusters", ("openstack", "galera", "system"), on_hosts("openstack_clusters"), labs=1),
     Proof("cloud-demo", (*CLOUD, *CLUSTER, "ceph"), on_hosts("demo_cloud"), labs=1, data=("inventory/demo-cloud",)),
+    Proof("cloud-tutorial", (*CLOUD, *CLUSTER, "ceph"), on_hosts("tutorial_cloud"), labs=1, data=("inventory/demo-cloud",)),
     Proof(
         "cloud-repairs",
         ("openstack", "system"),

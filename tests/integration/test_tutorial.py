@@ -52,15 +52,27 @@ def notebook(code: str) -> str:
     return json.dumps({"cells": [cell], "metadata": {}, "nbformat": 4, "nbformat_minor": 5})
 
 
+def copy_checkout(home: str) -> Path:
+    """Copy the files that git tracks to a home directory, and return their folder."""
+    checkout = Path(home) / "checkout"
+    files = subprocess.run(["git", "ls-files"], cwd=ROOT, check=True, capture_output=True, text=True).stdout.splitlines()
+    for name in filter(lambda name: (ROOT / name).exists(), files):
+        (checkout / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, checkout / name, follow_symlinks=False)
+    return checkout
+
+
+def new_user_environment(home: str) -> dict[str, str]:
+    unwanted = {"XDG_STATE_HOME", "PYTHONPATH", "VIRTUAL_ENV", "PIP_CONSTRAINT"}
+    environment = {name: value for name, value in os.environ.items() if name not in unwanted}
+    return environment | {"HOME": home, "PATH": f"{home}/bin:{os.environ['PATH']}"}
+
+
 @pytest.fixture
 def shell() -> Iterator[Callable[[str], str]]:
     """Return a shell in a copy of the checkout, with a home directory, a lab and a network of its own."""
     with TemporaryDirectory(prefix="nornir-stack-tutorial-", dir="/var/tmp") as home:
-        checkout = Path(home) / "checkout"
-        files = subprocess.run(["git", "ls-files"], cwd=ROOT, check=True, capture_output=True, text=True).stdout.splitlines()
-        for name in filter(lambda name: (ROOT / name).exists(), files):
-            (checkout / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, checkout / name, follow_symlinks=False)
+        checkout = copy_checkout(home)
         for file in (checkout / "inventory").glob("*.yaml"):
             file.write_text(file.read_text().replace("demo", "tutorial").replace("10.77.20.", "10.77.251."))
         installer = checkout / "scripts/install"
@@ -68,9 +80,7 @@ def shell() -> Iterator[Callable[[str], str]]:
             installer.read_text().replace(INSTALLED, f"{home}/nornir-stack").replace("/usr/local/bin", f"{home}/bin")
         )
         (Path(home) / "bin").mkdir()
-        unwanted = {"XDG_STATE_HOME", "PYTHONPATH", "VIRTUAL_ENV", "PIP_CONSTRAINT"}
-        environment = {name: value for name, value in os.environ.items() if name not in unwanted}
-        environment |= {"HOME": home, "PATH": f"{home}/bin:{os.environ['PATH']}"}
+        environment = new_user_environment(home)
 
         def run(script: str) -> str:
             script = script.replace(INSTALLED, f"{home}/nornir-stack").replace("/etc/cron.d", home)
