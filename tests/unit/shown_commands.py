@@ -20,12 +20,16 @@ _RUN = re.compile(r"(?:nornir-stack (?:run|check) )?([a-z0-9]+\.\w+)((?: .*)?)")
 
 def command_lines(page: str) -> Iterator[str]:
     """Yield the lines of shell blocks and indented blocks without comments, and chains with parameters in the text."""
-    blocks = _FENCED.findall(page)
+    blocks = _FENCED.findall(join_continued_lines(page))
     prose = _FENCED.sub("", page)
     lines = [line for language, block in blocks for line in block.splitlines() if language in {"sh", "cron"}]
     lines += re.findall(r"(?m)^ {4}(.*)", prose)
     lines += re.findall(r"`((?:nornir-stack (?:run|check) [a-z0-9]+\.\w+|[a-z0-9]+\.\w+ \w+=)[^`]*)`", prose)
     yield from filter(None, map(without_comment, lines))
+
+
+def join_continued_lines(page: str) -> str:
+    return re.sub(r" \\\n *", " ", page)
 
 
 def without_comment(line: str) -> str:

@@ -26,7 +26,7 @@ from tests.integration.shown_output import shown_blocks, unprinted_lines
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.fleets import fleet
 from tests.unit.inventory.test_json_schema import plain
-from tests.unit.shown_commands import command_lines, typed_commands, uses_of, uses_on_hosts
+from tests.unit.shown_commands import command_lines, join_continued_lines, typed_commands, uses_of, uses_on_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -66,7 +66,7 @@ def snippets() -> Iterator[Any]:
 
 def commands() -> Iterator[Any]:
     for page in PAGES:
-        for whole in _COMMAND.findall(page.read_text()):
+        for whole in _COMMAND.findall(join_continued_lines(page.read_text())):
             line = re.split(r" {2,}|;", whole)[0]  # text further to the right is an explanation
             if not re.search(r"[\[|<…]|\.\.\.|[A-Z]{3,}", line):  # a synopsis, not a command line
                 yield pytest.param(page, line.strip(), id=f"{page.name}: {line.strip()}")
@@ -150,7 +150,7 @@ def test_command_lines_are_taken(page: Path, line: str) -> None:
 
 
 def test_a_test_runs_each_command() -> None:
-    """Each shown command is in the tutorial or in typed.txt, or tests on hosts run its chain or task with each of its parameters.
+    """Each shown command is in a tutorial or in typed.txt, or tests on hosts run its chain or task with each of its parameters.
 
     tests/cases/docs/commands.yaml has the remaining commands, and no others.
     """
@@ -159,7 +159,8 @@ def test_a_test_runs_each_command() -> None:
         file, _, name = test.partition("::")
         assert re.search(rf"\b{name}\b", (ROOT / file).read_text()), test
     beginnings = tuple(line for part in listed.values() for lines in part.values() for line in lines)
-    typed = {*dict(typed_commands()), *command_lines((ROOT / "docs/tutorial/index.md").read_text())}
+    tutorials = "".join(page.read_text() for page in (ROOT / "docs/tutorial").glob("*.md"))
+    typed = {*dict(typed_commands()), *command_lines(tutorials)}
     used = uses_on_hosts()
     shown = {line for page in PAGES if page.name != "api.md" for line in command_lines(page.read_text())}  # api.md has Python
     rest = sorted(line for line in shown - typed if not uses_of(line) or uses_of(line) - used)
@@ -201,6 +202,13 @@ def test_yaml_snippets_match_the_schema(tmp_path: Path) -> None:
                 if not (is_entry or hosts.is_valid(host)):
                     wrong.append(f"{page.name}: {key}")
     assert wrong == []
+
+
+def test_code_of_the_guides_needs_no_scrolling() -> None:
+    """The site has room for 90 characters in a window of 1280 pixels."""
+    guides = "".join(page.read_text() for page in PAGES if page.parent.name != "reference")
+    blocks = re.findall(r"^```\w+\n(.*?)^```$", guides, re.MULTILINE | re.DOTALL)
+    assert [line for block in blocks for line in block.splitlines() if len(line) > 90] == []
 
 
 def test_examples_of_the_help_can_be_typed() -> None:

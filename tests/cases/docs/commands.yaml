@@ -3,7 +3,6 @@
 # These tests run the command with their own names, addresses and paths.
 run_by:
   tests/integration/stories/test_demo.py::test_the_demo: [./scripts/demo]
-  tests/integration/test_demo_cloud.py::test_the_demo: [./scripts/demo --cloud]
   tests/integration/test_ceph_deploy.py::test_one_host: [nornir-stack run ceph.deploy, nornir-stack run ceph.pool, nornir-stack check ceph.status]
   tests/integration/test_ceph_deploy.py::test_the_advised_command_ends_a_freeze: [nornir-stack run ceph.unfreeze]
   tests/integration/test_ceph_replace.py::test_a_broken_disk: [nornir-stack run ceph.replace_disk]
@@ -32,7 +31,7 @@ run_by:
     - nornir-stack run myetcd:restart
     - nornir-stack run maintenance.patch clusters=myetcd:etcd
   tests/integration/test_site_deploy_cloud_notebook.py::test_a_spare_nic_joins_the_network_data:
-    [hook=/etc/libvirt/hooks, install -D -m 755, '[ "$1 $2" != "data started" ]', END, $hook data started]
+    [hook=/etc/libvirt/hooks, install -D -m 755, '[ "$1 $2" != "data started" ]', $hook data started]
   tests/integration/test_site_restore_one_machine.py::test_the_machine_patches_and_reboots_itself:
     - nornir-stack run maintenance.resume
   tests/dask_cluster.py::DaskCluster: [openssl req -x509 -newkey ed25519, options="--protocol tls, dask scheduler, dask worker]

@@ -27,6 +27,7 @@ from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, outsid
 from nornir_stack.tasks.networking.validation import networking_problems
 from nornir_stack.tasks.vm.specs import reserved_memory
 from tests import ROOT
+from tests.unit.shown_commands import join_continued_lines
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -299,7 +300,7 @@ def test_the_table_of_sizes(tmp_path: Path, memory: int) -> None:
     vm = inventory.hosts["control1"].data["vm"]["memory"]
     free = memory - (reserved_memory(inventory.hosts["host1"], inventory) >> 30)
     row = f"| {memory}G | {vm} | {free}G | {inventory.defaults.data['openstack']['workers']} |"
-    assert row in (ROOT / "docs/how-to/own-cloud.md").read_text()
+    assert row in (ROOT / "docs/reference/cloud.md").read_text()
 
 
 def on_network(address: str, gateway: str, **facts: Any) -> Machine:
@@ -374,7 +375,7 @@ def test_a_block_with_the_address_of_the_machine(tmp_path: Path, machine: Mock, 
 def test_the_commands_for_a_rented_server(tmp_path: Path, machine: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each `init` of the page works, and the last writes the uplink that the page shows."""
     machine.return_value = on_network(*RENTED)
-    page = (ROOT / "docs/how-to/rented-server.md").read_text()
+    page = join_continued_lines((ROOT / "docs/how-to/rented-server.md").read_text())
     for number, line in enumerate(re.findall(r"^nornir-stack (init .*)", page, re.MULTILINE)):
         (tmp_path / str(number)).mkdir()
         monkeypatch.chdir(tmp_path / str(number))
