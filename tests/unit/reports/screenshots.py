@@ -37,6 +37,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder, open_browser() as browser:
         show_pages(browser, Path(folder))
         show_terminal(browser)
+        show_run(browser)
         for theme in ("Light", "Dark"):
             show_notebook(browser, Path(folder) / theme, theme)
     for picture in IMAGES.glob("*.png"):
@@ -81,6 +82,16 @@ def show_terminal(browser: Any) -> None:
     page = browser.new_page(viewport={"width": 1000, "height": 800})
     page.set_content(window.export_svg(title="nornir-stack"))
     page.locator("svg").screenshot(path=IMAGES / "terminal.png", omit_background=True)
+
+
+def show_run(browser: Any) -> None:
+    """Show the recovery of the notebook, down to its timeline."""
+    page = browser.new_page(viewport={"width": 940, "height": 1200})
+    page.goto(f"file://{SITE}/notebooks/{NOTEBOOK.stem}.html")
+    run = page.locator(".output", has_text="restart_without_bootstrap").last
+    box = run.bounding_box()
+    box["height"] = run.get_by_text("Decisions", exact=True).bounding_box()["y"] - box["y"]
+    page.screenshot(path=IMAGES / "run.png", clip=box, full_page=True)
 
 
 def show_notebook(browser: Any, folder: Path, theme: str) -> None:
