@@ -47,3 +47,6 @@ lb1:
 #  groups: [router]
 #  data:
 #    connection: netmiko
+
+#store1: # stores the backups, and needs no role
+#  hostname: 192.0.2.50
