@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 import time
@@ -161,6 +162,7 @@ def _list_helpers(path: str) -> frozenset[str]:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # end quietly after `| head`
     try:
         sys.exit(main(sys.argv[1:]))
     except KeyboardInterrupt:
