@@ -8,6 +8,15 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
+# With these options in --dpkgopt, mmdebstrap would start a Python program to filter each essential package.
+_OMIT_MANUALS = """
+for folder in doc man locale; do
+    rm -rf "$1/usr/share/$folder"/*
+    echo "path-exclude=/usr/share/$folder/*"
+done >"$1/etc/dpkg/dpkg.cfg.d/99mmdebstrap"
+"""
+# dpkg need not sync each file, because an interrupted build starts again. The finished system has to sync them.
+_NO_SYNC = '"$1/etc/dpkg/dpkg.cfg.d/no-sync"'
 
 
 def apt_sources(suite: str, mirror: str) -> list[str]:
@@ -28,9 +37,9 @@ def mmdebstrap_command(target: str, suite: str, packages: Sequence[str], mirror:
         "--variant=minbase",
         "--mode=root",
         f"--include={','.join(packages)}",
-        "--dpkgopt=path-exclude=/usr/share/doc/*",
-        "--dpkgopt=path-exclude=/usr/share/man/*",
-        "--dpkgopt=path-exclude=/usr/share/locale/*",
+        f"--extract-hook={_OMIT_MANUALS}",
+        f"--extract-hook=echo force-unsafe-io >{_NO_SYNC}",
+        f"--customize-hook=rm {_NO_SYNC}",
         f"--keyring={KEYRING}",
         suite,
         target,

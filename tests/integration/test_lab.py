@@ -40,6 +40,13 @@ def test_nodes_are_whole_systems(lab: Lab) -> None:
         assert lab.enter(name, "cat", "/proc/1/comm").stdout.strip() == "systemd"
 
 
+def test_dpkg_syncs_its_files_on_a_host(lab: Lab) -> None:
+    """Only the build of the image goes without that."""
+    options = lab.enter("n1", "sh", "-c", "cat /etc/dpkg/dpkg.cfg.d/*").stdout
+    assert "path-exclude=/usr/share/man/*" in options
+    assert "unsafe-io" not in options
+
+
 def test_a_second_up_changes_nothing(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     """`up` and `start` do nothing if the hosts already run."""
     said: list[str] = []
