@@ -30,7 +30,7 @@ from nornir_stack.tasks.openstack.deployment.https import (
     require_internal_client,
 )
 from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
-from nornir_stack.tasks.openstack.deployment.ovn_sync import rebuild_ovn
+from nornir_stack.tasks.openstack.deployment.ovn_sync import finish_ovn_rebuild
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
 from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import register_services
@@ -257,8 +257,8 @@ def _deploy_services(run: Run, topology: Topology, order: Sequence[str], timeout
     if has_ovn and not topology.virtual_ips:
         run.stage("ovn", [ovn_databases], CONTROLLER)
     _deploy_apis(run, topology, order, timeout)
-    if has_ovn:  # before a compute node starts its instances
-        run.stage("networks in ovn", [rebuild_ovn], hosts(topology.controller))
+    if has_ovn:
+        run.stage("complete ovn", [finish_ovn_rebuild], CONTROLLER, serial=1)
     _deploy_object_storage(run, get_layout(run.inventory), timeout)
     _deploy_volumes(run, topology, timeout)
     _deploy_network_and_compute(run, expected_agents(run.inventory), timeout)

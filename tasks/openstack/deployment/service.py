@@ -11,6 +11,7 @@ from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.databases import migrate
 from nornir_stack.tasks.openstack.deployment.api_proxy import START_OPTIONS
 from nornir_stack.tasks.openstack.deployment.first_start import PREPARE
+from nornir_stack.tasks.openstack.deployment.ovn_sync import rebuild_networks
 from nornir_stack.tasks.openstack.deployment.standby import follow_virtual_ip
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks
@@ -59,6 +60,8 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     files = [*configuration, *wanted.own_files, *wanted.uwsgi]
     if topology.virtual_ips:
         files += _cluster_files(node, topology, service)
+    if service == "neutron" and topology.network_driver == "ovn":
+        rebuild_networks(node, topology)
     for unit in (*wanted.units, *wanted.driver_units(topology)):
         own_files = follow_virtual_ip(node, topology, unit) if topology.is_redundant and unit in wanted.single_units else []
         node.run_task(restart_if_stale, unit=f"{unit}.service", files=[*files, *own_files])

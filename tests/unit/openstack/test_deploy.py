@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 steps = import_module(deploy.__module__)
 
-TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq rebuild_ovn
+TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq finish_ovn_rebuild
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
 READS = "node_packages record_secret protect_files agent_status cinder_status"
 CHECKS = "agent_problems volume_service_problems"
@@ -43,7 +43,7 @@ STEPS = [
     "ctl: ovn_databases",
     "ctl: rabbitmq",
     *(f"ctl: deploy_service {name}" for name in ("glance", "placement", "nova", "neutron", "cinder", "gnocchi")),
-    "ctl: rebuild_ovn",
+    "ctl: finish_ovn_rebuild",
     "st1: prepare_storage",
     *(f"st1: the ring of {server}" for server in SERVERS),
     "st1: storage_node",

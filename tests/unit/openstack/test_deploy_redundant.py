@@ -115,7 +115,7 @@ def test_ovn_restarts_after_its_clients_know_all_members(site: Site, monkeypatch
 
     for name in ("_deploy_apis", "_deploy_object_storage", "_deploy_volumes", "_deploy_network_and_compute"):
         monkeypatch.setattr(steps, name, noting(name))
-    monkeypatch.setattr(steps, "rebuild_ovn", note_task("rebuild"))
+    monkeypatch.setattr(steps, "finish_ovn_rebuild", note_task("rebuild"))
     restart = Chain("restart", Stage("restart", [note_task("restart")], hosts("control1")))
     monkeypatch.setattr(steps, "restart_stale_members", lambda **_: restart)
     assert reasons(site.run(deploy_services())) == ""
