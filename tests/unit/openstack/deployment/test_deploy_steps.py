@@ -163,6 +163,18 @@ def test_services_that_cannot_be_deployed(scripted: Script, monkeypatch: pytest.
         assert reason in controller.site.refusal(bind(deploy_service, service=service), on=hosts("ctl"))
 
 
+def test_lost_networks_are_rebuilt_before_neutron_starts(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its maintenance worker would create a few of them, and the instances would stay without their ports."""
+    controller = Controller(scripted, monkeypatch, network_driver="ovn")
+    controller.rows["FROM ports"] = []
+    controller.host.answer("list the networks in OVN", "")
+    controller.host.answer("list the ports in OVN", "")
+    controller.commands("neutron")
+    steps = [change for change in controller.site.changes if "in OVN" in change or "systemctl start" in change]
+    assert steps[0] == "ctl: create Neutron's networks in OVN"
+    assert "ctl: systemctl start -- neutron-ovn-maintenance-worker.service" in steps
+
+
 def test_octavia_keeps_its_authority(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """Amphorae trust only this one."""
     controller = Controller(scripted, monkeypatch, balancer_driver="fake")
