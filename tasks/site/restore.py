@@ -111,7 +111,9 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty))
     # A surviving nova-compute has tokens of the lost Keystone. And only at its start does it start the instances that should run.
     if survivors := [host for host in COMPUTE.resolve(inventory) if states[host].has_survived]:
-        run.stage("stop nova-compute", [bind(service, unit="nova-compute.service", state="stopped")], hosts(*survivors))
+        # The guard takes a stopped unit that is enabled for a failed node, and would refuse the next one. The deployment enables it.
+        stop = bind(service, unit="nova-compute.service", state="stopped", enabled=False)
+        run.stage("stop nova-compute", [stop], hosts(*survivors))
     run.stage("OVN's clients", [forget_old_databases], NETWORK | COMPUTE)
 
     member = CLOUD_DB.resolve(inventory)[0]

@@ -82,6 +82,19 @@ def lose(cloud: Cloud, *hosts: str) -> None:
     prepare_containers(cloud.lab, *hosts)
 
 
+def move_to_last_node(cloud: Cloud, name: str) -> None:
+    """Put an instance on the node that has the last turn. Only a node with instances asks whether the others are down."""
+    admin = cloud.login("admin")
+
+    def has_arrived(api: Any) -> bool:
+        server = api.compute.find_server(name, all_projects=True)
+        return (server.compute_host, server.status, server.task_state) == ("host2", "ACTIVE", None)
+
+    if not admin(has_arrived):
+        admin(lambda c: c.compute.live_migrate_server(c.compute.find_server(name, all_projects=True), block_migration="auto"))
+        wait_for(lambda: admin(has_arrived), 300, f"{name} on host2")
+
+
 def health(cloud: Cloud) -> str:
     return cloud.run(maintenance.check_health(), dry_run=True).to_json()
 
@@ -104,6 +117,7 @@ def test_people_use_the_cloud(cloud: Cloud) -> None:
         api.compute.wait_for_server(spare, "SHUTOFF", wait=300)
 
     wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    move_to_last_node(cloud, "hello")
     cloud.login("alice")(attach)
     write(cloud, "early")
     cloud.login("alice")(use)
