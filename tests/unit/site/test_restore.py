@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import RefusedError, hosts
+from nornir_stack import RefusedError, Survey, hosts
 from nornir_stack.tasks import site
+from nornir_stack.tasks.openstack.nova.capacity import ComputeService, capacity_problems
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER, HostState
@@ -33,6 +34,8 @@ from tests.unit.site.scripted_site import (
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from nornir.core.task import Task
 
     from nornir_stack import Command, Run
     from tests.unit.scripted import Script
@@ -146,6 +149,20 @@ def test_a_surviving_nova_starts_again(cloud: SavedCloud, state: str, stops: int
     cloud.site["host1"].answer(READ_HOST, state)
     assert cloud.site.run(site.restore()).exit_code == 0
     assert cloud.changes("stop nova", "deploy_services") == ["host1: stop nova"] * stops + ["host1: deploy_services"]
+
+
+def test_a_stopped_nova_does_not_block_the_next_node(cloud: SavedCloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The guard of the compute nodes sees the first node as the restore has left it."""
+    nodes = {"host2": ComputeService(enabled=True, running=True, has_instances=True)}
+
+    def service(task: Task, *, unit: str, state: str, enabled: bool = True) -> None:
+        nodes[task.host.name] = ComputeService(enabled=enabled, running=state != "stopped", has_instances=True)
+
+    monkeypatch.setattr(import_module("nornir_stack.tasks.site.restore"), "service", service)
+    cloud.site["host1"].answer(READ_HOST, "deployed yes\nrunning s1\n")
+    assert cloud.site.run(site.restore()).ok
+    assert not nodes["host1"].running
+    assert capacity_problems(Survey(nodes), names=["host2"]) == []
 
 
 def test_a_mounted_disk_is_accepted(cloud: SavedCloud) -> None:
