@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
+from itertools import combinations
 from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field, Strict
@@ -67,6 +68,22 @@ class ProviderNetwork:
                 raise ValueError(f"allocation_pool: {pool} includes the {name} {address}. An instance would get this address")
 
 
+def _describe_conflict(earlier: ProviderNetwork, later: ProviderNetwork) -> str:
+    """Say why two networks cannot both exist. Each physical network has its own bridge and NIC, and one network for each VLAN."""
+    physical = earlier.physical_network
+    if later.physical_network != physical:
+        if later.bridge == earlier.bridge:
+            return f"{later.bridge} is already the bridge of {physical}. Choose another bridge"
+        if later.nic == earlier.nic:
+            return f"{later.nic} is already the NIC of {physical}. Choose another nic, or a vlan of {physical}"
+    elif (later.bridge, later.nic) != (earlier.bridge, earlier.nic):
+        return f"{physical} already uses {earlier.bridge} and {earlier.nic}. Use these, or another physical_network"
+    elif later.vlan == earlier.vlan:
+        taken = f"VLAN {later.vlan}" if later.vlan else "a flat network"
+        return f"{physical} already has {taken}. Set another vlan"
+    return ""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Project:
     """A project of the cloud with its own network, router, users and quotas."""
@@ -96,10 +113,9 @@ class NeutronSettings:
                 hint = did_you_mean(network, self.provider_networks)
                 hint = hint or f". Declared: {', '.join(self.provider_networks) or 'none'}"
                 raise ValueError(f"projects.{name}.provider_network: unknown provider network {network!r}{hint}")
-        physical: dict[str, str] = {}
-        for name, one in self.provider_networks.items():
-            if physical.setdefault(one.bridge, one.physical_network) != one.physical_network:
-                raise ValueError(f"provider_networks.{name}: {one.bridge} is already the bridge of {physical[one.bridge]}")
+        for (_, earlier), (name, later) in combinations(self.provider_networks.items(), 2):
+            if conflict := _describe_conflict(earlier, later):
+                raise ValueError(f"provider_networks.{name}: {conflict}")
 
     @property
     def name_servers(self) -> tuple[str, ...]:

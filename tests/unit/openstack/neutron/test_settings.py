@@ -43,10 +43,25 @@ def test_a_project_needs_a_declared_provider_network() -> None:
     assert "unknown provider network 'publc'. Did you mean 'public'?" in problem
 
 
-def test_a_bridge_has_one_physical_network() -> None:
-    """The agent would mix two physical networks on one bridge."""
-    data = {"provider_networks": {"public": PUBLIC, "other": {**SECOND, "bridge": "br-ex"}}}
-    assert "br-ex is already the bridge of physnet1" in first_problem(data)
+@pytest.mark.parametrize(
+    ("other", "expected"),
+    [
+        ({**SECOND, "bridge": "br-ex"}, "br-ex is already the bridge of physnet1"),
+        ({**SECOND, "nic": PUBLIC["nic"]}, "is already the NIC of physnet1"),
+        ({**PUBLIC, "vlan": 7, "nic": "eth9"}, "physnet1 already uses br-ex"),
+        ({**PUBLIC, "vlan": 7, "bridge": "br-9"}, "physnet1 already uses br-ex"),
+        (PUBLIC, "physnet1 already has a flat network"),
+    ],
+)
+def test_networks_that_contradict_each_other_are_refused(other: dict[str, Any], expected: str) -> None:
+    """A run would ignore the second NIC, or map the first network to the second bridge."""
+    assert expected in first_problem({"provider_networks": {"public": PUBLIC, "other": other}})
+
+
+def test_different_vlans_share_a_physical_network() -> None:
+    networks = {"public": PUBLIC, "tagged": {**PUBLIC, "vlan": 7}}
+    assert not validation.validate(NeutronSettings, {"provider_networks": networks})[1]
+    assert "physnet1 already has VLAN 7" in first_problem({"provider_networks": {**networks, "copy": networks["tagged"]}})
 
 
 def test_a_quota_may_be_zero_or_unlimited() -> None:
