@@ -1,9 +1,4 @@
-"""Install a peer of the benchmarks in an environment of its own below ~/.cache, and print the path of its Python.
-
-    python benchmarks/environments.py PEER
-
-The benchmarks do this themselves.
-"""
+"""Install a peer of the benchmarks in an environment of its own below ~/.cache."""
 
 from __future__ import annotations
 
@@ -39,7 +34,3 @@ def python_of(peer: str) -> str:
             sys.exit(f"Cannot install {PEERS[peer]}. Repair what pip reports above, and start the benchmark again.")
         (folder / "complete").touch()
     return str(folder / "bin/python")
-
-
-if __name__ == "__main__":
-    print(python_of(sys.argv[1]))

@@ -1,6 +1,6 @@
 """Compare threads on this machine with a Dask worker in the site, with and without latency. Needs root and the extra `dask`.
 
-    PYTHONPATH=. python benchmarks/far_site.py
+    python -m benchmarks.far_site
 
 The site is a network namespace with an sshd, a scheduler and one worker. A process delays each IP packet between this namespace and that
 of the controller. The table has seconds: the median, and the minimum and the maximum in brackets.
@@ -24,9 +24,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sshd import sshd
-
 import nornir_stack
+from benchmarks.sshd import sshd
 from nornir_stack import Chain, Node, Stage, all_hosts, bind, hosts, survey
 from tests.dask_cluster import DaskCluster
 

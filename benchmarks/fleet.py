@@ -1,6 +1,6 @@
 """Compare this library with other SSH clients on many hosts.
 
-    python benchmarks/fleet.py [--hosts 100] [--parallel 20] [--repetitions 3] [--peers nornir_stack,ssh2,...] [--jobs 3,20,warm,...]
+    python -m benchmarks.fleet [--hosts 100] [--parallel 20] [--repetitions 3] [--peers nornir_stack,ssh2,...] [--jobs 3,20,warm,...]
 
 The hosts are loopback addresses of one sshd, which the benchmark starts. Each peer is a program in `peers/`, in an environment of
 its own below ~/.cache. The peers run in turn, so that other load on this machine affects them equally. The table has the median of
@@ -27,8 +27,8 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-from environments import PEERS, python_of
-from sshd import loopback_addresses, sshd
+from benchmarks.environments import PEERS, python_of
+from benchmarks.sshd import loopback_addresses, sshd
 
 HERE = Path(__file__).resolve().parent
 COMMAND = "id -u"
@@ -55,24 +55,28 @@ def main() -> None:
     parser.add_argument("--repetitions", type=int, default=3)
     parser.add_argument("--peers", type=lambda text: text.split(","), default=list(PEERS), help=f"of {','.join(PEERS)}")
     parser.add_argument("--jobs", type=lambda text: text.split(","), default=list(JOBS), help=f"of {','.join(JOBS)}")
-    args = parser.parse_args()
+    print(table(compare(**vars(parser.parse_args()))))
+
+
+def compare(*, hosts: int, parallel: int, repetitions: int, peers: list[str], jobs: list[str]) -> Figures:
+    """Run the jobs with the peers. The arguments are those of the command line."""
     compileall.compile_dir(HERE.parent / "nornir_stack", quiet=1)  # as pip does for the others
     compileall.compile_dir(HERE.parent / "nornir_stack/tasks", quiet=1)
-    pythons = {peer: python_of(peer) for peer in args.peers}
-    hosts = loopback_addresses(args.hosts)
+    pythons = {peer: python_of(peer) for peer in peers}
+    addresses = loopback_addresses(hosts)
     figures: Figures = {peer: defaultdict(list) for peer in pythons}
-    with tempfile.TemporaryDirectory() as name, sshd(Path(name), hosts) as port:
+    with tempfile.TemporaryDirectory() as name, sshd(Path(name), addresses) as port:
         login = {
             "port": port,
             "user": os.environ.get("USER", "root"),
             "key": f"{name}/client",
             "known_hosts": f"{name}/known_hosts",
         }
-        work = {"hosts": hosts, "parallel": args.parallel, "command": COMMAND, "answer": str(os.getuid())}
-        for _, (title, job), peer in product(range(args.repetitions), [JOBS[key] for key in args.jobs], pythons):
+        work = {"hosts": addresses, "parallel": parallel, "command": COMMAND, "answer": str(os.getuid())}
+        for _, (title, job), peer in product(range(repetitions), [JOBS[key] for key in jobs], pythons):
             if max(figures[peer][title], default=0.0) < SLOW_SECONDS and (peer in MANAGERS or "facts" not in job):
                 measure(peer, pythons[peer], title, {**login, **work, **job}, figures[peer])
-    print(table(figures))
+    return figures
 
 
 def measure(peer: str, python: str, title: str, job: dict[str, Any], row: dict[str, list[float]]) -> None:

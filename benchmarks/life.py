@@ -21,6 +21,7 @@ from collections import defaultdict
 from ipaddress import IPv4Network
 from pathlib import Path
 
+from benchmarks.environments import python_of
 from nornir_stack.lab import HostSpec, Lab, LabSpec
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.backup import backup
@@ -115,21 +116,16 @@ class Benchmark:
 def run(*argv: str, **environment: str) -> str:
     """Run a program, and return its stdout. Exit with its output if it fails."""
     done = subprocess.run(
-        argv, env=os.environ | environment, input="", capture_output=True, text=True, check=False, timeout=900
+        argv, env=os.environ | environment, input="", capture_output=True, text=True, check=False, timeout=3600
     )
     if done.returncode:
         sys.exit(done.stdout + done.stderr)
     return done.stdout
 
 
-def install_ansible() -> Path:
-    """Install the release of Ansible that fleet.py uses, unless it is there. Return the path of ansible-playbook."""
-    python = run(sys.executable, str(Path(__file__).with_name("environments.py")), "ansible")
-    return Path(python.strip()).with_name("ansible-playbook")
-
-
-def main(rounds: int) -> None:
-    playbook = install_ansible()
+def compare(rounds: int) -> Benchmark:
+    """Boot the hosts, run the rounds, and remove the hosts."""
+    playbook = Path(python_of("ansible")).with_name("ansible-playbook")
     hosts = tuple(HostSpec(name, f"{NETWORK[11 + i]}/24", image="db") for i, name in enumerate((*DB, "lb1")))
     with tempfile.TemporaryDirectory(dir="/var/tmp") as scratch:
         os.environ["XDG_STATE_HOME"] = scratch
@@ -139,10 +135,10 @@ def main(rounds: int) -> None:
             benchmark = Benchmark(lab, Path(scratch), playbook)
             for _ in range(rounds):
                 benchmark.run_round()
-            benchmark.print_table()
+            return benchmark
         finally:
             lab.down()
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]) if len(sys.argv) > 1 else 3)
+    compare(int(sys.argv[1]) if len(sys.argv) > 1 else 3).print_table()

@@ -1,7 +1,7 @@
 """Count the round trips of chains that have nothing to change, and measure their time.
 
     ./scripts/demo
-    sudo .venv/bin/python benchmarks/round_trips.py [CHAIN ...]
+    sudo .venv/bin/python -m benchmarks.round_trips [CHAIN ...]
 
 The chains really run, on the hosts of `inventory/`. A round trip is a command or an SQL statement of a task. It is repeated if the same
 stage or plan has sent it to the same host before. stderr lists those. Logins, locks and forwarded connections are not counted.

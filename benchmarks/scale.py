@@ -1,6 +1,6 @@
 """Measure the engine on large inventories, and on hosts of which half do not answer.
 
-    python benchmarks/scale.py [HOSTS]
+    python -m benchmarks.scale [HOSTS]
 
 The hosts that answer are loopback addresses of an sshd that the benchmark starts. The others drop each attempt to connect, as a host
 behind a firewall does. They cost the whole time limit of a login, 10 s. HOSTS is the sum of both, by default 1000.
@@ -19,9 +19,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
-from sshd import loopback_addresses, silent_port, sshd
 
 import nornir_stack
+from benchmarks.sshd import loopback_addresses, silent_port, sshd
 from nornir_stack import Chain, Node, Result, Stage, all_hosts, survey
 
 if TYPE_CHECKING:

@@ -3,7 +3,7 @@
 The benchmark starts an sshd on the loopback interface. It needs root and the package openssh-server. All clients run in turn,
 so that other load on this machine affects them equally. The output has the medians in milliseconds, and their ratios.
 
-    python benchmarks/shell.py [ROUNDS] [COMMANDS A ROUND]
+    python -m benchmarks.shell [ROUNDS] [COMMANDS A ROUND]
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING
 
 import paramiko  # type: ignore[import-untyped]
 from netmiko import ConnectHandler
-from sshd import sshd
 
+from benchmarks.sshd import sshd
 from nornir_stack.commands import command
 from nornir_stack.connections.ssh import SshPlugin
 

@@ -1,6 +1,6 @@
 """Compare the start of commands with the import of Nornir.
 
-    python benchmarks/start.py [ROUNDS]
+    python -m benchmarks.start [ROUNDS]
 
 No command connects to a host. They run in turn, so that other load on this machine affects them equally. The table has the medians, by
 default of 15 rounds. On a busy machine, only the processor time has a meaning.
@@ -44,14 +44,15 @@ class Seconds(NamedTuple):
     processor: float
 
 
-def main(rounds: int) -> None:
+def compare(rounds: int) -> dict[str, Seconds]:
+    """Return the median of each program, by its title."""
     for arguments in PROGRAMS.values():
         measure(arguments)  # writes the bytecode, as pip does when it installs a package
     runs: dict[str, list[Seconds]] = {title: [] for title in PROGRAMS}
     for _ in range(rounds):
         for title, arguments in PROGRAMS.items():
             runs[title].append(measure(arguments))
-    print(table({title: median(seconds) for title, seconds in runs.items()}))
+    return {title: median(seconds) for title, seconds in runs.items()}
 
 
 def measure(arguments: tuple[str, ...]) -> Seconds:
@@ -85,4 +86,4 @@ def table(medians: dict[str, Seconds]) -> str:
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]) if len(sys.argv) > 1 else 15)
+    print(table(compare(int(sys.argv[1]) if len(sys.argv) > 1 else 15)))

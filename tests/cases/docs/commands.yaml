@@ -49,13 +49,14 @@ not_run:
   They start tests or benchmarks:
     - ./scripts/test
     - scripts/proofs
-    - python benchmarks/fleet.py
-    - python benchmarks/scale.py
-    - python benchmarks/start.py
-    - sudo .venv/bin/python benchmarks/round_trips.py
+    - scripts/benchmark
+    - python -m benchmarks.fleet
+    - python -m benchmarks.scale
+    - python -m benchmarks.start
+    - sudo .venv/bin/python -m benchmarks.round_trips
     - sudo .venv/bin/python -m benchmarks.cloud
     - sudo .venv/bin/python -m benchmarks.life
-    - PYTHONPATH=. python benchmarks/far_site.py
+    - python -m benchmarks.far_site
   They differ from tested commands only in the Python packages that they install:
     - ./scripts/install dask
   It needs a kernel with SELinux: [restorecon]

@@ -1,0 +1,1 @@
+"""Benchmarks. Start each one in the checkout, with `python -m benchmarks.NAME`."""
