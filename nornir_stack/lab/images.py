@@ -41,7 +41,7 @@ BASE_PACKAGES = (
 IMAGES: dict[str, tuple[str, ...]] = {
     "base": (),
     "cloud-init": ("cloud-init",),
-    "db": ("mariadb-server", "galera-4", "mariadb-backup", "rsync", "socat", "zstd"),
+    "db": ("mariadb-server", "galera-4", "mariadb-backup", "rsync", "socat", "stunnel4", "zstd"),
     "directory": ("ldap-utils", "openssl", "slapd"),
     # Red Hat's package managers, built by Debian
     "dnf": ("createrepo-c", "dnf", "dnf-plugins-core", "gpg", "gpg-agent", "rpm"),

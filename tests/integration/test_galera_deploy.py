@@ -424,6 +424,30 @@ def test_an_interrupted_run_reports_and_is_completed_by_the_next(fresh: Cluster)
     fresh.uuid()
 
 
+def test_rsync_is_only_for_the_first_sst(fresh: Cluster) -> None:
+    """The run is killed during the SST. The next one begins at once, and no member keeps rsync, which blocks a donor."""
+    process = fresh.start_cli("run", "galera.deploy")
+    wait_for(lambda: "rsync" in inside(fresh.lab, "db2", "systemctl show-environment"), 120, "db2 to join")
+    process.kill()
+    process.communicate()
+
+    report = told(fresh.form())
+    assert report.exit_code == 0, report.to_json()
+    fresh.uuid()
+    assert "rsync SST completed on joiner" in inside(fresh.lab, "db2", "journalctl --no-pager")
+    assert "MYSQLD_OPTS" not in inside(fresh.lab, "db2", "systemctl show-environment")
+    assert {method.strip() for method in fresh.rows("SELECT @@wsrep_sst_method").values()} == {"mariabackup"}
+
+
+def test_options_in_the_environment_of_systemd_stay(fresh: Cluster) -> None:
+    """The library does not replace them to select rsync."""
+    inside(fresh.lab, "db2", "systemctl set-environment MYSQLD_OPTS=--wait-timeout=777")
+    report = told(fresh.form())
+    assert report.exit_code == 0, report.to_json()
+    assert fresh.rows("SELECT @@global.wait_timeout")["db2"].strip() == "777"
+    assert "MYSQLD_OPTS=--wait-timeout=777" in inside(fresh.lab, "db2", "systemctl show-environment")
+
+
 def test_a_filtered_inventory_limits_the_changes(formed: Cluster) -> None:
     """After `nr.filter()`, the chain still sees the whole cluster. So it does not configure db1 as a cluster of one."""
     from nornir_stack.inventory import load  # noqa: PLC0415  only here

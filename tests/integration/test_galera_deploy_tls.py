@@ -14,6 +14,7 @@ from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.health import deployment_problems
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
+from tests.integration.cluster_lab import DATADIR, inside
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
@@ -76,11 +77,15 @@ def settings(lab: Lab) -> dict[str, Any]:
 
 
 def test_members_with_certificates_form_one_cluster(lab: Lab) -> None:
-    """With `tls`, the members replicate through TLS and use mariabackup for SSTs. A second run changes nothing."""
+    """With `tls`, the members replicate through TLS and use mariabackup after the first SST. A second run changes nothing."""
     with nornir(lab, {"db": NAMES}, settings(lab)) as nr:
         report = deploy().run(nr)
         assert report.ok, report.to_json() + "".join(lab.enter(name, "journalctl", "--no-pager").stdout for name in NAMES)
         assert deployment_problems(survey(nr, member_status, DB)) == []
+        assert "Using stunnel for SSL encryption" in inside(lab, "tls2", "journalctl --no-pager")
+
+        inside(lab, "tls2", f"systemctl stop mariadb && rm -r {DATADIR}/*")
+        assert deploy().run(nr).ok
         log = lab.enter("tls2", "journalctl", "-u", "mariadb", "--no-pager").stdout
         assert "listening at ssl://" in log
         assert "mariabackup SST started on joiner" in log

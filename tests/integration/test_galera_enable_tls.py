@@ -12,7 +12,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.enable_tls import enable_tls
 from nornir_stack.tasks.system import authority
 from tests.integration.bank import TABLES
-from tests.integration.cluster_lab import DB, inside
+from tests.integration.cluster_lab import DATADIR, DB, inside
 from tests.integration.life import Life, well
 
 if TYPE_CHECKING:
@@ -89,7 +89,7 @@ def test_a_running_cluster_is_converted(life: Life) -> None:
 
 
 def test_rsync_encrypts(life: Life) -> None:
-    """An SST by rsync is encrypted by stunnel, which galera.deploy installs. A second run changes nothing."""
+    """An SST by rsync is encrypted by stunnel. A second run changes nothing."""
     life.lab.reset(*DB)
     life.write(galera="      sst_method: rsync\n")
     well(life.form())
@@ -106,6 +106,10 @@ def test_a_new_cluster_encrypts(life: Life) -> None:
     assert "PRIVATE KEY" not in report.to_json()
     life.uuid()
     assert encrypted(life)
+    assert "Using stunnel for SSL encryption" in inside(life.lab, "db2", "journalctl --no-pager"), "the first SST is by rsync"
+
+    inside(life.lab, "db2", f"systemctl stop mariadb && rm -r {DATADIR}/*")
+    well(life.form())
     log = inside(life.lab, "db2", "journalctl -u mariadb --no-pager")
     assert "mariabackup SST started on joiner" in log
     assert "encrypt=3" in log or "Using openssl based encryption" in log, log

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 CONTAINERS = ["db1", "db2"]
 MEMBERS = [*CONTAINERS, "db3"]
-PACKAGES = ("galera-4", "iputils-ping", "iproute2", "mariadb-backup", "mariadb-server", "rsync", "socat")
+PACKAGES = ("galera-4", "iputils-ping", "iproute2", "mariadb-backup", "mariadb-server", "rsync", "socat", "stunnel4")
 # MariaDB reserves 8 TiB of addresses for a buffer pool that may grow. A process in user-mode Linux has half a TiB.
 SMALLER = {"etc/mysql/mariadb.conf.d/70-addresses.cnf": "[mysqld]\ninnodb_buffer_pool_size_max = 1G\n"}
 OFF_SECONDS, SYNC_SECONDS = 300.0, 300.0

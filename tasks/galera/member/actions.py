@@ -176,13 +176,16 @@ def promote(task: Task, *, target: BootstrapTarget) -> Result[Member]:
     return node.result(lambda: read_member(node))
 
 
-def join(task: Task, *, seen: Position) -> Result[Member]:
+def join(task: Task, *, seen: Position, by_rsync: bool = False) -> Result[Member]:
     """Start this member, so that it joins the running cluster. Return when the server is ready.
 
     An SST may replace the member's data, so its position must still be the planned one (`seen`).
 
     Members with prepared XA transactions always take an SST. No other member has these transactions, and their row locks survive a
     restart. They would block the member's appliers forever, and by flow control the whole cluster (measured, MariaDB 10.11).
+
+    Args:
+        by_rsync: Prefer rsync to mariabackup for this SST. It blocks the donor, so the cluster must not have clients yet.
     """
     node = Node(task)
     now = read_member(node)
@@ -192,7 +195,7 @@ def join(task: Task, *, seen: Position) -> Result[Member]:
     require_position(node, now.position, seen)
     prepare_to_join(node, now)
     _, product = get_member_settings(node)
-    return start_service(node, product.unit, diff=f"+{node.name} joins")
+    return start_service(node, product.unit, diff=f"+{node.name} joins", by_rsync=by_rsync and product.forms_by_rsync)
 
 
 def prepare_to_join(node: Node, now: Member) -> None:

@@ -22,7 +22,7 @@ server_options() {
 }
 
 # Print the arguments in ExecStart of UNIT, with the values of its variables. The unit's files win over its own variables, and these
-# over those of systemd. Leave out what galera_new_cluster sets.
+# over those of systemd. Leave out what galera_new_cluster and start_with_rsync.sh set for one start.
 print_unit_arguments() {
     start='' own='' from_files='' environment=${environment-$(systemctl show-environment 2>/dev/null)}
     while IFS= read -r line; do
@@ -46,7 +46,10 @@ END
             name=${word#?} value=
             name=${name#\{} name=${name%\}}
             while IFS= read -r line; do
-                case $line in "$name="*) value=${line#*=} ;; esac
+                case $line in
+                MYSQLD_OPTS=--loose-wsrep-sst-method=rsync) ;;
+                "$name="*) value=${line#*=} ;;
+                esac
             done <<END
 $environment
 $own

@@ -31,6 +31,7 @@ _TABLES_OUTDATED = "mariadb-upgrade --check-if-upgrade-is-needed --silent >/dev/
 _UPGRADE_TABLES = "mariadb-upgrade --skip-write-binlog --silent || exit; ! " + _TABLES_OUTDATED
 _FINGERPRINT = read_script("fingerprint.sh")
 _SST_BYTES = read_script("sst_bytes.sh")
+_START_WITH_RSYNC = read_script("start_with_rsync.sh")
 _READ_ERRORS = read_script("read_errors.sh")
 
 
@@ -119,7 +120,9 @@ def wait_for_transition(node: Node, *, has_primary: bool = True) -> Member:
     return now
 
 
-def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "", drained: bool = False) -> Result[Member]:
+def start_service(
+    node: Node, unit: str, *, verb: str = "start", diff: str = "", drained: bool = False, by_rsync: bool = False
+) -> Result[Member]:
     """Start a unit, or with the verb `restart` restart it. Return the state of the member when it has caught up.
 
     A unit that fails is stopped. systemd would start it again every few seconds (Restart=on-abnormal), and each time the member would
@@ -127,6 +130,7 @@ def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "",
 
     Args:
         drained: Set the drain flag until the server is ready.
+        by_rsync: The server is down, and takes this one SST by rsync instead of mariabackup.
 
     Raises:
         CommandError: The start failed. The error has the last errors of the server.
@@ -135,6 +139,10 @@ def start_service(node: Node, unit: str, *, verb: str = "start", diff: str = "",
     if galera.vendor.boot_delay:
         _wait_after_boot(node, galera.vendor.boot_delay)
     start = command("systemctl", verb, unit)
+    if by_rsync:
+        script = sh(_START_WITH_RSYNC, unit, *galera.vendor.client.split(), label=start.line)
+        # systemd completes the start after an interruption. In its own session, the script still restores the method then.
+        start = replace(script, argv=("setsid", "--fork", "--wait", *script.argv))
     with show_transfer(node, sh(_SST_BYTES, galera.datadir, "joiner"), _donor_size_commands(node)):
         done = run_while_progressing(node, start, diff=diff, drained=drained, check=False, stuck_seconds=galera.join_timeout)
     if node.dry_run or done.ok:

@@ -182,6 +182,7 @@ class Product:
     Attributes:
         packages: The first one has the version of the server.
         backup: The packages of the backup tool, which an SST needs too.
+        forms_by_rsync: The members of a new cluster may take their first SST by rsync. This is not tested with SELinux.
     """
 
     packages: tuple[str, ...]
@@ -192,6 +193,7 @@ class Product:
     bootstrap: tuple[str, ...]
     arbitrator: Arbitrator
     bootstrap_unit: str = ""
+    forms_by_rsync: bool = False
 
     @property
     def units(self) -> tuple[str, ...]:
@@ -209,6 +211,7 @@ PRODUCTS: Mapping[tuple[str, str], Product] = {
         provider="/usr/lib/galera/libgalera_smm.so",
         bootstrap=("galera_new_cluster",),
         arbitrator=Arbitrator("galera-arbitrator-4", "garb.service", "/etc/default/garb"),
+        forms_by_rsync=True,
     ),
     # The packages of MariaDB's own repository. Those of RHEL, Rocky and AlmaLinux have other names and paths.
     ("mariadb", "redhat"): Product(

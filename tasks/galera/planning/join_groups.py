@@ -1,4 +1,4 @@
-"""Decide which members may join at the same time."""
+"""Decide which members may join at the same time, and how they get their data."""
 
 from __future__ import annotations
 
@@ -37,6 +37,24 @@ def _are_alike(seen: Survey[Member]) -> bool:
     options = " ".join(one.options.get("wsrep_provider_options", "") for one in seen.values())
     versions = {parse_version(one.version) for one in seen.values()}
     return len(versions) == 1 and not re.search(r"pc\.weight|gmcast\.segment", options)
+
+
+def can_join_by_rsync(seen: Survey[Member]) -> bool:
+    """Return whether rsync may replace mariabackup for the next joins. The script of mariabackup sleeps 10 seconds before each SST.
+
+    rsync blocks the donor, so the cluster must be new: no member runs or has data.
+    """
+    return all(map(_suits_rsync, seen.values()))
+
+
+def _suits_rsync(member: Member) -> bool:
+    if member.running or member.has_data or not member.uses_mariabackup:
+        return False
+    if member.files.outside or "innodb_data_file_path" in member.options:  # rsync copies only InnoDB's default paths
+        return False
+    # If the members have no certificates for each other, wsrep_sst_rsync would use those that are meant for clients.
+    encrypts = "socket.ssl_cert" in member.options.get("wsrep_provider_options", "")
+    return encrypts or not any(name.startswith("ssl_") for name in member.options)
 
 
 def donor_problems(seen: Survey[Member], names: Sequence[str]) -> list[str]:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, refuse, role, settings_of, sh
-from nornir_stack.tasks.galera.member.declared import member_addresses
+from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.settings import Galera
@@ -57,9 +57,13 @@ def install_packages(task: Task) -> Result[Mapping[str, str]]:
         configure_repository(task)
     if galera.data_mount:
         require_mount(task, unit=product.unit, path=galera.data_mount)
+    names = list(product.packages)
     # Install the backup tool together with the server, so that both have the same version. galera.backup adds it to a running one.
-    needed = galera.sst_method != "rsync" or not list_running(node, [product.unit])
-    versions = install_without_server_upgrade(task, *product.packages, *(product.backup if needed else ()))
+    if galera.sst_method != "rsync" or not list_running(node, [product.unit]):
+        names += product.backup
+    if product.forms_by_rsync and galera.tls is not False and not has_one_vote(task.nornir.inventory):
+        names.append(_STUNNEL[facts(task).value.family])
+    versions = install_without_server_upgrade(task, *names)
     if not node.dry_run:  # the package lists may have been missing or outdated at the first check
         refuse(version_blockers(node.name, galera, versions.value.get(product.packages[0])))
     return node.result(lambda: versions.value)

@@ -32,7 +32,7 @@ from nornir_stack.tasks.galera.planning.health import (
     stop_problems,
     transition_problems,
 )
-from nornir_stack.tasks.galera.planning.join_groups import donor_problems, join_groups
+from nornir_stack.tasks.galera.planning.join_groups import can_join_by_rsync, donor_problems, join_groups
 from nornir_stack.tasks.galera.planning.member import UNDEFINED, Member
 from nornir_stack.tasks.galera.planning.plan import (
     Blocked,
@@ -386,5 +386,5 @@ def _join_stages(names: Sequence[str], plan: StartPlan, survey: Survey[Member]) 
         found.append(Stage(f"donors for {join_words(names)}", [], hosts(*names), before=enough))
     position = UNDEFINED if names[0] in plan.discard else survey[names[0]].position  # the same in the whole group
     settled = Check(member_status, transition_problems, DB, timeout=SETTLE_SECONDS, allow_missing=True)
-    join = bind(actions.join, seen=position)
+    join = bind(actions.join, seen=position, by_rsync=can_join_by_rsync(survey))
     return [*found, Stage(f"join {join_words(names)}", [join], hosts(*names), before=settled, after=has_joined(*names))]

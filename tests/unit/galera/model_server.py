@@ -271,6 +271,8 @@ class Server:
         flag, work = sent.argv[8], sent.argv[11:]
         if work[0] == "sh":
             return self._run_script(sent.line, work[4:])
+        if work[0] == "setsid":  # start_with_rsync.sh
+            return self._join("start")
         action = " ".join(work).removeprefix("systemctl ").removesuffix(f" {self.product.unit}")
         if work == self.product.bootstrap:
             return self._bootstrap()

@@ -1,14 +1,16 @@
-"""Which members join at the same time."""
+"""Which members join at the same time, and how they get their data."""
 
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from nornir_stack.tasks.galera.member.observe import with_all_addresses
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
+from nornir_stack.tasks.galera.planning.join_groups import can_join_by_rsync
+from nornir_stack.tasks.galera.planning.member import ServerFiles
 from nornir_stack.tasks.galera.planning.plan import StartPlan
 from nornir_stack.tasks.galera.steps.stages import build_stages
 from tests.unit.galera.shorthand import cluster
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.galera.planning.member import Member
 
 STATES = {"s": "synced A 9", "e": "empty v=10.11.6", "d": "down A 8 v=10.11.6", "n": "empty v=11.8.9"}
+MARIABACKUP = {"wsrep_sst_method": "mariabackup"}
 
 
 def members(letters: str) -> Survey[Member]:
@@ -79,3 +82,25 @@ def test_a_member_that_joined_during_the_sst(listed: str, table: str, result: st
     """The table of members completes a short list if it has the size of the cluster. The empty entry of an arbitrator stays."""
     status = {"wsrep_ready": "ON", "wsrep_cluster_size": "3", "wsrep_incoming_addresses": listed}
     assert with_all_addresses(status, lambda _: {one: one for one in table})["wsrep_incoming_addresses"] == result
+
+
+@pytest.mark.parametrize(
+    ("letters", "last_member", "expected"),
+    [
+        ("eee", {}, True),
+        ("see", {}, False),
+        ("dee", {}, False),
+        ("eee", {"has_data": True}, False),
+        ("eee", {"options": {"wsrep_sst_method": "rsync"}}, False),
+        ("eee", {"files": ServerFiles(outside=("innodb_data_home_dir=/srv",))}, False),
+        ("eee", {"options": {**MARIABACKUP, "innodb_data_file_path": "system:12M"}}, False),
+        ("eee", {"options": {**MARIABACKUP, "ssl_cert": "/c"}}, False),
+        ("eee", {"options": {**MARIABACKUP, "ssl_cert": "/c", "wsrep_provider_options": "socket.ssl_cert=/c"}}, True),
+    ],
+)
+def test_rsync_is_only_for_new_clusters(letters: str, last_member: dict[str, Any], expected: bool) -> None:
+    """It would block the clients of any other cluster, and some options break it."""
+    seen = members(letters)
+    answers = {name: replace(member, options=MARIABACKUP) for name, member in seen.items()}
+    answers["db3"] = replace(answers["db3"], **last_member)
+    assert can_join_by_rsync(replace(seen, answers=answers)) == expected
