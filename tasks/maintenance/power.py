@@ -38,6 +38,8 @@ HYPERVISORS = role("hypervisor")
 # Load balancers only tell which member takes the writes, so a skipped one is not needed. A skipped member may still run.
 _DATABASE_HOSTS = DB | (LOADBALANCER - Selector("skipped", lambda host: bool(host.get("skip"))))
 _VM_STOP_SECONDS = 300.0  # for a VM to switch off. systemd gives each of its services 90 seconds.
+# Runs a command that cuts the connection. By default a timer may be a minute late.
+AFTER_ANSWER = ("systemd-run", "--quiet", "--on-active=3", "--timer-property=AccuracySec=1s")
 _LIST_VMS = "if command -v virsh >/dev/null; then timeout 30 virsh -q -c qemu:///system list --name </dev/null; fi; :"
 
 
@@ -398,7 +400,5 @@ def power_off(task: Task) -> Result[None]:
     node = Node(task)
     if task.host.get("connection") == "local":
         return node.skipped("This machine runs the command and stays on. Switch it off by hand.")
-    # By default a timer may be a minute late.
-    later = ("systemd-run", "--quiet", "--on-active=3", "--timer-property=AccuracySec=1s", "systemctl", "poweroff")
-    node.change(*later, description="switch off", diff=f"-{node.name} is on")
+    node.change(*AFTER_ANSWER, "systemctl", "poweroff", description="switch off", diff=f"-{node.name} is on")
     return node.result()

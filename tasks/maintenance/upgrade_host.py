@@ -13,6 +13,7 @@ from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.service import wait_for_mariadb_upgrade
 from nornir_stack.tasks.galera.steps.rolling import restart_member
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
+from nornir_stack.tasks.maintenance.power import AFTER_ANSWER
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
 from nornir_stack.tasks.system.services import service
@@ -51,8 +52,7 @@ def reboot_host(task: Task) -> Result[PendingUpdates]:
     now = pending_updates(task).value
     if not now.reboot_reason:
         return node.result(now)
-    reboot = ("systemd-run", "--quiet", "--on-active=2", "systemctl", "reboot")
-    node.change(*reboot, description="reboot", diff=f"+{node.name} reboots")
+    node.change(*AFTER_ANSWER, "systemctl", "reboot", description="reboot", diff=f"+{node.name} reboots")
     return node.result(lambda: _wait_for_reboot(task, now.boot_id))
 
 
