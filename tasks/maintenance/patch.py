@@ -37,13 +37,14 @@ from nornir_stack.tasks.maintenance.patch_plan import (
 )
 from nornir_stack.tasks.maintenance.patch_steps import patch_host
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
-from nornir_stack.tasks.maintenance.redundancy import redundant_machines
+from nornir_stack.tasks.maintenance.redundancy import full_redundancy, redundant_machines
 from nornir_stack.tasks.maintenance.resume import end_outage
 from nornir_stack.tasks.maintenance.upgrade_host import (
     refresh_package_lists,
 )
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
+from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
@@ -116,7 +117,7 @@ def _patch_all(
     shown = sorted(pending, key=lambda host: rank(pending[host]))
     run.explain([f"{host}: {pending[host]}." for host in shown] or ["No host has pending updates."])
 
-    compute_nodes = _patch_hosts(run, order, pending, clusters, reboot=may_reboot)
+    compute_nodes = _patch_hosts(run, {host: pending[host] for host in order}, survey, clusters, reboot=may_reboot)
     machines = [host for host, updates in pending.items() if may_reboot and updates.needs_outage]
     stoppable = [host for host in pending if f"{host}:instances" in accept]
     redundant = redundant_machines(run.inventory)
@@ -164,19 +165,30 @@ def _refuse_all(run: Run, blockers: Sequence[str]) -> None:
 
 
 def _patch_hosts(
-    run: Run, order: Sequence[str], pending: Mapping[str, PendingUpdates], clusters: Sequence[Cluster], *, reboot: bool
+    run: Run, pending: Mapping[str, PendingUpdates], survey: Survey[PendingUpdates], clusters: Sequence[Cluster], *, reboot: bool
 ) -> list[str]:
     """Patch one host after the other. Return the compute nodes, which reboot only after Nova has listed their instances."""
     compute_nodes = []
-    for host in order:
-        updates = pending[host]
+    for host, updates in pending.items():
         if reboot and updates.is_compute and updates.may_reboot:
             compute_nodes.append(host)
             if has_work(updates, reboot=False):
                 _patch_member(run, host, patch_host(host, updates, reboot=False), clusters)
-        else:
-            _patch_member(run, host, patch_host(host, updates, reboot=reboot), clusters)
+            continue
+        if reboot and updates.may_reboot and not updates.is_unfinished:
+            _wait_for_redundancy(run, host, survey)
+        _patch_member(run, host, patch_host(host, updates, reboot=reboot), clusters)
     return compute_nodes
+
+
+def _wait_for_redundancy(run: Run, host: str, survey: Survey[PendingUpdates]) -> None:
+    """Let a host of a redundant cloud wait until the others could do without it. A control VM also reboots without its machine.
+
+    If the operator has accepted a silent host, full redundancy cannot come. Then only the guards of the clusters decide.
+    """
+    cloud_hosts = CLOUD_HOSTS.resolve(run.inventory) if redundant_machines(run.inventory) else ()
+    if host in cloud_hosts and all(name in survey for name in cloud_hosts):
+        run.stage(f"redundancy before {host}", [], hosts(host), before=full_redundancy(run.inventory))
 
 
 def _patch_member(run: Run, host: str, steps: Chain, clusters: Sequence[Cluster]) -> None:

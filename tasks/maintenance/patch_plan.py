@@ -66,8 +66,7 @@ def pending_reboot_warnings(survey: Mapping[str, PendingUpdates], nodes: Sequenc
 
 def has_work(pending: PendingUpdates, *, reboot: bool) -> bool:
     """Check for updates, a reboot that is required and allowed, and steps that an interrupted run has left."""
-    unfinished = pending.drained or pending.keepalived_stopped
-    return bool(pending.packages or unfinished or (reboot and pending.reboot_reason))
+    return bool(pending.packages or pending.is_unfinished or (reboot and pending.reboot_reason))
 
 
 def silent_blockers(unreachable: Mapping[str, str], accept: Sequence[str]) -> list[str]:
@@ -116,10 +115,10 @@ def keep_virtual_ips(pending: Mapping[str, PendingUpdates], accept: Sequence[str
     return {**pending, **kept}
 
 
-def rank(pending: PendingUpdates) -> tuple[bool, int, bool]:
-    """Sort by role, with hypervisors at the end. Of the load balancers, that with the shared virtual IP is the last one."""
-    has_address = bool(pending.virtual_ip and pending.virtual_ip.has_address)
-    return pending.is_hypervisor, ROLE_ORDER.index(pending.role), pending.shares_virtual_ip and has_address
+def rank(pending: PendingUpdates) -> tuple[bool, int, bool, bool]:
+    """Sort by role, with hypervisors at the end. Within a role, a host that is out of service is first, and the virtual IP is last."""
+    has_address = bool(pending.shares_virtual_ip and pending.virtual_ip and pending.virtual_ip.has_address)
+    return pending.is_hypervisor, ROLE_ORDER.index(pending.role), not pending.is_unfinished, has_address
 
 
 def reboot_blocker(compute_nodes: ComputeNodes | None, node: str) -> str:

@@ -96,6 +96,11 @@ class PendingUpdates:
         """True if an earlier run was interrupted, and left keepalived stopped."""
         return self.shares_virtual_ip and not (self.virtual_ip and self.virtual_ip.keepalived)
 
+    @property
+    def is_unfinished(self) -> bool:
+        """True if an earlier run was interrupted, and left the host out of service."""
+        return self.drained or self.keepalived_stopped
+
     def __str__(self) -> str:
         count = len(self.packages)
         reasons = (

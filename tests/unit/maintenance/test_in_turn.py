@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Check, Node, hosts
+from nornir_stack import Chain, Check, Node, hosts
 from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
@@ -22,7 +22,7 @@ from nornir_stack.tasks.maintenance.outage.instances import start_instances, sto
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, resume_at_boot
 from nornir_stack.tasks.maintenance.outage.vms import LIST_VMS
 from nornir_stack.tasks.maintenance.patch import patch
-from nornir_stack.tasks.maintenance.patch_steps import release_virtual_ip, share_virtual_ip, stop_for_update
+from nornir_stack.tasks.maintenance.patch_steps import patch_host, release_virtual_ip, share_virtual_ip, stop_for_update
 from nornir_stack.tasks.maintenance.redundancy import full_redundancy, redundant_machines
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
@@ -33,7 +33,7 @@ from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, note_step, note_task, stand_in
 from tests.unit.maintenance.test_outage import warnings
-from tests.unit.maintenance.test_patch_guards import Updates
+from tests.unit.maintenance.test_patch_guards import OPENSSL, Updates
 from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
@@ -86,8 +86,9 @@ class Machines:
         self.risks: dict[str, str] = {}
         self.flags = {"sortbitwise"}
         Members(self.site, monkeypatch)
+        self.updates = {}
         for name in (*MACHINES, *MEMBERS):
-            Updates(self.site[name], updates="", **{"reboot-packages": "libc6" if name in MACHINES else ""})
+            self.updates[name] = Updates(self.site[name], updates="", **{"reboot-packages": "libc6" if name in MACHINES else ""})
             Systemd(self.site[name])
             self.site[name].answer("read the state of the virtual IP", "")
         for machine in MACHINES:
@@ -163,6 +164,28 @@ def test_no_machine_leaves_without_full_redundancy(machines: Machines, moment: s
     machines.risks[moment] = "disks: some data do not have all their copies."
     assert "all their copies" in reasons(machines.site.run(patch(nodes=["hv1"])))
     assert machines.steps == steps
+
+
+@pytest.mark.parametrize(
+    ("drained", "options", "patched"),
+    [
+        ("", {}, ["db1"]),
+        ("db3", {}, ["db3"]),
+        ("", {"reboot": False}, MEMBERS),
+        ("", {"accept": ["hv3"]}, MEMBERS),
+    ],
+)
+def test_a_control_vm_waits_for_full_redundancy_too(
+    machines: Machines, monkeypatch: pytest.MonkeyPatch, drained: str, options: dict[str, Any], patched: list[str]
+) -> None:
+    """It does not wait for what cannot come: its own return to service, or that of a host that the operator has given up."""
+    stand_in(monkeypatch, patch_host, lambda name, *_, **__: Chain(name, note_step("patch", name)))
+    for name in MEMBERS:
+        machines.updates[name].sections |= {"updates": OPENSSL, "drained": "yes" if name == drained else ""}
+    machines.site["hv3"].reachable = "accept" not in options
+    machines.risks["" if drained else "db1: patch"] = "APIs: down."
+    machines.site.run(patch(nodes=MEMBERS, **options))
+    assert machines.steps == [f"{name}: patch" for name in patched]
 
 
 def test_a_silent_machine_forbids_the_reboot_of_the_others(machines: Machines) -> None:
