@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 _ERRORS = (OSError, pymysql.MySQLError, subprocess.CalledProcessError, KeyError)  # those of requests are OSErrors
 _SECONDS = 10  # after which a client gives up, and tries again
-_INSTANCE_SECONDS = 30
+_PATIENCE_SECONDS, _INSTANCE_SECONDS = 30, 240
 _SERVERS = "/compute/v2.1/servers"
 # The guest notes each block after the disk has acknowledged it. /dev is in memory.
 _WRITER = (
@@ -110,14 +110,11 @@ class Clients:
         self.delete_volumes()
         volumes = f"/volume/v3/{self._project}/volumes"
         path = f"{volumes}/{self.request('POST', volumes, json={'volume': {'size': 1, 'name': 'load'}}).json()['volume']['id']}"
-        self._wait_for_status(path, "volume", "creating", "available", _SECONDS)
-
-    def _wait_for_status(self, path: str, kind: str, first: str, wanted: str, seconds: float) -> None:
-        end, status = time.monotonic() + seconds, first
-        while status == first and time.monotonic() < end:
+        end, status = time.monotonic() + _SECONDS, "creating"
+        while status == "creating" and time.monotonic() < end:
             time.sleep(1)
-            status = self.request("GET", path).json()[kind]["status"]
-        if status != wanted:
+            status = self.request("GET", path).json()["volume"]["status"]
+        if status != "available":
             raise TimeoutError(status)
 
     def delete_volumes(self) -> None:
@@ -138,11 +135,29 @@ class Clients:
 
         return {"server": self.cloud.login("alice")(describe)}
 
-    def create_instance(self) -> None:
-        """Wait until it is active, which needs all parts of the cloud."""
-        self.delete_instances()
-        path = f"{_SERVERS}/{self.request('POST', _SERVERS, json=self.blank_instance).json()['server']['id']}"
-        self._wait_for_status(path, "server", "BUILD", "ACTIVE", _INSTANCE_SECONDS)
+    def create_instance(self) -> float:
+        """Return the seconds until an instance is active, which needs all parts of the cloud. Then delete it.
+
+        An instance that was sent to a dead machine never starts. So the client asks for another one when it gets impatient.
+        """
+        request = self.blank_instance
+        began = next_request = time.monotonic()
+        asked: set[str] = set()
+        active: set[str] = set()
+        while not asked & active:
+            if time.monotonic() > began + _INSTANCE_SECONDS:
+                raise TimeoutError(f"none of {len(asked)} instances is active")
+            with suppress(*_ERRORS):
+                if time.monotonic() >= next_request:
+                    asked.add(self.request("POST", _SERVERS, json=request).json()["server"]["id"])
+                    next_request = time.monotonic() + _PATIENCE_SECONDS * len(asked)
+                active = {server["id"] for server in self.request("GET", f"{_SERVERS}?status=ACTIVE").json()["servers"]}
+            if not asked & active:
+                time.sleep(1)
+        seconds = time.monotonic() - began
+        with suppress(*_ERRORS):
+            self.delete_instances()
+        return seconds
 
     def delete_instances(self) -> None:
         for server in self.request("GET", f"{_SERVERS}?name=^load$").json()["servers"]:
@@ -191,7 +206,7 @@ def under_load(clients: Clients, guest: str, *, is_intense: bool = False) -> Ite
     """Run all clients, and let the instance at `guest` write. Afterwards `pauses` has the longest time between two successes.
 
     An intense load is for short faults. Its costly clients pause less, so their pauses are exact, but they leave no processor time
-    for a deployment. One client also creates instances, and a node with such a busy instance cannot be drained.
+    for a deployment. A client that created instances all the time would overload two cores, so the tests ask for them.
     """
 
     def ping() -> None:
@@ -207,8 +222,6 @@ def under_load(clients: Clients, guest: str, *, is_intense: bool = False) -> Ite
         "new networks": (clients.create_network, costly_pause),
         "new volumes": (clients.create_volume, costly_pause),
     }
-    if is_intense:
-        probes["new instances"] = (clients.create_instance, 2)
     load, stop = Load({name: [] for name in probes}), threading.Event()
 
     def repeat(name: str) -> None:

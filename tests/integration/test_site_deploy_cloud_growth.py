@@ -184,8 +184,11 @@ def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number:
     guest = cloud.address(SECOND if number == 1 else HELLO)
     has_address = find_virtual_ips(cloud) == number
     with under_load(clients_of(cloud), guest, is_intense=True) as load:
+        load.pauses["a new instance before the cut"] = clients_of(cloud).create_instance()
+        time.sleep(15)  # its deletion keeps the cloud busy
         cloud.lab.kill(f"host{number}", f"control{number}")
-        time.sleep(30)  # longer than any timeout of a cluster
+        load.pauses["a new instance"] = clients_of(cloud).create_instance()
+        time.sleep(15)  # now each timeout of a cluster is over
     power_cuts.append(load)
     measured(f"a power cut of machine {number}{', which had the virtual IPs' if has_address else ''}: {load}")
     report = cloud.run(site.status(), dry_run=True)
@@ -206,6 +209,7 @@ def test_a_machine_is_isolated(cloud: Cloud) -> None:
         cloud.lab.disconnect(f"host{number}", f"control{number}")
         time.sleep(30)  # longer than any timeout of a cluster
         load.wait_for_all(120)
+        clients_of(cloud).create_instance()
         cloud.lab.reconnect()
         time.sleep(30)  # the return can pause the clients too
     measured(f"the isolation of the machine with the virtual IPs, and its return: {load}")

@@ -73,10 +73,14 @@ def test_the_interop_list(cloud: Cloud) -> None:
 def test_load_alone_causes_no_failover(cloud: Cloud) -> None:
     before, (idle_before, all_before) = list_elections(cloud), read_processor_ticks()
     with under_load(clients_of(cloud), cloud.address(HELLO)) as load:
-        end = time.monotonic() + _LOAD_SECONDS
+        end, admin = time.monotonic() + _LOAD_SECONDS, cloud.login("admin")
+        next_instance = time.monotonic()
         while time.monotonic() < end:
+            if time.monotonic() > next_instance:
+                clients_of(cloud).create_instance()
+                next_instance += _LOAD_SECONDS / 5
             time.sleep(10)
-            assert cloud.login("admin")(lambda c: {service.state for service in c.compute.services()}) == {"up"}
+            assert admin(lambda c: {service.state for service in c.compute.services()}) == {"up"}
     idle, total = read_processor_ticks()
     measured(f"30 minutes of load, {(idle - idle_before) / (total - all_before):.0%} idle. Longest pauses: {load}")
     assert list_elections(cloud) == before
