@@ -129,7 +129,7 @@ class Clients:
         """The request for an instance with an empty disk. It has nothing to boot, so its emulation needs little of the processor."""
 
         def describe(api: Any) -> dict[str, Any]:
-            image = api.create_image("blank", data=bytes(1 << 20), disk_format="raw", container_format="bare", wait=True)
+            image = api.create_image(uuid4().hex, data=bytes(1 << 20), disk_format="raw", container_format="bare", wait=True)
             flavor, network = api.compute.find_flavor("tiny"), api.network.find_network("main")
             return {"name": "load", "imageRef": image.id, "flavorRef": flavor.id, "networks": [{"uuid": network.id}]}
 
