@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 _ERRORS = (OSError, pymysql.MySQLError, subprocess.CalledProcessError, KeyError)  # those of requests are OSErrors
 _SECONDS = 10  # after which a client gives up, and tries again
-_PATIENCE_SECONDS, _INSTANCE_SECONDS = 30, 240
+_PATIENCE_SECONDS, _INSTANCE_SECONDS = 60, 300
 _SERVERS = "/compute/v2.1/servers"
 # The guest notes each block after the disk has acknowledged it. /dev is in memory.
 _WRITER = (
@@ -55,12 +55,12 @@ class Clients:
         self.request("PUT", f":8443/v1/AUTH_{self._project}/load")
         self.query("CREATE TABLE IF NOT EXISTS load_rows (id CHAR(32) PRIMARY KEY)")
 
-    def request(self, method: str, path: str, *, subject: str = "", **options: Any) -> requests.Response:
+    def request(self, method: str, path: str, *, subject: str = "", seconds: float = _SECONDS, **options: Any) -> requests.Response:
         url, authority = f"https://{self.cloud.address(20)}{path}", str(self.cloud.folder / "access/ca.pem")
         with requests.Session() as session:
             session.trust_env = False
             headers = {"X-Auth-Token": self.token, "X-Subject-Token": subject}
-            answer = session.request(method, url, headers=headers, verify=authority, timeout=(2, _SECONDS), **options)
+            answer = session.request(method, url, headers=headers, verify=authority, timeout=(2, seconds), **options)
         answer.raise_for_status()
         return answer
 
@@ -143,17 +143,18 @@ class Clients:
         request = self.blank_instance
         began = next_request = time.monotonic()
         asked: set[str] = set()
-        active: set[str] = set()
-        while not asked & active:
+        while True:
             if time.monotonic() > began + _INSTANCE_SECONDS:
                 raise TimeoutError(f"none of {len(asked)} instances is active")
             with suppress(*_ERRORS):
+                active = self.request("GET", f"{_SERVERS}?status=ACTIVE").json()["servers"]
+                if any(server["id"] in asked for server in active):
+                    break
                 if time.monotonic() >= next_request:
-                    asked.add(self.request("POST", _SERVERS, json=request).json()["server"]["id"])
-                    next_request = time.monotonic() + _PATIENCE_SECONDS * len(asked)
-                active = {server["id"] for server in self.request("GET", f"{_SERVERS}?status=ACTIVE").json()["servers"]}
-            if not asked & active:
-                time.sleep(1)
+                    answer = self.request("POST", _SERVERS, seconds=_PATIENCE_SECONDS, json=request)
+                    asked.add(answer.json()["server"]["id"])
+                    next_request = time.monotonic() + _PATIENCE_SECONDS
+            time.sleep(1)
         seconds = time.monotonic() - began
         with suppress(*_ERRORS):
             self.delete_instances()
