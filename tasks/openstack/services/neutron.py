@@ -163,6 +163,8 @@ def _configuration(topology: Topology) -> Files:
             "database": {"connection": topology.database_url("neutron")},
             "keystone_authtoken": authtoken(topology, "neutron"),
             "nova": {**keystone_login(topology, "neutron"), "endpoint_type": "internal"},
+            # With OVN, Neutron tells Placement of each deleted network. Without a login it writes a traceback to its log.
+            "placement": {**keystone_login(topology, "neutron"), "endpoint_type": "internal"},
             **BEHIND_PROXY,
             **messaging(topology),
             **notifications(topology),
