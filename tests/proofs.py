@@ -213,6 +213,13 @@ PROOFS = (
         labs=1,
         data=TENANT_CLOUD,
     ),
+    Proof(
+        "cloud-faults",
+        (*CLOUD, *CLUSTER, "ceph", "maintenance"),
+        on_hosts("site_deploy_cloud_faults"),
+        labs=1,
+        data=TENANT_CLOUD,
+    ),
     Proof("cloud-redundant", (*CLOUD, *CLUSTER, "ceph"), (REDUNDANT,), ("-k", "not interop"), labs=1, data=TENANT_CLOUD),
     Proof("cloud-redundant-interop", (*CLOUD, "ceph"), (REDUNDANT,), ("-k", "interop"), labs=1, data=TENANT_CLOUD),
     Proof(

@@ -55,7 +55,9 @@ class Clients:
         self.request("PUT", f":8443/v1/AUTH_{self._project}/load")
         self.query("CREATE TABLE IF NOT EXISTS load_rows (id CHAR(32) PRIMARY KEY)")
 
-    def request(self, method: str, path: str, *, subject: str = "", seconds: float = _SECONDS, **options: Any) -> requests.Response:
+    def request(
+        self, method: str, path: str, *, subject: str = "", seconds: float = _SECONDS, **options: Any
+    ) -> requests.Response:
         url, authority = f"https://{self.cloud.address(20)}{path}", str(self.cloud.folder / "access/ca.pem")
         with requests.Session() as session:
             session.trust_env = False

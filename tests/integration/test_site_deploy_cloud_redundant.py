@@ -16,10 +16,8 @@ from tests.integration.cluster_lab import measured
 from tests.integration.tenant_cloud import Cloud, wait_for_answer
 from tests.integration.three_machines import (
     HELLO,
-    boot_machines,
     clients_of,
-    declare_machine,
-    prepare_groups,
+    deploy_three,
     reinstall,
     wait_for_redundancy,
 )
@@ -44,15 +42,7 @@ _CEPH_ELECTIONS = "ceph quorum_status --format=json-pretty | grep election_epoch
 
 @pytest.fixture(scope="module")
 def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
-    cloud = boot_machines(boot, tmp_path_factory.mktemp("cloud"), "vault")
-    prepare_groups(cloud)
-    declare_machine(cloud, 2)
-    declare_machine(cloud, 3)
-    report = well(cloud.run(site.deploy_cloud()))
-    measured(f"a cloud on three machines: {report.duration:.0f} s")
-    wait_for_redundancy(cloud)
-    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
-    return cloud
+    return deploy_three(boot, tmp_path_factory.mktemp("cloud"), "vault")
 
 
 def list_elections(cloud: Cloud) -> list[str]:

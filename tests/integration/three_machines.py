@@ -7,13 +7,14 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import site
-from tests.integration.cloud_lab import address
+from tests.integration.cloud_lab import address, well
 from tests.integration.cloud_load import Clients
-from tests.integration.tenant_cloud import Cloud, boot_cloud, prepare_containers
+from tests.integration.cluster_lab import measured
+from tests.integration.tenant_cloud import Cloud, boot_cloud, create_instance, prepare_containers, wait_for_answer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
 HOSTS = tuple(f"{kind}{number}" for kind in ("host", "control") for number in (1, 2, 3))
 HELLO = 100  # the floating IP of the demo's instance
+SECOND = 99  # and that of an instance on another machine
 SURVIVES = "The cloud works, and would survive the loss of any machine."
 _MACHINE = """\
 host{number}:
@@ -78,6 +80,62 @@ def prepare_groups(cloud: Cloud) -> None:
 def declare_machine(cloud: Cloud, number: int) -> None:
     cloud.edit("hosts", "\ndemo:", f"\n{_describe_machine(cloud, number)}demo:")
     cloud.edit("defaults", "static: {control", f"static: {{control{number}: 172.16.99.1{number}, control")
+
+
+def deploy_three(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
+    """Deploy a cloud that begins with three machines."""
+    cloud = boot_machines(boot, folder, *others)
+    prepare_groups(cloud)
+    declare_machine(cloud, 2)
+    declare_machine(cloud, 3)
+    report = well(cloud.run(site.deploy_cloud()))
+    measured(f"a cloud on three machines: {report.duration:.0f} s")
+    wait_for_redundancy(cloud)
+    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    return cloud
+
+
+def attach_volume(cloud: Cloud) -> None:
+    """Give the first instance a volume with data."""
+
+    def attach(api: Any) -> None:
+        volume = api.create_volume(1, name="data", timeout=300)
+        api.compute.create_volume_attachment(api.compute.find_server("hello"), volume)
+
+    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    cloud.login("alice")(attach)
+    write = "[ -b /dev/vdb ] && echo before the growth | dd of=/dev/vdb conv=fsync && echo written"
+    wait_for_answer(cloud.address(HELLO), write, "written")
+
+
+def wait_for_volume(cloud: Cloud) -> None:
+    wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdb", "before the growth")
+
+
+def create_second_instance(cloud: Cloud, node: str) -> None:
+    def create(api: Any) -> None:
+        server = create_instance(api, "second")
+        (port,) = api.network.ports(device_id=server.id)
+        public = api.network.find_network("public")
+        ip = cloud.login("admin")(
+            lambda c: c.network.create_ip(
+                floating_network_id=public.id, floating_ip_address=cloud.address(SECOND), project_id=server.project_id
+            )
+        )
+        api.network.update_ip(ip, port_id=port.id)
+
+    def enable_only(api: Any, *names: str) -> None:
+        for service in api.compute.services(binary="nova-compute"):
+            api.compute.put(
+                f"/os-services/{service.id}",
+                json={"status": "enabled" if service.host in names else "disabled"},
+                microversion="2.53",
+            )
+
+    cloud.login("admin")(lambda c: enable_only(c, node))
+    cloud.login("alice")(create)
+    cloud.login("admin")(lambda c: enable_only(c, "host1", "host2", "host3"))
+    wait_for_answer(cloud.address(SECOND), "hostname", "second")
 
 
 def reinstall(cloud: Cloud, *numbers: int) -> None:

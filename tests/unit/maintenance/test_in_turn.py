@@ -1,4 +1,4 @@
-"""`maintenance.patch` reboots the machines of a redundant cloud in turn. The proof `cloud-growth` does that under load."""
+"""`maintenance.patch` reboots the machines of a redundant cloud in turn. The proof `cloud-faults` does that under load."""
 
 from __future__ import annotations
 

@@ -139,7 +139,7 @@ def test_cinder_gets_the_options_that_tempest_found_missing(controller: Controll
 
 @pytest.mark.parametrize(("service", "option"), [("keystone", "memcache_dead_retry"), ("nova", "memcache_pool_dead_retry")])
 def test_a_service_soon_returns_to_its_cache(controller: Controller, service: str, option: str) -> None:
-    """The proof cloud-growth tests the effect."""
+    """The proof cloud-faults tests the effect."""
     controller.commands(service)
     assert f"\n{option} = 2\n" in controller.host.files[f"/etc/{service}/{service}.conf"]
 

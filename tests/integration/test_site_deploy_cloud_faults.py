@@ -1,0 +1,178 @@
+"""A cloud on three machines has faults under load. Each test continues where the last one ended."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from statistics import median
+from typing import TYPE_CHECKING
+
+import pytest
+import requests
+
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks import maintenance, site
+from scripts.demo_cloud import ask_instance
+from tests.integration.cloud_lab import enter, well
+from tests.integration.cloud_load import Load, keeping_blocks, under_load
+from tests.integration.cluster_lab import measured
+from tests.integration.security_updates import ASKS_FOR_A_BOOT
+from tests.integration.tenant_cloud import Cloud, wait_for_answer
+from tests.integration.three_machines import (
+    HELLO,
+    HOSTS,
+    SECOND,
+    SURVIVES,
+    attach_volume,
+    clients_of,
+    create_second_instance,
+    deploy_three,
+    restarting_containers,
+    wait_for_redundancy,
+    wait_for_volume,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from nornir_stack.lab import Lab
+
+pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+
+
+@pytest.fixture(scope="module")
+def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
+    cloud = deploy_three(boot, tmp_path_factory.mktemp("cloud"))
+    attach_volume(cloud)
+    create_second_instance(cloud, "host1" if find_node(cloud, "hello") == "host2" else "host2")
+    return cloud
+
+
+@pytest.fixture(scope="module")
+def power_cuts() -> Iterator[list[Load]]:
+    """Collect the load of each power cut, and print the table of faults at the end."""
+    loads: list[Load] = []
+    yield loads
+    for client in loads[0].pauses if loads else ():
+        pauses = sorted(load.pauses[client] for load in loads)
+        measured(f"{len(pauses)} power cuts: | {client} | {pauses[0]:.1f} | {median(pauses):.1f} | {pauses[-1]:.1f} |")
+
+
+def start_machines(cloud: Cloud, *numbers: int) -> None:
+    cloud.lab.start(*(f"{kind}{number}" for kind in ("control", "host") for number in numbers))
+
+
+def find_virtual_ips(cloud: Cloud) -> int:
+    """Return the number of the machine that has them."""
+    show = f"ip -o address show to {cloud.address(10)}"
+    (owner,) = [number for number in (1, 2, 3) if enter(cloud.lab, f"control{number}", show)]
+    return owner
+
+
+def find_node(cloud: Cloud, instance: str) -> str:
+    return str(cloud.login("admin")(lambda c: c.compute.find_server(instance, all_projects=True).compute_host))
+
+
+def find_other_guest(cloud: Cloud, number: int) -> str:
+    """Return the floating IP of an instance that is not on this machine."""
+    return cloud.address(SECOND if find_node(cloud, "hello") == f"host{number}" else HELLO)
+
+
+def test_other_controllers_answer_while_an_api_loads(cloud: Cloud) -> None:
+    """The port of the API is open, and its processes are paused before they can answer."""
+    clients, controller = clients_of(cloud), f"control{find_virtual_ips(cloud)}"
+    clients.log_in()
+    enter(cloud.lab, controller, "systemctl restart nova-api; until nc -z 127.0.0.1 8774; do sleep 0.1; done")
+    enter(cloud.lab, controller, "systemctl kill --signal=STOP nova-api; sleep 3")
+    try:
+        clients.read_api()
+    finally:
+        enter(cloud.lab, controller, "systemctl kill --signal=CONT nova-api")
+    state = "echo show stat | socat - /run/haproxy-openstack/admin.sock | grep ^nova-tls,local,"
+    wait_for(lambda: ",UP," in enter(cloud.lab, controller, state), 120, "the return of the API")
+
+
+def test_the_apis_return_to_their_cache(cloud: Cloud) -> None:
+    """After a gap of memcached, Nova would otherwise ask Keystone about the token of each request for five minutes."""
+    clients, controller = clients_of(cloud), f"control{find_virtual_ips(cloud)}"
+    count_checks = "grep -c 'GET /v3/auth/tokens' /var/log/keystone/keystone.log"
+
+    def is_cached() -> bool:
+        before = enter(cloud.lab, controller, count_checks)
+        for _ in range(3):
+            clients.read_api()
+        return enter(cloud.lab, controller, count_checks) == before
+
+    clients.log_in()
+    enter(cloud.lab, controller, "systemctl stop memcached")
+    with suppress(requests.RequestException):
+        clients.read_api()
+    enter(cloud.lab, controller, "systemctl start memcached")
+    wait_for(is_cached, 60, "requests without Keystone")
+
+
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number: int) -> None:
+    """All clients go on by themselves, and nothing is lost. The machine and its instance return without a command."""
+    guest = find_other_guest(cloud, number)
+    has_address = find_virtual_ips(cloud) == number
+    with under_load(clients_of(cloud), guest, is_intense=True) as load:
+        load.pauses["a new instance before the cut"] = clients_of(cloud).create_instance()
+        time.sleep(15)  # its deletion keeps the cloud busy
+        cloud.lab.kill(f"host{number}", f"control{number}")
+        load.pauses["a new instance"] = clients_of(cloud).create_instance()
+        time.sleep(15)  # now each timeout of a cluster is over
+    power_cuts.append(load)
+    measured(f"a power cut of machine {number}{', which had the virtual IPs' if has_address else ''}: {load}")
+    report = cloud.run(site.status(), dry_run=True)
+    assert (report.exit_code, report.answer.startswith("Cloud degraded: it works, but")) == (1, True)
+    clients_of(cloud).assert_nothing_is_lost()
+
+    start_machines(cloud, number)
+    wait_for_redundancy(cloud)
+    clients_of(cloud).delete_instances()
+    wait_for_volume(cloud)
+    wait_for_answer(cloud.address(SECOND), "hostname", "second")
+
+
+def test_a_machine_is_isolated(cloud: Cloud) -> None:
+    """Unlike a dead machine, it returns with its old state, and may still have the virtual IPs."""
+    number = find_virtual_ips(cloud)
+    with under_load(clients_of(cloud), find_other_guest(cloud, number)) as load:
+        cloud.lab.disconnect(f"host{number}", f"control{number}")
+        time.sleep(30)  # longer than any timeout of a cluster
+        load.wait_for_all(120)
+        clients_of(cloud).create_instance()
+        cloud.lab.reconnect()
+        time.sleep(30)  # the return can pause the clients too
+    measured(f"the isolation of the machine with the virtual IPs, and its return: {load}")
+    wait_for_redundancy(cloud)
+    clients_of(cloud).assert_nothing_is_lost()
+
+
+def test_all_machines_reboot_in_turn(cloud: Cloud) -> None:
+    """The instances migrate, so they do not notice it. Nobody is asked."""
+    boot_id = "cat /proc/sys/kernel/random/boot_id"
+    before = [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)]
+    for host in HOSTS:
+        enter(cloud.lab, host, ASKS_FOR_A_BOOT)
+    with restarting_containers(cloud.lab), under_load(clients_of(cloud), cloud.address(HELLO)) as load:
+        report = well(cloud.run(maintenance.patch()))
+    measured(f"a reboot of all machines in turn: {report.duration:.0f} s. Longest pauses: {load}")
+    assert [host for host in HOSTS if cloud.lab.enter(host, "test", "-e", "/run/reboot-required").returncode == 0] == []
+    assert [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)] == before
+    assert cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES)
+    clients_of(cloud).assert_nothing_is_lost()
+
+
+def test_all_machines_lose_their_power(cloud: Cloud) -> None:
+    with keeping_blocks(cloud.address(HELLO)):
+        cloud.lab.kill(*HOSTS)
+        began = time.monotonic()
+        start_machines(cloud, 1, 2, 3)
+        well(cloud.run(maintenance.startup()))
+        wait_for_redundancy(cloud)
+    wait_for_volume(cloud)
+    measured(f"from the start of all machines to the data of the instance: {time.monotonic() - began:.0f} s")
+    clients_of(cloud).log_in()
+    clients_of(cloud).assert_nothing_is_lost()
