@@ -13,7 +13,6 @@ from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, well
 from tests.integration.cloud_load import keeping_blocks, under_load
 from tests.integration.cluster_lab import measured
-from tests.integration.tenant_cloud import Cloud
 from tests.integration.three_machines import (
     HELLO,
     SURVIVES,
@@ -33,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir_stack.lab import Lab
+    from tests.integration.tenant_cloud import Cloud
 
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 
