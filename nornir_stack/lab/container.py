@@ -124,7 +124,7 @@ class Container:
             f"--network-bridge={self.spec.bridge}",
             f"--machine={self.name}",
             f"--hostname={self.host.name}",
-            "--console=passive",
+            "--console=read-only",  # if nothing reads the console, a host with many units hangs while it shuts down
             "--link-journal=no",
             "--resolv-conf=off",
             "--timezone=off",
@@ -150,7 +150,7 @@ class Container:
         try:
             wait_for(ready, _BOOT_SECONDS, f"sshd on {self.host.name} ({self.address})")
         except LabError as error:
-            if self.init:  # a host that runs writes nothing to its console
+            if self.init:  # the console does not have the messages of services
                 warnings = self.enter("journalctl", "--boot", "--priority=warning", "--lines=20", "--no-pager").stdout
                 raise LabError(f"{error} The last warnings in its journal:\n{warnings}") from None
             tail = self.log.read_text(errors="replace")[-800:] if self.log.exists() else ""
