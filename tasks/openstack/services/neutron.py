@@ -158,6 +158,8 @@ def _configuration(topology: Topology) -> Files:
                 "notify_nova_on_port_status_changes": True,
                 "notify_nova_on_port_data_changes": True,
                 "rpc_state_report_workers": 0,
+                # OVN has no DHCP agents. Neutron would look for one for each network and port, and warn.
+                **({"dhcp_agent_notification": False} if topology.network_driver == "ovn" else {}),
                 **workers(topology, "api_workers", "rpc_workers"),
             },
             "database": {"connection": topology.database_url("neutron")},
