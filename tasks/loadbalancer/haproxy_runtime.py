@@ -87,6 +87,11 @@ class HaproxyState:
         return writers
 
     @property
+    def drained(self) -> set[str]:
+        """The backends in the state `drain`. It outlasts a reboot of their hosts."""
+        return {backend.name for backend in self.backends if backend.state == "drain"}
+
+    @property
     def statuses(self) -> list[str]:
         """Each backend with its status, such as `reads/db1 UP`."""
         return [f"{backend.listener}/{backend.name} {backend.status}" for backend in self.backends]

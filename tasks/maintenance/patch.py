@@ -17,6 +17,9 @@ from nornir_stack import (
     hosts,
     shell_hosts,
 )
+from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
+from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.maintenance.leftovers import describe_leftovers, read_leftovers
 from nornir_stack.tasks.maintenance.outage.note import read_note
 from nornir_stack.tasks.maintenance.outage.plan import Outage
@@ -157,7 +160,19 @@ def _read_updates(
     _refuse_all(run, silent_blockers(answers.unreachable, accept))
     wanted = hosts(*nodes) if nodes else shell_hosts
     run.stage("package lists", [refresh_package_lists], wanted - hosts(*answers.unreachable))
-    return run.read(pending_updates, shell_hosts, name="updates")
+    drained = _read_drained_members(run, answers)
+    survey = run.read(pending_updates, shell_hosts, name="updates")
+    marked = {host: replace(updates, drained=True) for host, updates in survey.items() if host in drained}
+    return replace(survey, answers={**survey, **marked})
+
+
+def _read_drained_members(run: Run, answers: Survey[Outage | None]) -> set[str]:
+    """Ask the load balancers, because a member loses its own flag when it reboots."""
+    members, balancers = DB.resolve(run.inventory), LOADBALANCER - hosts(*answers.missing)
+    if len(members) <= 1 or not balancers.resolve(run.inventory):
+        return set()
+    states = run.read(backend_status, balancers, name="load balancers")
+    return {name for state in states.values() for name in state.drained if name in members}
 
 
 def _refuse_all(run: Run, blockers: Sequence[str]) -> None:
@@ -165,7 +180,12 @@ def _refuse_all(run: Run, blockers: Sequence[str]) -> None:
 
 
 def _patch_hosts(
-    run: Run, pending: Mapping[str, PendingUpdates], survey: Survey[PendingUpdates], clusters: Sequence[Cluster], *, reboot: bool
+    run: Run,
+    pending: Mapping[str, PendingUpdates],
+    survey: Survey[PendingUpdates],
+    clusters: Sequence[Cluster],
+    *,
+    reboot: bool,
 ) -> list[str]:
     """Patch one host after the other. Return the compute nodes, which reboot only after Nova has listed their instances."""
     compute_nodes = []

@@ -22,6 +22,7 @@ from nornir_stack.tasks.ceph.parts.health import is_full, osd_problems
 from nornir_stack.tasks.ceph.parts.state import read_state
 from nornir_stack.tasks.ceph.settings import count_copies
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
 from nornir_stack.tasks.maintenance.cloud_parts import Part, part_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD_DB
@@ -142,11 +143,8 @@ def host_parts(task: Task) -> Result[HostParts]:
         works[APIS] = _has_all_apis(node)
         works[MESSAGES] = rabbitmq_state(task).value.healthy
         works[NETWORKS] = ovn_state(task).value.healthy
-        is_redundant = local_topology(task).is_redundant
-        if is_redundant and works[MESSAGES] and has_critical_queue(node):
-            risks[MESSAGES] = f"a queue would stop without {node.name}"
-        if is_redundant and works[NETWORKS] and has_router_without_standby(node):
-            risks[GATEWAYS] = "a router does not have a second gateway"
+        if local_topology(task).is_redundant:
+            risks = _controller_risks(node, works)
     if CLOUD_DB.matches(task.host):
         works[DATABASE] = member_status(task).value.synced
     if CLOUD_CEPH.matches(task.host):
@@ -161,6 +159,17 @@ def host_parts(task: Task) -> Result[HostParts]:
         elif len(layout.nodes) > 1 and not is_replicated(node):
             risks[OBJECTS] = f"the replicators of {node.name} have not yet copied everything"
     return node.result(HostParts(tuple(name for name, is_up in works.items() if is_up), risks))
+
+
+def _controller_risks(node: Node, works: Mapping[str, bool]) -> dict[str, str]:
+    risks = {}
+    if works[MESSAGES] and has_critical_queue(node):
+        risks[MESSAGES] = f"a queue would stop without {node.name}"
+    if works[NETWORKS] and has_router_without_standby(node):
+        risks[GATEWAYS] = "a router does not have a second gateway"
+    if drained := backend_status(node.task).value.drained.intersection(CLOUD_DB.resolve(node.task.nornir.inventory)):
+        risks[DATABASE] = f"{min(drained)} is still drained"
+    return risks
 
 
 def _has_all_apis(node: Node) -> bool:

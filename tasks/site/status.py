@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, Result, Run, Survey, UsageError, bind, chain
 from nornir_stack.tasks.maintenance.cloud_parts import describe_cloud, format_parts
-from nornir_stack.tasks.maintenance.redundancy import host_parts, list_parts, redundancy_problems
+from nornir_stack.tasks.maintenance.redundancy import DATABASE, host_parts, list_parts, redundancy_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
@@ -47,6 +47,8 @@ def status(run: Run) -> None:
     problems = redundancy_problems(found, inventory=inventory)
     # The problems of agents name their own remedies. A deployment does not return an evacuated node to service.
     remedy = "site.deploy_cloud" if problems and not found.missing else ""
+    if remedy and any(DATABASE in own.risks for own in found.values()):
+        remedy = "galera.rolling_restart"  # it returns a drained member to service
     is_outage = not all(part.works for part in parts)
     if not is_outage:  # otherwise the question would only wait for its timeout
         expected = tuple((host, binary) for host, binary in expected_agents(inventory) if host in found)

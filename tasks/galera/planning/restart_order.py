@@ -107,13 +107,7 @@ def left_drained(seen: Survey[RollingTarget]) -> list[str]:
 
     The state `maint` does not count: an operator sets it.
     """
-    drained = {
-        server.name
-        for _, target in seen.items()
-        if target.haproxy
-        for server in target.haproxy.backends
-        if server.state == "drain"
-    }
+    drained = {name for target in seen.values() if target.haproxy for name in target.haproxy.drained}
     return [name for name, target in seen.items() if target.maintenance and (target.maintenance.drained or name in drained)]
 
 

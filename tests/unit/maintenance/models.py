@@ -6,6 +6,7 @@ import subprocess
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node, Stage, hosts
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from nornir_stack.tasks.system import services
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 
@@ -128,3 +129,11 @@ def note_task(name: str) -> Callable[..., Result[None]]:
 def note_step(name: str, host: str) -> Stage:
     """Return a stage whose only change is its name."""
     return Stage(name, [note_task(name)], hosts(host))
+
+
+def with_drained(name: str) -> HaproxyState:
+    """Return a load balancer that has drained this backend."""
+    backend = BackendState(
+        "writes", name, "10.0.0.1", "DRAIN", "drain", 1, backup=False, check_result="", sessions=0, total_sessions=0
+    )
+    return HaproxyState(running=True, backends=(backend,), declared=())

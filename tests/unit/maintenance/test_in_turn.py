@@ -18,6 +18,7 @@ from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.maintenance.outage.instances import start_instances, stop_instances
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, resume_at_boot
 from nornir_stack.tasks.maintenance.outage.vms import LIST_VMS
@@ -31,7 +32,7 @@ from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNo
 from nornir_stack.tasks.openstack.nova.nodes import drain_node
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
-from tests.unit.maintenance.models import Systemd, note_step, note_task, stand_in
+from tests.unit.maintenance.models import Systemd, note_step, note_task, stand_in, with_drained
 from tests.unit.maintenance.test_outage import warnings
 from tests.unit.maintenance.test_patch_guards import OPENSSL, Updates
 from tests.unit.scripted import Reply, reasons
@@ -85,10 +86,13 @@ class Machines:
         self.nodes = {machine: ComputeNode(machine, "s") for machine in MACHINES}
         self.risks: dict[str, str] = {}
         self.flags = {"sortbitwise"}
+        self.drained = ""
         Members(self.site, monkeypatch)
         self.updates = {}
         for name in (*MACHINES, *MEMBERS):
-            self.updates[name] = Updates(self.site[name], updates="", **{"reboot-packages": "libc6" if name in MACHINES else ""})
+            self.updates[name] = Updates(
+                self.site[name], updates="", **{"reboot-packages": "libc6" if name in MACHINES else ""}
+            )
             Systemd(self.site[name])
             self.site[name].answer("read the state of the virtual IP", "")
         for machine in MACHINES:
@@ -111,6 +115,7 @@ class Machines:
         def look(task: Task) -> Result[None]:
             return Node(task).result()
 
+        use(backend_status, lambda task: Node(task).result(with_drained(self.drained)))
         use(cloud_clusters, lambda _: [])
         use(redundant_machines, lambda _: set(MACHINES))
         use(full_redundancy, lambda _: Check(look, lambda _: self._list_risks(), hosts("hv1"), allow_missing=True))
@@ -181,7 +186,8 @@ def test_a_control_vm_waits_for_full_redundancy_too(
     """It does not wait for what cannot come: its own return to service, or that of a host that the operator has given up."""
     stand_in(monkeypatch, patch_host, lambda name, *_, **__: Chain(name, note_step("patch", name)))
     for name in MEMBERS:
-        machines.updates[name].sections |= {"updates": OPENSSL, "drained": "yes" if name == drained else ""}
+        machines.updates[name].sections["updates"] = "" if name == drained else OPENSSL
+    machines.drained = drained  # it has rebooted, so only the load balancers know that
     machines.site["hv3"].reachable = "accept" not in options
     machines.risks["" if drained else "db1: patch"] = "APIs: down."
     machines.site.run(patch(nodes=MEMBERS, **options))

@@ -10,8 +10,9 @@ import pytest
 
 from nornir_stack import hosts, survey
 from nornir_stack.tasks.maintenance import redundancy
-from nornir_stack.tasks.maintenance.redundancy import GATEWAYS, MESSAGES, NETWORKS, OBJECTS, HostParts, host_parts
+from nornir_stack.tasks.maintenance.redundancy import DATABASE, GATEWAYS, MESSAGES, NETWORKS, OBJECTS, HostParts, host_parts
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, get_layout
+from tests.unit.maintenance.models import with_drained
 from tests.unit.scripted import Reply
 from tests.unit.site.three_machines import open_cloud
 
@@ -44,6 +45,7 @@ def site(tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, mach
     layout = get_layout(site.nr.inventory)
     set_state(monkeypatch, "ring_status", RingState({kind: Ring("", layout.ring_devices(kind)) for kind in SERVERS}))
     set_state(monkeypatch, "virtual_ip_status", SimpleNamespace(haproxy=True, keepalived=True, shared=True))
+    set_state(monkeypatch, "backend_status", with_drained("web1"))
     set_state(monkeypatch, "member_status", SimpleNamespace(synced=True))
     set_state(monkeypatch, "rabbitmq_state", SimpleNamespace(healthy=True))
     set_state(monkeypatch, "ovn_state", SimpleNamespace(healthy=True))
@@ -65,6 +67,11 @@ def test_a_single_copy_is_a_risk_only_on_several_machines(site: Site, part: str,
     assert read_parts(site).risks == {}
     site["control1"].answer(*FAULTS[part])
     assert list(read_parts(site).risks) == ([part] if machines == 3 else [])
+
+
+def test_a_drained_member_is_a_risk(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_state(monkeypatch, "backend_status", with_drained("control3"))
+    assert read_parts(site).risks == {DATABASE: "control3 is still drained"}
 
 
 def test_rings_that_have_not_grown_are_a_risk(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -202,3 +202,11 @@ def test_the_status_does_not_advise_a_deployment_for_an_evacuated_node(
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(("host1 was evacuated.",))))
     report = scripted(open_cloud(tmp_path)).run(status())
     assert (report.exit_code, "site.deploy_cloud" in report.to_json()) == (1, needs_deployment)
+
+
+def test_the_status_names_the_remedy_for_a_drained_member(
+    tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(ALL_PARTS, {"database": "drained"})))
+    stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
+    assert "galera.rolling_restart" in scripted(open_cloud(tmp_path)).run(status()).to_json()
