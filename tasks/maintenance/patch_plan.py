@@ -72,7 +72,7 @@ def has_work(pending: PendingUpdates, *, reboot: bool) -> bool:
 def silent_blockers(unreachable: Mapping[str, str], accept: Sequence[str]) -> list[str]:
     """Name the hosts without an answer. Each cluster still checks its own members before one of them stops."""
     return [
-        f"no answer from {host}: {why}. To patch the other hosts, add accept={host}"
+        f"no answer from {host}: {why.removesuffix('.')}. To patch the other hosts, add accept={host}"
         for host, why in unreachable.items()
         if host not in accept
     ]

@@ -212,7 +212,9 @@ def stop_blockers(targets: Survey[RollingTarget], lost: Sequence[str] = ()) -> l
     blockers = []
     for host, why in targets.missing.items():
         if host not in lost:
-            blockers.append(f"No answer from {host}: {why}. If it is off, run maintenance.shutdown lost={host}.")
+            blockers.append(
+                f"No answer from {host}: {why.removesuffix('.')}. If it is off, run maintenance.shutdown lost={host}."
+            )
     for host, target in targets.items():
         if target.maintenance and target.maintenance.backups:
             blockers.append(f"{host}: a backup is running ({join_words(target.maintenance.backups)}). Wait until it ends.")

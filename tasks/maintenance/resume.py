@@ -48,7 +48,12 @@ def resume(run: Run) -> None:
         run.conclude(" ".join(f"These run again: {outage}." for outage in outages))
         return
     silent = notes.unreachable.items()
-    run.refuse([f"No answer from {host}: {why}. When it has booted, run maintenance.resume again." for host, why in silent])
+    run.refuse(
+        [
+            f"No answer from {host}: {why.removesuffix('.')}. When it has booted, run maintenance.resume again."
+            for host, why in silent
+        ]
+    )
     run.conclude("Nothing is stopped for a reboot.")
 
 

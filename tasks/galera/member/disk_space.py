@@ -52,7 +52,7 @@ def read_disk_space(task: Task) -> Result[DiskSpace]:
 def join_blockers(seen: Survey[DiskSpace], name: str) -> list[str]:
     """Say why `name` cannot join now. A member that has joined has no blockers."""
     if name not in seen:
-        return [f"No answer from {name}: {seen.missing.get(name, 'it is not a member of the cluster')}."]
+        return [f"No answer from {name}: {seen.missing.get(name, 'it is not a member of the cluster').removesuffix('.')}."]
     mine = seen[name]
     if mine.member.synced:
         return []

@@ -51,7 +51,7 @@ def _describe_stage(host: str, wsrep: Wsrep) -> str:
 def readiness_problems(seen: Survey[Member], name: str) -> list[str]:
     """Say why `name` cannot serve clients: no answer, not Synced, or it is upgrading its system tables."""
     if name not in seen:
-        return [f"No answer from {name}: {seen.missing.get(name, 'unknown reason')}."]
+        return [f"No answer from {name}: {seen.missing.get(name, 'unknown reason').removesuffix('.')}."]
     return _sync_problems(name, seen[name])
 
 
