@@ -18,7 +18,7 @@ from nornir_stack.reports.headline import advice, answer_of, headline, short_sum
 from nornir_stack.reports.summary import summary_line
 from nornir_stack.reports.terminal import count_changes, format_start_time, sections
 from nornir_stack.reports.timeline import build_timeline
-from nornir_stack.reports.values import answer_table, cell_style, final_values, rows_by_field, value_fields
+from nornir_stack.reports.values import answer_table, cell_style, final_values, rows_by_field, split_table, value_fields
 from nornir_stack.results import Status, to_plain_data
 
 if TYPE_CHECKING:
@@ -102,6 +102,7 @@ def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_det
     widths = _column_widths(hosts, stages)
     whole_answer = report.answer if report.failed else next(iter(answer_of(report)), "")
     answer, _, answer_details = whole_answer.partition("\n")
+    table, answer_details = split_table(answer_details)
     return {
         "report": report,
         "started": format_start_time(report),
@@ -118,6 +119,7 @@ def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_det
         "label": max(map(len, hosts), default=0) + 2,
         "most_lines": _MOST_LINES,
         "answer": answer,
+        "table": table,
         "answer_details": answer_details,
         **_answers(final_values(report)),
     }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
 
 _WIDEST_VALUE = 200
 _MOST_COLUMNS = 6
+_FEWEST_COLUMNS = 3  # two are names with their values, and have no titles
 _STATE_STYLES = {
     **dict.fromkeys(("active", "ok", "online", "primary", "running", "synced", "up"), "green"),
     **dict.fromkeys(("crashing", "down", "error", "failed", "no answer", "non-primary", "offline", "stopped"), "red"),
@@ -71,6 +73,24 @@ def _chosen_fields(value: Any) -> dict[str, str]:
         return value_fields(plain)
     simple = {name: one for name, one in plain.items() if not isinstance(one, (dict, list))}
     return value_fields(simple or plain)
+
+
+def split_table(text: str) -> tuple[list[list[str]], str]:
+    r"""Return the rows of the table with which a text begins, and the rest. Two or more spaces separate the columns.
+
+    >>> split_table("part   works  hosts\ndisks  yes    3 of 3\nA remark.")
+    ([['part', 'works', 'hosts'], ['disks', 'yes', '3 of 3']], 'A remark.')
+    >>> split_table("Login:  admin")
+    ([], 'Login:  admin')
+    """
+    lines = text.splitlines()
+    rows = []
+    for line in lines:
+        cells = re.split(" {2,}", line.strip())
+        if len(cells) < _FEWEST_COLUMNS:
+            break
+        rows.append(cells)
+    return rows, "\n".join(lines[len(rows) :])
 
 
 def cell_style(text: str) -> str:

@@ -41,11 +41,11 @@ class Part:
 
 def format_parts(parts: Sequence[Part]) -> list[str]:
     """Return a table with a line for each part."""
-    lines = [f"{'part':<12} {'works':<6} {'hosts':<7} survives the loss of a machine"]
+    lines = [f"{'part':<11}  {'works':<5}  {'hosts':<6}  survives the loss of a machine"]
     for part in parts:
         count = f"{len(part.working)} of {len(part.machines)}"
         survives = "yes" if part.survives else ": ".join(filter(None, ("no", part.risk)))
-        lines.append(f"{part.name:<12} {'yes' if part.works else 'no':<6} {count:<7} {survives}")
+        lines.append(f"{part.name:<11}  {'yes' if part.works else 'no':<5}  {count:<6}  {survives}")
     return lines
 
 

@@ -209,4 +209,6 @@ def test_the_status_names_the_remedy_for_a_drained_member(
 ) -> None:
     stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(ALL_PARTS, {"database": "drained"})))
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
-    assert "galera.rolling_restart" in scripted(open_cloud(tmp_path)).run(status()).to_json()
+    report = scripted(open_cloud(tmp_path)).run(status())
+    assert "galera.rolling_restart" in report.to_json()
+    assert '<td>3 of 3</td><td class="status failed">no: drained</td>' in report._repr_html_()
