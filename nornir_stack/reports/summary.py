@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from nornir_stack.results import Report
 
 _MOST_CAUSES = 4
+_ADDRESS = re.compile(r"^\S+:\d+: ")  # with which the error of a connection begins
 _MOST_ERROR_LINES = 10
 _MOST_ROWS = 15
 _MOST_SINGLE_FILES = 6
@@ -178,10 +179,15 @@ def _silent_hosts(report: Report, shown: str) -> list[Text]:
     named |= {failure.host for failure in find_failures(report)}
     silent = [host for host in last.values() if host.status.is_failure and host.status is not Status.NOT_REACHED]
     silent = [host for host in silent if host.host not in named]
-    if not silent:
-        return []
-    why = (silent[0].error or silent[0].reason).removeprefix(f"{silent[0].host}: ")
-    return [Text(f"No answer from {format_hosts([host.host for host in silent])}: {why}", "yellow")]
+    causes: dict[tuple[str, str], list[str]] = {}
+    for host in silent:
+        why = (host.error or host.reason).removeprefix(f"{host.host}: ")
+        what = "Could not read" if host.status is Status.FAILED else "No answer from"
+        causes.setdefault((what, _ADDRESS.sub("", why) if len(silent) > 1 else why), []).append(host.host)
+    lines = [f"{what} {format_hosts(names)}: {why}" for (what, why), names in causes.items()][:_MOST_CAUSES]
+    if others := [name for names in list(causes.values())[_MOST_CAUSES:] for name in names]:
+        lines.append(f"Could not read {format_hosts(others)} either. -v shows why.")
+    return [Text(line, "yellow") for line in lines]
 
 
 def _skipped_hosts(report: Report) -> list[Text]:

@@ -12,6 +12,7 @@ from rich.console import Console
 
 from nornir_stack import (
     Chain,
+    ConnectError,
     Node,
     RefusedError,
     Report,
@@ -296,7 +297,22 @@ def test_a_host_that_did_not_answer_a_read_is_named(site: Site) -> None:
     def careless(run: Run) -> None:
         run.read(look, all_hosts)
 
-    assert summary(site.run(careless()))[1:] == ["No answer from a2: it sleeps"]
+    assert summary(site.run(careless()))[1:] == ["Could not read a2: it sleeps"]
+
+
+def test_hosts_without_an_answer_keep_their_own_causes(scripted: Script) -> None:
+    """A host that runs must not look dead, and none gets the address of another one."""
+
+    def look(task: Task) -> None:
+        name = task.host.name
+        raise RefusedError("it sleeps") if name == "a1" else ConnectError(f"10.0.0.{name[1]}:22: the port is closed")
+
+    @chain("c", hosts=all_hosts)
+    def careless(run: Run) -> None:
+        run.read(look, all_hosts)
+
+    lines = summary(scripted(fleet({"app": ["a1", "a2", "a3"]})).run(careless()))
+    assert lines[1:] == ["Could not read a1: it sleeps", "No answer from a2, a3: the port is closed"]
 
 
 # Values
