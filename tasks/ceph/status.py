@@ -15,6 +15,8 @@ from nornir_stack.tasks.ceph.parts.health import (
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, count_copies
 
+_SILENT_HOST = "Start the hosts that do not answer. If one is lost for good, see site.replace_machine, or ceph.replace_host."
+
 
 @chain("ceph.status", hosts=CEPH)
 def status(run: Run) -> None:
@@ -38,4 +40,6 @@ def status(run: Run) -> None:
     run.conclude(effect, is_outage=is_outage, down=down)
     if state and is_full(state):
         run.refuse(problems, run="ceph.unfreeze")
+    if states.missing:  # ceph.deploy would refuse
+        run.refuse([*problems, _SILENT_HOST] if states.unreachable.keys() - states.failed else problems)
     run.refuse(problems, run="ceph.deploy" if down or state is None else "")

@@ -104,3 +104,11 @@ def test_a_host_without_ceph_is_not_a_member(members: str, name: str, is_blocked
     """Its network changes before its first deployment. The OSDs of the members are down here."""
     states = Survey({host: CephState(own_osds={0: "stopped"} if host in members else {}) for host in "abc"}, hosts=tuple("abc"))
     assert bool(interruption_problems(states, names=[name])) == is_blocked
+
+
+def test_a_deployment_is_not_advised_for_a_silent_host(scripted: Script) -> None:
+    model = deployed(scripted, c1=FILE, c2=FILE, c3=FILE)
+    model.site["c3"].reachable = False
+    report = model.site.run(ceph.status(), dry_run=True)
+    assert "ceph.replace_host" in reasons(report)
+    assert "ceph.deploy" not in report.to_json()
