@@ -42,7 +42,7 @@ from nornir_stack.tasks.openstack.nova.node_rules import (
     select_instances,
     unknown_node_blockers,
 )
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, join_names, list_compute_nodes
 from nornir_stack.tasks.openstack.permissions import protect_files
 from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
@@ -175,6 +175,8 @@ def evacuate_node(run: Run, *, node: str, fenced: str = "", instances: Sequence[
     have_moved = Check(list_compute_nodes, partial(remaining_instance_problems, node=node, instances=ids), CLOUD)
     rebuild = bind(evacuate_instances, approval=EvacuationApproval(node, ids))
     run.stage("rebuild", [rebuild], CLOUD, after=have_moved if ids else None)
+    moved = f"Now on other compute nodes: {join_names(selected)}. " if selected else ""
+    run.conclude(f"{moved}{node} gets no instances. When it returns, run nova.add_node node={node}.")
 
 
 @chain("nova.remove_node", hosts=CLOUD, needs=[OpenStackClient])
