@@ -44,7 +44,9 @@ def format_parts(parts: Sequence[Part]) -> list[str]:
     lines = [f"{'part':<11}  {'works':<5}  {'hosts':<6}  survives the loss of a machine"]
     for part in parts:
         count = f"{len(part.working)} of {len(part.machines)}"
-        survives = "yes" if part.survives else ": ".join(filter(None, ("no", part.risk)))
+        down = [host for host in part.machines if host not in part.working]
+        reason = f"it is already without {join_words(down)}" if down else part.risk
+        survives = "yes" if part.survives else ": ".join(filter(None, ("no", reason)))
         lines.append(f"{part.name:<11}  {'yes' if part.works else 'no':<5}  {count:<6}  {survives}")
     return lines
 

@@ -13,9 +13,9 @@ from nornir_stack.tasks.maintenance.redundancy import DATABASE, host_parts, list
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
-from nornir_stack.tasks.openstack.topology import (
-    get_topology,
-)
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
+from nornir_stack.text import shorten_list
 
 
 @dataclass(frozen=True)
@@ -56,13 +56,30 @@ def status(run: Run) -> None:
         is_outage = bool(clouds.missing)
         problems += clouds.missing_problems()
         problems += [problem for cloud in clouds.values() for problem in cloud.problems]
+    if not is_outage and (silent := [host for host in COMPUTE.resolve(inventory) if host in found.missing]):
+        compute = run.read(list_compute_nodes, CLOUD, name="instances")
+        problems += [line for nodes in compute.values() for line in describe_silent_nodes(nodes, silent)]
     answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=sorted(found.failed))
     run.conclude("\n".join([answer, *lines]), is_outage=is_outage, down=list(found.missing))
     if found.unreachable.keys() - found.failed:
-        problems.append("Start these hosts. If a machine stays off, nova.evacuate_node starts its instances on the others.")
+        problems.append("Start the hosts that do not answer.")
         if topology.is_redundant:
-            problems.append("If it is lost for good, install a new one and run site.replace_machine.")
+            problems.append("If a machine is lost for good, install a new one and run site.replace_machine.")
     run.refuse(problems, run=remedy)
+
+
+def describe_silent_nodes(cloud: ComputeNodes, silent: Sequence[str]) -> list[str]:
+    """Say which instances are on the compute nodes that do not answer. Nova still shows them as ACTIVE."""
+    lines = []
+    for node in filter(None, map(cloud.find, silent)):
+        names = shorten_list([instance.name for instance in node.instances])
+        if not node.instances:
+            lines.append(f"{node.host} has no instances.")
+        elif node.up:
+            lines.append(f"{node.host} still reports to Nova, so its instances probably run: {names}.")
+        else:
+            lines.append(f"Instances on {node.host}: {names}. If it stays off, nova.evacuate_node starts them on the others.")
+    return lines
 
 
 def check_apis(task: Task, *, expected: Sequence[tuple[str, str]]) -> Result[ApiAnswer]:

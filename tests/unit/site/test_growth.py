@@ -15,6 +15,7 @@ from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, lis
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy, render_config
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.services import nova
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source, handoff_warnings
@@ -29,6 +30,8 @@ from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from nornir.core.task import Task
 
     from tests.unit.scripted import Script
 
@@ -212,3 +215,29 @@ def test_the_status_names_the_remedy_for_a_drained_member(
     report = scripted(open_cloud(tmp_path)).run(status())
     assert "galera.rolling_restart" in report.to_json()
     assert '<td>3 of 3</td><td class="status failed">no: drained</td>' in report._repr_html_()
+
+
+@pytest.mark.parametrize(
+    ("instances", "is_up", "line"),
+    [
+        (["web"], False, "Instances on host3: web."),
+        (["web"], True, "probably run: web."),
+        ([], False, "host3 has no instances."),
+    ],
+)
+def test_the_status_names_the_instances_of_a_silent_machine(  # noqa: PLR0917  a table
+    tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, instances: list[str], is_up: bool, line: str
+) -> None:
+    def read_parts(task: Task) -> object:
+        Node(task).read_file("/etc/hostname")
+        return Node(task).result(HostParts(ALL_PARTS, {}))
+
+    node = ComputeNode("host3", "s", up=is_up, instances=tuple(NodeInstance("1", name, "ACTIVE") for name in instances))
+    stand_in(monkeypatch, host_parts, read_parts)
+    stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
+    stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes((node,))))
+    site = scripted(open_cloud(tmp_path))
+    site["host3"].reachable = False
+    report = site.run(status())
+    assert line in report.to_json()
+    assert "no: it is already without host3" in report.answer
