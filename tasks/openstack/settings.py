@@ -4,6 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, ClassVar, Literal
 
+from nornir.core.inventory import Inventory
+
 from nornir_stack import Secret
 from nornir_stack.settings import (
     AbsolutePath,
@@ -12,6 +14,7 @@ from nornir_stack.settings import (
     Device,
     Domain,
     PositiveInt,
+    SettingsProblem,
     Text,
     address_from_hostname,
     matching,
@@ -102,3 +105,12 @@ class OpenStackSettings:
     def addresses(self) -> Iterator[AddressClaim]:
         if self.address is not None and self.network is not None:
             yield AddressClaim("address", self.address, self.network)
+
+    @staticmethod
+    def check(mine: Mapping[str, "OpenStackSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+        """Name the addresses that two hosts have. Hostnames, and addresses with a network, are compared elsewhere."""
+        for name, own in mine.items():
+            if own.address is None or own.network or str(own.address) == inventory.hosts[name].hostname:
+                continue
+            if others := [other for other in mine if other != name and mine[other].address == own.address]:
+                yield SettingsProblem(name, "address", f"{own.address} is also the address of {others[0]}")

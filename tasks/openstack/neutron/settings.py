@@ -1,15 +1,17 @@
 """Settings of Neutron: the key `neutron` of the host of the role `cloud`."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network
-from itertools import combinations
+from ipaddress import IPv4Address, IPv4Network, ip_address
+from itertools import combinations, product
 from typing import Annotated, ClassVar, Literal
 
+from nornir.core.inventory import Inventory
 from pydantic import Field, Strict
 
-from nornir_stack import Secret
-from nornir_stack.settings import Device, Port, Text
+from nornir_stack import InventoryError, Secret
+from nornir_stack.inventory import declared_names
+from nornir_stack.settings import Device, Port, SettingsProblem, Text
 from nornir_stack.tasks.openstack.settings import PhysicalNetwork
 from nornir_stack.text import did_you_mean
 
@@ -116,6 +118,19 @@ class NeutronSettings:
         for (_, earlier), (name, later) in combinations(self.provider_networks.items(), 2):
             if conflict := _describe_conflict(earlier, later):
                 raise ValueError(f"provider_networks.{name}: {conflict}")
+
+    @staticmethod
+    def check(mine: Mapping[str, "NeutronSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+        """Warn of a virtual IP in a pool. A project could take it as a floating IP, and with it the requests of all users."""
+        try:
+            addresses = {ip_address(address): name for name, address in declared_names(inventory).items()}
+        except InventoryError:  # that has its own message
+            return
+        for host, own in mine.items():
+            for (name, network), address in product(own.provider_networks.items(), addresses):
+                if isinstance(address, IPv4Address) and address in network.allocation_pool:
+                    text = f"includes {address}, the address of {addresses[address]}. Neutron could give it to an instance."
+                    yield SettingsProblem(host, f"provider_networks.{name}.allocation_pool", text, warning=True)
 
     @property
     def name_servers(self) -> tuple[str, ...]:

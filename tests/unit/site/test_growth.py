@@ -15,6 +15,7 @@ from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, lis
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy, render_config
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby
+from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.services import nova
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
@@ -241,3 +242,16 @@ def test_the_status_names_the_instances_of_a_silent_machine(  # noqa: PLR0917  a
     report = site.run(status())
     assert line in report.to_json()
     assert "no: it is already without host3" in report.answer
+
+
+def test_a_copied_machine_needs_its_own_address(tmp_path: Path) -> None:
+    with pytest.raises(nornir_stack.InventoryError, match="is also the address of host1"):
+        open_cloud(tmp_path, changes={"data: {ceph:": "data: {openstack: {address: 172.16.99.2}, ceph:"})
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize(("address", "count"), [("10.77.32.20", 0), ("10.77.32.120", 1)])
+def test_the_public_address_does_not_belong_in_the_pool(tmp_path: Path, address: str, count: int) -> None:
+    inventory = open_cloud(tmp_path, changes={"10.77.32.20}": f"{address}}}"}).inventory
+    settings = {"demo": nornir_stack.settings_of(inventory.hosts["demo"], NeutronSettings)}
+    assert len(list(NeutronSettings.check(settings, inventory))) == count
