@@ -303,7 +303,7 @@ def test_a_host_that_did_not_answer_a_read_is_named(site: Site) -> None:
 def test_hosts_without_an_answer_keep_their_own_causes(scripted: Script) -> None:
     """A host that runs must not look dead, and none gets the address of another one."""
 
-    def look(task: Task) -> None:
+    def look(task: Task) -> Result[None]:
         name = task.host.name
         raise RefusedError("it sleeps") if name == "a1" else ConnectError(f"10.0.0.{name[1]}:22: the port is closed")
 
