@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from nornir_stack import Survey
@@ -109,14 +110,16 @@ def login_warnings(view: ClientView) -> list[str]:
     return [f"No commit was tested, because the user {USER} cannot log in. Run galera.deploy to create it."]
 
 
-def client_path_problems(view: ClientView) -> list[str]:
+def client_path_problems(view: ClientView, lost: Sequence[str] = ()) -> list[str]:
     """List the failed attempts, and what is wrong between the load balancers and members that could serve."""
     problems = [f"Each member that could serve clients is drained. {UNDRAIN}"] if view.is_drained else []
     if view.available:  # otherwise the members' own problems say it all
         action = "A commit" if view.commits else "A login"
         failed = [(host, attempt) for host, attempt in view.valid_attempts if attempt.error]
         problems += [f"{action} from {host} at {attempt.target} failed: {attempt.error}." for host, attempt in failed]
-    problems += [f"No answer from the load balancer {host}: {why}" for host, why in view.balancers.unreachable.items()]
+    for host, why in view.balancers.unreachable.items():
+        if host not in lost:  # a member can also be a load balancer
+            problems.append(f"No answer from the load balancer {host}: {why}")
     for host, state in view.balancers.items():
         problems += _balancer_problems(host, state, view.available)
     return problems + [

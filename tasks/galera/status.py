@@ -82,7 +82,7 @@ def status(
     run.refuse([] if members.hosts else [NO_MEMBERS])
     view = _look_as_client(run, members)
     run.warn(login_warnings(view))
-    if problems := metric_problems(members, thresholds=thresholds, lost=lost) + client_path_problems(view):
+    if problems := metric_problems(members, thresholds=thresholds, lost=lost) + client_path_problems(view, lost):
         down = [name for name in members.hosts if name not in view.available]
         run.conclude(describe_effect(view), is_outage=view.is_outage, down=down)
         raise explain_problems(view, problems, lost=lost)

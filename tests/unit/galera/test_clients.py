@@ -77,6 +77,12 @@ def test_two_owners_of_the_virtual_ip() -> None:
     assert problem.startswith("lb1 and lb2 both have the virtual IP 10.0.0.100")
 
 
+def test_a_lost_member_is_not_missed_as_a_load_balancer() -> None:
+    without = replace(view({}, GOOD), balancers=Survey({}, {"db3": "timeout"}))
+    assert client_path_problems(without) == ["No answer from the load balancer db3: timeout"]
+    assert client_path_problems(without, lost=["db3"]) == []
+
+
 def test_a_missing_login_is_a_warning() -> None:
     without = view({}, replace(BAD, has_login=False))
     assert (client_path_problems(without), len(login_warnings(without))) == ([], 1)
