@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 _INVENTORY = re.compile(r" (?:-i ?|--inventory[ =])(?:'[^']*'|\S+)")  # in a command line. Another command needs it, too
 _GIVE_UP = "Start the host and repeat the command. Only if it stays down, continue without it:"
+_ASKS_FOR_FENCE = re.compile(r"\badd fenced=(\S+)\.$")
 _MOST_HOSTS = 6
 _MOST_LINES = 4
 
@@ -81,6 +82,10 @@ def next_step(report: Report) -> tuple[str, str]:
         if solution != report.command:  # this command was just refused
             gives_up = " lost=" in remedy
             return (_GIVE_UP if gives_up else "To solve this:"), solution
+    for failure in find_failures(report):
+        fence = _ASKS_FOR_FENCE.search(failure.reason)
+        if fence and report.command:
+            return "Only when you have checked this, continue with:", f"{report.command} fenced={fence[1]}"
     return "When this is solved, continue with:", report.command
 
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import socket
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from nornir_stack import Chain, ConnectError, ConnectReason, Node, RefusedError, Stage, UsageError, bind, hosts
+from nornir_stack.reports.headline import next_step
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.nova import nodes
@@ -241,7 +243,7 @@ def test_a_dead_node_is_fenced_in_nova_before_its_instances_are_rebuilt(site: Si
     assert reason.startswith("web (ACTIVE) will be rebuilt")
     assert site.changes == [*FENCE, "cloud1: rebuild web on another compute node than n1"]
     assert cloud.places == {"other": "ACTIVE on n2", "web": "ACTIVE on n2", "db": "ACTIVE on n1"}
-    assert site.run(EVACUATE).ok
+    assert site.run(EVACUATE).answer.startswith("Now on other compute nodes: db. n1 gets no instances.")
     assert site.changes[3:] == ["cloud1: rebuild db on another compute node than n1"]
     site["n1"].reachable = True
     assert site.run(EVACUATE).ok
@@ -639,3 +641,11 @@ def test_only_a_known_node_is_added_while_a_controller_is_down(growing: Site, mo
     growing["c2"].reachable = True
     assert growing.run(add_node(node="n2")).ok
     assert growing.changes[-1].endswith("enable_node n2")
+
+
+def test_the_command_that_continues_has_the_missing_confirmation(site: Site, cloud: ComputeCloud) -> None:
+    cloud.state.boot("web", "n1")
+    cut_power(site, cloud)
+    command = "nornir-stack check nova.evacuate_node node=n1"
+    report = replace(site.run(evacuate_node(node="n1"), dry_run=True), command=command)
+    assert next_step(report) == ("Only when you have checked this, continue with:", f"{command} fenced=n1")
