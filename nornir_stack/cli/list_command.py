@@ -45,15 +45,15 @@ GROUPS = {
 # What most people need, in the order in which they need it.
 COMMON = (
     "site.deploy_cloud",
+    "site.status",
+    "site.backup",
     "site.deploy_database",
-    "networking.deploy",
     "galera.deploy",
     "galera.status",
     "galera.backup",
     "galera.restore",
     "galera.recover",
     "galera.rolling_restart",
-    "nova.deploy_instances",
     "nova.drain_node",
     "maintenance.check_health",
     "maintenance.patch",
