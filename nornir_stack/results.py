@@ -616,11 +616,13 @@ class Survey(Mapping[str, T]):
         """Like `missing_problems`, without the hosts that the inventory skips."""
         return [self.describe_missing(host) for host in self.unreachable]
 
-    def describe_missing(self, host: str) -> str:
-        """Say in a sentence why a host of `missing` has no answer."""
+    def describe_missing(self, host: str, advice: str = "") -> str:
+        """Say in a sentence why a host of `missing` has no answer. `advice` follows, unless the host answered with an error."""
         why = self.missing[host]
         if host in self.failed:
             return f"{host}: {why.removeprefix(f'{host}: ')}"
+        if advice:
+            why = f"{why.removesuffix('.')}. {advice}"
         return f"No answer from {host}: {why}"
 
     def require_all(self) -> None:

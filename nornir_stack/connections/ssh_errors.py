@@ -93,7 +93,7 @@ def _explain_network(error: Exception, timeout: float) -> str:
     if isinstance(error, (asyncio.TimeoutError, TimeoutError)):
         return f"no answer within {timeout:g} s. Check that the host is up and that its address is right."
     if isinstance(error, OSError) and error.errno == errno.EHOSTUNREACH:  # in the same network, a host that is down
-        return "no answer. Check that the host is up and that its address is right."
+        return "not reachable. Check that the host is up and that its address is right."
     if isinstance(error, socket.gaierror):
         return f"unknown host name ({error.strerror}). Set 'hostname' in the inventory."
     if isinstance(error, ConnectionRefusedError):

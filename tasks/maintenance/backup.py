@@ -41,7 +41,7 @@ def backup(run: Run) -> None:
     list_archives = bind(archive_status, packing=False)
     survey = run.read(list_archives, shell_hosts, name="list archives")
     run.refuse(backup_blockers(survey))
-    run.warn([f"No answer from {host}: {why}" for host, why in survey.unreachable.items()])
+    run.warn(survey.unreachable_problems())
     _prepare_transport(run, survey)  # this changes /etc, so it comes before the digests
 
     survey = run.read(archive_status, shell_hosts, name="compare archives")

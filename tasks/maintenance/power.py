@@ -210,11 +210,9 @@ def stop_order(targets: Survey[RollingTarget], *, lost: Sequence[str] = ()) -> l
 def stop_blockers(targets: Survey[RollingTarget], lost: Sequence[str] = ()) -> list[str]:
     """List why no member may stop now. The other members must not count a member in `lost`."""
     blockers = []
-    for host, why in targets.missing.items():
+    for host in targets.missing:
         if host not in lost:
-            blockers.append(
-                f"No answer from {host}: {why.removesuffix('.')}. If it is off, run maintenance.shutdown lost={host}."
-            )
+            blockers.append(targets.describe_missing(host, f"If it is off, run maintenance.shutdown lost={host}."))
     for host, target in targets.items():
         if target.maintenance and target.maintenance.backups:
             blockers.append(f"{host}: a backup is running ({join_words(target.maintenance.backups)}). Wait until it ends.")

@@ -47,13 +47,7 @@ def resume(run: Run) -> None:
     if outages:
         run.conclude(" ".join(f"These run again: {outage}." for outage in outages))
         return
-    silent = notes.unreachable.items()
-    run.refuse(
-        [
-            f"No answer from {host}: {why.removesuffix('.')}. When it has booted, run maintenance.resume again."
-            for host, why in silent
-        ]
-    )
+    run.refuse(notes.describe_missing(host, "When it has booted, run maintenance.resume again.") for host in notes.unreachable)
     run.conclude("Nothing is stopped for a reboot.")
 
 

@@ -127,7 +127,7 @@ def choose_source(
         raise RefusedError(f"No backup is possible: {' '.join(problems)}")
     storage_host = storage_host or member
     if storage_host not in survey or (store := survey[storage_host].store) is None:
-        raise RefusedError(f"No answer from the storage host {storage_host}: {survey.missing.get(storage_host, 'no data')}.")
+        raise RefusedError(f"No answer from the storage host {storage_host}: {survey.missing.get(storage_host, 'no data.')}")
     first_binlog = _first_binlog(survey, member)
     needed = _needed_bytes(survey[member], first_binlog, base)
     if store.free_bytes < needed:

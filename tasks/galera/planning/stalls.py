@@ -115,9 +115,7 @@ def _describe_session(session: Session) -> str:
 def eviction_blockers(members: Survey[Member], name: str) -> list[str]:
     """Say why the others would not commit after `name` is gone."""
     if name not in members:
-        return [
-            f"No answer from {name}: {members.missing[name].removesuffix('.')}. If its server still runs, turn off its host."
-        ]
+        return [members.describe_missing(name, "If its server still runs, turn off its host.")]
     if find_schema_change(members) or list_searching_members(members):
         return stall_problems(members)
     others = [member for host, member in members.items() if host != name and member.synced and not member.is_stalled]

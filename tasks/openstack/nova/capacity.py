@@ -35,8 +35,8 @@ def compute_service(task: Task) -> Result[ComputeService]:
 def capacity_problems(survey: Survey[ComputeService], *, names: Sequence[str]) -> list[str]:
     """Say why compute nodes may not be interrupted now: another one is down. A node without instances can always be interrupted."""
     down = {
-        host: f"No answer from the compute node {host}: {why}. If it is out of service, set 'skip' for it in the inventory."
-        for host, why in survey.unreachable.items()
+        host: survey.describe_missing(host, "If this compute node is out of service, set 'skip' for it in the inventory.")
+        for host in survey.unreachable
     }
     down |= {
         host: f"{host}: nova-compute is enabled, but does not run."

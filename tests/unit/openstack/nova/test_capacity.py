@@ -23,7 +23,7 @@ NEW = ComputeService(enabled=False, running=False, has_instances=False)
         ({"n1": EMPTY, "n2": DOWN}, ["n1"], ""),
         ({"n1": DOWN, "n2": BUSY}, ["n1"], ""),
         ({"n1": DOWN, "n2": BUSY}, ["n1", "n2"], "n1: nova-compute is enabled, but does not run."),
-        ({"n1": BUSY}, ["n1"], "No answer from the compute node n2: timeout."),
+        ({"n1": BUSY}, ["n1"], "No answer from n2: timeout."),
         ({"n1": EMPTY}, ["n1"], ""),
     ],
 )

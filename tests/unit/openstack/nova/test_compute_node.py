@@ -172,7 +172,7 @@ def test_a_new_configuration_does_not_restart_nova_while_another_node_is_lost(sc
     """The task asks the guard of the compute nodes before the restart."""
     site = build(scripted)
     site["n2"].reachable = False
-    assert "No answer from the compute node n2" in reasons(site.run(compute_node, on=N1))
+    assert "No answer from n2" in reasons(site.run(compute_node, on=N1))
     assert "n1: restart nova-compute" not in unit_changes(site)
 
 
