@@ -12,6 +12,7 @@ from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restor
 from nornir_stack.tasks.openstack.nova.node_rules import enable_blockers, require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import add_node
+from nornir_stack.tasks.openstack.systems import read_system
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
 from nornir_stack.tasks.site.cloud import SITE_HOSTS, check_site, deploy_machines, deploy_services, deploy_storage
 from nornir_stack.text import join_words
@@ -32,6 +33,7 @@ def replace_machine(run: Run, *, machine: str, fenced: str = "", confirm: str = 
         confirm: The token that a refusal printed. Necessary if a new disk of Ceph is not empty: all its data are deleted.
     """
     _check_names(run.inventory, machine, fenced)
+    _require_installed(run, machine)
     untried_kvm = check_site(run, confirm)
     known = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="compute nodes")).find(machine)
     lost = known if known and was_reinstalled(run, known) else None
@@ -62,6 +64,15 @@ def _check_names(inventory: Inventory, machine: str, fenced: str) -> None:
         raise UsageError(f"{machine} is not a machine of this cloud. These are: {join_words(sorted(machines))}.")
     if fenced not in {"", machine}:
         raise UsageError(f"fenced={fenced} must name the same machine as machine={machine}.")
+
+
+def _require_installed(run: Run, machine: str) -> None:
+    systems = run.read(read_system, hosts(machine), name="new machine")
+    advice = (
+        "The new machine needs Debian 13, with the name and the addresses of the old one."
+        " Until then, nova.evacuate_node starts its instances on the others."
+    )
+    run.refuse(systems.describe_missing(host, advice) for host in systems.missing)
 
 
 def _fence_blockers(lost: ComputeNode, fenced: str) -> list[str]:

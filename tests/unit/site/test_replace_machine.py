@@ -83,7 +83,9 @@ def test_instances_start_only_if_the_old_machine_is_off(cloud: Cloud) -> None:
 
 def test_a_machine_that_does_not_answer_is_not_replaced(cloud: Cloud) -> None:
     cloud.site["host2"].reachable = False
-    assert "No answer from host2" in cloud.site.refusal(REPLACE)
+    refusal = cloud.site.refusal(REPLACE)
+    assert "No answer from host2" in refusal
+    assert "The new machine needs Debian 13" in refusal
 
 
 def test_an_evacuated_machine_returns_to_service(cloud: Cloud) -> None:
