@@ -26,7 +26,7 @@ class Step:
     Attributes:
         command: `check`, which changes nothing, or `run`.
         role: The step fits an inventory with a host of this role. '' means any host.
-        also: The inventory must also have a host of this role.
+        also: The inventory must also have a host of each of these roles.
         key: One of these hosts must also have this setting, such as `neutron.provider_networks`.
         unless: No host may have this setting, or this value of it, such as `galera.product=percona`.
         solution: The chain that solves the usual problems, with its parameters.
@@ -37,7 +37,7 @@ class Step:
     chain: str
     words: tuple[str, ...] = ()
     role: str = ""
-    also: str = ""
+    also: tuple[str, ...] = ()
     key: str = ""
     unless: str = ""
     solution: str = ""
@@ -71,7 +71,16 @@ JOBS = (
         steps=(
             Step("run", "galera.status", role="db", solution="galera.recover"),  # it commits a row, and takes no lock
             Step("check", "ceph.status", role="ceph"),
-            Step("check", "site.status", role="loadbalancer", also="ceph", key="loadbalancer.public"),
+            Step("check", "site.status", role="loadbalancer", also=("ceph",), key="loadbalancer.public"),
+            Step(
+                "run",
+                "site.status",
+                (f"textfile={_TEXTFILES}",),
+                role="loadbalancer",
+                also=("ceph", "monitoring"),
+                key="loadbalancer.public",
+                optional=True,
+            ),
         ),
         calendar="*:0/5",
         cron="*/5 * * * *",
@@ -85,7 +94,7 @@ JOBS = (
             Step("check", "maintenance.check_health"),  # takes no lock, so it also works during a backup
             # The alert HealthCheckMissing reports a host that does not get its metrics.
             Step("run", "maintenance.check_health", (f"textfile={_TEXTFILES}",), role="monitoring", optional=True),
-            Step("run", "galera.status", (f"textfile={_TEXTFILES}",), role="db", also="monitoring", optional=True),
+            Step("run", "galera.status", (f"textfile={_TEXTFILES}",), role="db", also=("monitoring",), optional=True),
         ),
         calendar="*:20",
         cron="20 * * * *",
@@ -209,8 +218,9 @@ def fitting_jobs(inventory: Inventory, settings: ScheduleData) -> tuple[Job, ...
 
 
 def _fits(step: Step, inventory: Inventory) -> bool:
-    if step.also and not any(host.has_parent_group(step.also) for host in inventory.hosts.values()):
-        return False
+    for role in step.also:
+        if not any(host.has_parent_group(role) for host in inventory.hosts.values()):
+            return False
     hosts = [host for host in inventory.hosts.values() if not step.role or host.has_parent_group(step.role)]
     return any(_has(host, step.key) for host in hosts) and not (step.unless and any(_has(host, step.unless) for host in hosts))
 

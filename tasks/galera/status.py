@@ -31,6 +31,7 @@ from nornir_stack.tasks.galera.setup.accounts import find_blocked_logins
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.system.textfile import write_textfile
 from nornir_stack.text import join_words
 
 METRICS_FILE = "galera.prom"
@@ -206,11 +207,7 @@ def write_metrics(task: Task, *, folder: str, problems: int, window: float = 2.0
     node = Node(task)
     galera, _ = get_member_settings(node)
     text = format_prometheus(metrics(task, window=window).value, cluster=galera.cluster_name, name=node.name, problems=problems)
-    if node.file_state(folder) is None:
-        raise RefusedError(
-            f"{node.name}: the folder {folder} does not exist. Use the folder of node_exporter's textfile collector."
-        )
-    node.write_file(f"{folder}/{METRICS_FILE}", text)
+    write_textfile(node, folder, METRICS_FILE, text)
     return node.result(text)
 
 

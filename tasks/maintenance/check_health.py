@@ -16,6 +16,7 @@ from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sa
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import append_sample
 from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.tasks.system.textfile import write_textfile
 from nornir_stack.text import advised_chain, shorten_list
 
 METRICS_FILE = "maintenance.prom"
@@ -102,9 +103,7 @@ def write_metrics(task: Task, *, folder: str) -> Result[str]:
         RefusedError: The folder does not exist.
     """
     node = Node(task)
-    if node.file_state(folder) is None:
-        raise RefusedError(f"{node.name}: no folder {folder}. Give the folder of node_exporter's textfile collector.")
     health = host_health(task).value
     text = format_metrics(health.readings, health.problems, host=node.name)
-    node.write_file(f"{folder}/{METRICS_FILE}", text)
+    write_textfile(node, folder, METRICS_FILE, text)
     return node.result(text)

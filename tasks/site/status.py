@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -10,11 +11,13 @@ from nornir.core.task import Task
 from nornir_stack import Node, OpenStackClient, Result, Run, Survey, UsageError, bind, chain
 from nornir_stack.tasks.maintenance.cloud_parts import describe_cloud, format_parts
 from nornir_stack.tasks.maintenance.redundancy import DATABASE, host_parts, list_parts, redundancy_problems
+from nornir_stack.tasks.monitoring.settings import MONITORING
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
+from nornir_stack.tasks.system.textfile import write_textfile
 from nornir_stack.text import shorten_list
 
 
@@ -25,12 +28,15 @@ class ApiAnswer:
     problems: tuple[str, ...]
 
 
-@chain("site.status", hosts=CLOUD_HOSTS | CLOUD, needs=[OpenStackClient])
-def status(run: Run) -> None:
+@chain("site.status", hosts=CLOUD_HOSTS | CLOUD, needs=[OpenStackClient], locks=False)
+def status(run: Run, *, textfile: str = "") -> None:
     """Show whether the cloud works, and whether it would survive the loss of a machine now.
 
     Nothing is changed. Exit code 1 means that a part is down on some host, or that the cloud is less redundant than its inventory
-    declares. A cloud on one machine is fine as long as it works.
+    declares. A cloud on one machine is fine as long as it works. The command takes no lock, so it works during other runs.
+
+    Args:
+        textfile: The folder of node_exporter's textfile collector on the monitoring host. It gets the answer in cloud.prom.
     """
     inventory = run.inventory
     topology = get_topology(inventory)
@@ -38,6 +44,8 @@ def status(run: Run) -> None:
         raise UsageError(
             "This cloud does not have virtual IPs and Ceph, as that of `init --cloud` has. Run maintenance.check_health."
         )
+    if textfile and not MONITORING.resolve(inventory):
+        raise UsageError("textfile= needs a host with the role monitoring.")
     found = run.read(host_parts, CLOUD_HOSTS, name="hosts")
     parts = list(list_parts(inventory, topology, found))
     lines = format_parts(parts)
@@ -65,7 +73,19 @@ def status(run: Run) -> None:
         problems.append("Start the hosts that do not answer.")
         if topology.is_redundant:
             problems.append("If a machine is lost for good, install a new one and run site.replace_machine.")
+    if textfile:
+        write = bind(write_metrics, folder=textfile, works=not is_outage, is_complete=not problems)
+        run.stage("metrics", [write], MONITORING)
     run.refuse(problems, run=remedy)
+
+
+def write_metrics(task: Task, *, folder: str, works: bool, is_complete: bool) -> Result[None]:
+    """Give the answer to Prometheus, with its time."""
+    node = Node(task)
+    values = {"works": works, "complete": is_complete, "status_timestamp_seconds": time.time()}
+    text = "".join(f"nornir_stack_cloud_{name} {int(value)}\n" for name, value in values.items())
+    write_textfile(node, folder, "cloud.prom", text)
+    return node.result()
 
 
 def describe_silent_nodes(cloud: ComputeNodes, silent: Sequence[str]) -> list[str]:

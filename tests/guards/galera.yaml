@@ -186,4 +186,3 @@ dangerous:
 harmless:
   tasks/galera/backups/origin.py: Only creates its own table.
   tasks/galera/heartbeat.py: Only creates its own tables and its own user.
-  tasks/galera/status.py: Only writes its own file of metrics.

@@ -107,5 +107,3 @@ dangerous:
     danger: Empties logs, and deletes old ones.
     tests:
       - tests/unit/maintenance/test_limit_logs.py
-harmless:
-  tasks/maintenance/check_health.py: Only writes its own file of metrics.

@@ -63,6 +63,7 @@ dangerous:
       - tests/unit/galera/test_certificates.py
       - tests/unit/openstack/deployment/test_https.py
 harmless:
+  tasks/system/textfile.py: Only writes its own file of metrics.
   tasks/system/automatic_updates.py: Only writes its own files, and adds names to the excludes of dnf.
   tasks/system/templates.py: Only passes a text to `node.write_file`, which has the guards.
   tasks/system/mounts.py: Only writes its own drop-in, and reloads systemd. A running service continues.

@@ -32,7 +32,7 @@ def test_an_alert_says_what_helps(name: str) -> None:
     """The first sentence names the host or the cluster. The command exists."""
     alert = ALERTS[name]
     assert alert["labels"]["severity"] in {"critical", "warning"}
-    assert re.match(r"(Cluster )?\{\{ \$labels\.\w+ \}\}: .+\.$", alert["annotations"]["summary"])
+    assert re.match(r"(Cloud|(Cluster )?\{\{ \$labels\.\w+ \}\}): .+\.$", alert["annotations"]["summary"])
     words = _LABEL.sub("db1", alert["annotations"]["command"]).split()
     assert words[0] == "nornir-stack"
     assert callable(registry.find(build().parse_args(words[1:]).name).load())

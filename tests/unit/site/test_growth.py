@@ -10,6 +10,8 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Node, Survey, UsageError, hosts
+from nornir_stack.inventory.common_keys import ScheduleData
+from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
 from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
@@ -242,6 +244,38 @@ def test_the_status_names_the_instances_of_a_silent_machine(  # noqa: PLR0917  a
     report = site.run(status())
     assert line in report.to_json()
     assert "no: it is already without host3" in report.answer
+
+
+@pytest.mark.parametrize(
+    ("parts", "risks", "values"),
+    [(ALL_PARTS, {}, ("1", "1")), (ALL_PARTS, {"disks": "two copies"}, ("1", "0")), ((), {}, ("0", "0"))],
+)
+def test_prometheus_gets_the_status(  # noqa: PLR0917  a table
+    tmp_path: Path,
+    scripted: Script,
+    monkeypatch: pytest.MonkeyPatch,
+    parts: tuple[str, ...],
+    risks: dict[str, str],
+    values: tuple[str, str],
+) -> None:
+    stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(parts, risks)))
+    stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
+    monitoring = {
+        "\ndemo:": "\nmon1: {hostname: 10.77.32.9, groups: [monitoring]}\ndemo:",
+        "storage: {}": "storage: {}\nmonitoring: {}",
+    }
+    site = scripted(open_cloud(tmp_path, changes=monitoring))
+    site["mon1"].files["/metrics"] = ""
+    site.run(status(textfile="/metrics"))
+    metrics = dict(map(str.split, site["mon1"].files["/metrics/cloud.prom"].splitlines()))
+    assert (metrics["nornir_stack_cloud_works"], metrics["nornir_stack_cloud_complete"]) == values
+    (job,) = [job for job in fitting_jobs(site.nr.inventory, ScheduleData()) if job.name == "status"]
+    assert (job.steps[-1].chain, job.steps[-1].command) == ("site.status", "run")
+
+
+def test_metrics_need_a_monitoring_host(tmp_path: Path, scripted: Script) -> None:
+    with pytest.raises(UsageError, match="role monitoring"):
+        scripted(open_cloud(tmp_path)).run(status(textfile="/metrics"))
 
 
 def test_a_copied_machine_needs_its_own_address(tmp_path: Path) -> None:
