@@ -57,7 +57,10 @@ def read_processor_ticks() -> tuple[int, int]:
 
 
 def test_the_interop_list(cloud: Cloud) -> None:
+    """Tempest leaves no processor time, and still no cluster may take a busy member for a dead one."""
+    before = list_elections(cloud)
     measured(well(cloud.run(openstack.verify(suite="interop", user="root"))).answer)
+    assert list_elections(cloud) == before
 
 
 def test_load_alone_causes_no_failover(cloud: Cloud) -> None:
