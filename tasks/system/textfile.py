@@ -6,7 +6,7 @@ from nornir_stack import Node, RefusedError
 
 
 def write_textfile(node: Node, folder: str, name: str, text: str) -> None:
-    """Write metrics in Prometheus' text format. Raise RefusedError if the folder does not exist, because nobody would read them."""
+    """Write metrics in Prometheus' text format. Raise RefusedError if the folder does not exist."""
     if node.file_state(folder) is None:
         raise RefusedError(
             f"{node.name}: the folder {folder} does not exist. Use the folder of node_exporter's textfile collector."
