@@ -77,7 +77,7 @@ def _host_problems(
         sharing = [other for other, same in known if same == address and other in seen]
         if mine is None and not any(one.ip == address for other in sharing for _, one in there[other]):
             yield AddressProblem(host, plan.name, address, f"{host} does not have {address}.")
-        elif mine is not None and mine.network.prefixlen not in {cidr.prefixlen, cidr.max_prefixlen}:
+        elif mine is not None and cidr.num_addresses > 1 and mine.network.prefixlen not in {cidr.prefixlen, cidr.max_prefixlen}:
             text = f"{host} has {mine}, but network {plan.name} is {cidr}."
             yield AddressProblem(host, plan.name, address, text)
     for host, found in there.items():

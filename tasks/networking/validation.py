@@ -152,7 +152,8 @@ def _address_plan_problems(address: AnyInterface, networks: Mapping[str, Network
             if network.cidr != address.network and address.network.supernet_of(network.cidr):  # type: ignore[arg-type]
                 yield f"{address} covers network {name!r} ({network.cidr}), but the address is outside that network"
             continue
-        if address.network.prefixlen not in {network.cidr.prefixlen, address.max_prefixlen}:
+        has_netmask = network.cidr.num_addresses > 1  # `init --cloud` declares only the address of a machine
+        if has_netmask and address.network.prefixlen not in {network.cidr.prefixlen, address.max_prefixlen}:
             right = f"{address.ip}/{network.cidr.prefixlen}"
             yield f"{address} has the wrong netmask. Network {name!r} is {network.cidr}: write {right}."
         for pool in (*network.pools, *network.floating):

@@ -47,6 +47,11 @@ def test_hosts_match_the_plan() -> None:
     assert format_differences([]) == "The hosts match the plan."
 
 
+def test_a_single_address_has_no_netmask() -> None:
+    networks, _ = read_networks({"networks": {"outside": {"cidr": "10.0.0.12/32"}}})
+    assert address_problems(address_plan(networks, KNOWN), KNOWN, seen(db2=["10.0.0.12/24"])) == []  # type: ignore[arg-type]
+
+
 def test_differences() -> None:
     """Missing addresses, unplanned addresses and wrong netmasks are reported. Hosts without an answer are ignored."""
     assert told(db1=["10.0.0.11/16", "10.0.0.150/24"]) == [
