@@ -18,6 +18,7 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
     virtual_ip_problems,
     virtual_ip_status,
 )
+from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer, load_balancers
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.text import join_words
@@ -36,6 +37,7 @@ def deploy(run: Run, *, timeout: float = 60.0) -> None:
     Args:
         timeout: Seconds until all backends must be up.
     """
+    require_vrrp_secrets(run.inventory)
     backends_answer = Check(closed_check_ports, check_port_problems, LOADBALANCER, timeout=_CHECK_SECONDS)
     run.stage("backends", [], LOADBALANCER, before=backends_answer)
 

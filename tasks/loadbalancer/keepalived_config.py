@@ -79,15 +79,26 @@ def find_pair(name: str, inventory: Inventory) -> VrrpPair:
     return VrrpPair(name, addresses[name], str(mine.virtual_address), peers, priority, mine.keepalived, mine.public)
 
 
+def require_vrrp_secrets(inventory: Inventory) -> None:
+    """Read the secret of each load balancer with keepalived, so that a missing or wrong one raises before the first change."""
+    for name, balancer in load_balancers(inventory).items():
+        if balancer.keepalived:
+            _read_secret(name, balancer.keepalived)
+
+
+def _read_secret(host: str, vrrp: Keepalived) -> str:
+    secret = vrrp.secret.reveal()
+    if not _SECRET.fullmatch(secret):
+        raise UsageError(f"{host}: loadbalancer.keepalived.secret must have 4 to 8 letters, digits, dots, _ or -")
+    return secret
+
+
 def render_keepalived(pair: VrrpPair, interface: str, public_interface: str = "") -> str:
     """Return the text of keepalived.conf, with the secret. The public virtual IP moves together with the internal one.
 
     Raises:
         UsageError: VRRP would truncate or misread the secret.
     """
-    secret = pair.vrrp.secret.reveal()
-    if not _SECRET.fullmatch(secret):
-        raise UsageError(f"{pair.name}: loadbalancer.keepalived.secret must have 4 to 8 letters, digits, dots, _ or -")
     values = {
         "name": pair.name,
         "alive_script": ALIVE_SCRIPT,
@@ -98,7 +109,7 @@ def render_keepalived(pair: VrrpPair, interface: str, public_interface: str = ""
         "preempt": pair.vrrp.preempt,
         "own": pair.own,
         "peers": list(pair.peers.values()),
-        "secret": secret,
+        "secret": _read_secret(pair.name, pair.vrrp),
         "virtual": pair.virtual,
         "public": pair.public.address if pair.public else "",
         "public_interface": public_interface,

@@ -23,6 +23,7 @@ from nornir_stack.tasks.ceph.deploy import deploy as deploy_ceph
 from nornir_stack.tasks.ceph.parts.osd_plan import list_disks_to_wipe
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
+from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
@@ -98,6 +99,7 @@ def check_site(run: Run, confirm: str) -> list[str]:
     cloud_settings(inventory, NeutronSettings)
     topology = get_topology(inventory)
     require_strong(topology.secret)
+    require_vrrp_secrets(inventory)
     get_layout(inventory)
     run.refuse(skipped_cloud_blockers(inventory))
     run.refuse(suite_blockers(inventory))

@@ -16,6 +16,7 @@ from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.loadbalancer.deploy import describe_listeners
 from nornir_stack.tasks.loadbalancer.haproxy import install_on_new_host as install_haproxy
+from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.web.apache import install_on_new_host as install_apache
 from nornir_stack.tasks.web.deploy import WEB
@@ -32,6 +33,7 @@ def deploy_database(run: Run, *, lost: Sequence[str] = ()) -> None:
     Args:
         lost: Members that are lost. The cluster starts without them.
     """
+    require_vrrp_secrets(run.inventory)
     run.include(_deploy_galera(lost=lost))
     run.include(deploy_loadbalancer())
     members_answer = Check(probe_listeners, listener_problems, LOADBALANCER, timeout=_PROBE_SECONDS)

@@ -108,7 +108,7 @@ dangerous:
     tests: [tests/unit/monitoring/test_deploy.py]
   tasks/site/database.py:
     danger: Inserts a stage into the chain of galera.deploy, which bootstraps.
-    tests: [tests/unit/test_deploy_database.py]
+    tests: [tests/unit/test_deploy_database.py, tests/unit/site/test_growth.py]
     survivors:
       "deploy_database: no step: run.stage('listeners', [], LOADBALANCER, after=members_answer)":
         The stage changes nothing. It reports a listener that does not reach all members, as the last check of web.deploy does.

@@ -1,7 +1,7 @@
 dangerous:
   tasks/loadbalancer/deploy.py:
     danger: Orders the changes of load balancers that serve clients.
-    tests: [tests/unit/loadbalancer/test_deploy.py]
+    tests: [tests/unit/loadbalancer/test_deploy.py, tests/unit/site/test_growth.py]
   tasks/loadbalancer/haproxy.py:
     danger: Overwrites haproxy.cfg, and reloads HAProxy.
     tests: [tests/unit/loadbalancer/test_haproxy_guards.py, tests/unit/loadbalancer/test_haproxy.py]

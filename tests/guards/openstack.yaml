@@ -253,6 +253,7 @@ dangerous:
     danger: Plans the bootstrap of VMs, a database cluster and a cloud.
     tests:
       - tests/unit/site/test_common_networks.py
+      - tests/unit/site/test_growth.py
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
       - tests/unit/openstack/test_systems.py

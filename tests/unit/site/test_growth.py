@@ -12,6 +12,7 @@ import nornir_stack
 from nornir_stack import Node, Survey, UsageError, hosts
 from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.tasks import loadbalancer, site
 from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
 from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
@@ -70,6 +71,19 @@ def test_networks_that_end_at_the_first_machine_are_refused(tmp_path: Path) -> N
     assert "Set 'mode: bridged'" in blockers
     assert "control1: its network data exists only inside host1" in blockers
     assert "shop: its address 10.9.9.9 is not in" in blockers
+
+
+def test_a_wrong_secret_of_keepalived_is_found_before_any_change(
+    tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cloud = scripted(open_cloud(tmp_path))
+    (tmp_path / "vrrp").write_text("as-long-as-the-other-secrets")
+    monkeypatch.setattr("nornir_stack.tasks.site.cloud.system_blockers", lambda _: [])
+    monkeypatch.setattr("nornir_stack.tasks.site.cloud.check_machines", lambda _: [])
+    assert "4 to 8 letters" in cloud.refusal(site.deploy_cloud())
+    for command in (site.deploy_database(), loadbalancer.deploy()):
+        with pytest.raises(UsageError, match="4 to 8 letters"):
+            cloud.run(command)
 
 
 def test_each_controller_prefers_its_own_services(tmp_path: Path) -> None:
