@@ -14,24 +14,43 @@ from nornir_stack.tasks.openstack.topology import Topology, address_of
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 
+_FROM_NAT = (
+    "Their public addresses cannot move to a bridged uplink. Begin a new cloud with `init --cloud` on a block of your LAN."
+)
+_FROM_ROUTED = (
+    "Before you add the other machines, your router must take over the gateway of that network. Set 'mode: bridged' under 'uplinks',"
+    " give its networks under 'hypervisor' 'mode: bridge' and no address, and run site.deploy_cloud. The floating IPs pause meanwhile."
+)
+
 
 def growth_blockers(inventory: Inventory, topology: Topology) -> list[str]:
-    """Name the networks that tie a cloud with several controllers to one machine."""
+    """Name what ties a cloud with several controllers to one machine."""
     if not topology.is_redundant:
         return []
-    blockers = []
+    blockers = _shared_machine_blockers(inventory, topology)
     for name in HYPERVISORS.resolve(inventory):
         for network, uplink in settings_of(inventory.hosts[name], UplinkSettings).networks.items():
             if uplink.mode != "bridged":
-                blockers.append(
-                    f"{name}: with the uplink {uplink.mode}, all addresses of the network {network} depend on this machine. Set"
-                    " 'mode: bridged' under 'uplinks' and run site.deploy_cloud, before you add the other machines. The floating"
-                    " IPs pause while the NIC moves to the bridge."
-                )
+                problem = f"with the uplink {uplink.mode}, all addresses of the network {network} depend on this machine"
+                blockers.append(f"{name}: {problem}. {_FROM_NAT if uplink.mode == 'nat' else _FROM_ROUTED}")
     if len({machine_of(inventory, name) for name in topology.controllers}) > 1:
         for name in topology.controllers:
             blockers += _local_network_blockers(inventory, name)
     return [*blockers, *_distant_controller_blockers(inventory, topology)]
+
+
+def _shared_machine_blockers(inventory: Inventory, topology: Topology) -> list[str]:
+    """Name the control VMs that share a machine while another has none. A copied entry inherits the first one from its group."""
+    machines = {name: machine_of(inventory, name) for name in topology.controllers}
+    free = [machine for machine in HYPERVISORS.resolve(inventory) if machine not in machines.values()]
+    first_on: dict[str, str] = {}
+    blockers = []
+    for name, machine in machines.items():
+        first = first_on.setdefault(machine, name)
+        if first != name and free:
+            remedy = f"Set 'hypervisor: {free.pop(0)}' under its 'vm'."
+            blockers.append(f"{name} would stop together with {first}, because both are on {machine}. {remedy}")
+    return blockers
 
 
 def _local_network_blockers(inventory: Inventory, name: str) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from ipaddress import ip_address
 from itertools import islice
 
 from nornir.core.inventory import Host, Inventory
@@ -20,7 +21,7 @@ from nornir_stack.tasks.networking.uplink_settings import (
     list_wireless_nics,
     with_uplink_bridges,
 )
-from nornir_stack.tasks.openstack.topology import CONTROLLER, get_virtual_ips
+from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology, get_virtual_ips
 from nornir_stack.tasks.vm.deploy import HYPERVISORS
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VirtualNetwork
 from nornir_stack.text import shorten_list
@@ -95,6 +96,32 @@ def _outside_addresses(inventory: Inventory, name: str, uplink: Uplink) -> list[
         count = min(int(pool.last) - int(pool.first) + 1, _MOST_ADDRESSES)
         addresses += [str(pool.first + offset) for offset in range(count)]
     return addresses
+
+
+def virtual_ip_blockers(inventory: Inventory) -> list[str]:
+    """Name a public virtual IP that the address plan lacks. A bridged uplink would drop its packets."""
+    plan = networks_of(inventory.defaults)
+    uplinks: dict[str, Uplink] = {}
+    for machine in HYPERVISORS.resolve(inventory):
+        uplinks |= settings_of(inventory.hosts[machine], UplinkSettings).networks
+    filtered = {
+        name: plan[name]
+        for name, uplink in uplinks.items()
+        if uplink.mode == "bridged" and name in plan and plan[name].floating
+    }
+    if not filtered:
+        return []
+    topology = get_topology(inventory)
+    if topology.virtual_ips is None:
+        return []
+    address = ip_address(topology.virtual_ips.public_address)
+    blockers = []
+    for name, network in filtered.items():
+        is_planned = address in network.static.values() or any(address in pool for pool in network.floating)
+        if address in network.cidr and not is_planned:
+            remedy = f"Add 'static: {{{topology.controller}: {address}}}' to the network {name} in defaults.yaml."
+            blockers.append(f"The bridged uplink would not let the public virtual IP pass. {remedy}")
+    return blockers
 
 
 def network_blockers(host: Host, network: MachineNetwork) -> list[str]:

@@ -10,7 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, Run, Selector, Survey, hosts
 from nornir_stack.tasks.openstack.hardware import hardware_blockers, read_hardware
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK
-from nornir_stack.tasks.site.machine_network import network_blockers, read_machine_network
+from nornir_stack.tasks.site.machine_network import network_blockers, read_machine_network, virtual_ip_blockers
 from nornir_stack.tasks.site.machine_space import read_space, space_blockers, space_warnings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.install import libvirt
@@ -29,6 +29,7 @@ def check_machines(run: Run) -> list[str]:
             run.explain(
                 [f"{name} has a firewall of {network.firewall}. Its rules stay, and the cloud's ports are opened in it."]
             )
+    blockers += virtual_ip_blockers(run.inventory)
     warnings = []
     for name, systems in _read_all(run, read_space, (HYPERVISORS | CLOUD_CEPH) - VMS, name="space").items():
         blockers += space_blockers(name, systems)

@@ -18,7 +18,7 @@ from nornir_stack.tasks.openstack.swift.rings import get_layout, handoff_warning
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.common_networks import expected_neighbours
 from nornir_stack.tasks.site.growth import growth_blockers
-from nornir_stack.tasks.site.machine_network import MachineNetwork, network_blockers
+from nornir_stack.tasks.site.machine_network import MachineNetwork, network_blockers, virtual_ip_blockers
 from nornir_stack.tasks.vm.settings import VmSettings
 from nornir_stack.tasks.vm.uplinks import plan_isolation
 from tests.unit.cli.test_init_cloud import on_network
@@ -137,6 +137,26 @@ def test_the_first_machine_needs_an_address_that_the_others_reach(tmp_path: Path
     inventory.hosts["host1"].hostname = "192.168.10.1"
     (blocker,) = growth_blockers(inventory, get_topology(inventory))
     assert blocker.startswith("host1: the other machines do not reach its hostname")
+
+
+@pytest.mark.parametrize("numbers", [(3,), (2, 3)])
+def test_a_copied_control_vm_needs_its_own_machine(tmp_path: Path, numbers: tuple[int, ...]) -> None:
+    init(tmp_path, f"{THREE} --data-interface eno2")
+    file = tmp_path / "shop/inventory/hosts.yaml"
+    for number in numbers:
+        file.write_text(file.read_text().replace(f"      hypervisor: host{number}\n", ""))
+    inventory = load(file.parent).inventory
+    for number, blocker in zip(numbers, growth_blockers(inventory, get_topology(inventory)), strict=True):
+        assert blocker.startswith(f"control{number} would stop together with control1")
+        assert f"'hypervisor: host{number}'" in blocker
+
+
+def test_a_bridged_uplink_must_know_the_virtual_ip(tmp_path: Path) -> None:
+    assert virtual_ip_blockers(init(tmp_path, f"{THREE} --data-interface eno2")) == []
+    file = tmp_path / "shop/inventory/defaults.yaml"
+    file.write_text(file.read_text().replace("static:", "#static:"))
+    (blocker,) = virtual_ip_blockers(load(file.parent).inventory)
+    assert "Add 'static: {control1: 192.168.1.65}'" in blocker
 
 
 def test_a_missing_nic_is_found_before_any_change(tmp_path: Path) -> None:
