@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from nornir.core.task import Task
@@ -82,14 +82,20 @@ def links(task: Task, *, timeout: float = TIMEOUT) -> Result[NetworkState]:
     node = Node(task)
     now = read_network(node)
     applied = parse_applied_state(node.read_file(APPLIED_STATE_FILE))
-    settings = with_uplink_bridges(task.host, now, applied.devices)
-    if task.host.has_parent_group("router"):
-        settings = with_upstream_routes(settings, task.nornir.inventory)
-    found = networking_problems(node.name, settings, networks_of(task.host.defaults))
-    _refuse([f"{NetworkSettings.key}.{problem.field}: {problem.text}" for problem in found], node)
-    _refuse([*vlan_parent_blockers(settings, now), *ipv6_blockers(settings, now)], node)
+    settings = check_settings(node, now, applied.devices)
     _apply(node, with_bridge_macs(with_implicit_links(settings), now), now, applied, timeout)
     return node.result(lambda: read_network(node)) if node.gate.changes else node.result(now)
+
+
+def check_settings(node: Node, now: NetworkState, created: Mapping[str, str]) -> NetworkSettings:
+    """Return the declared network with that of the uplinks, or raise RefusedError. `created` has the devices of earlier runs."""
+    settings = with_uplink_bridges(node.host, now, created)
+    if node.host.has_parent_group("router"):
+        settings = with_upstream_routes(settings, node.task.nornir.inventory)
+    found = networking_problems(node.name, settings, networks_of(node.host.defaults))
+    _refuse([f"{NetworkSettings.key}.{problem.field}: {problem.text}" for problem in found], node)
+    _refuse([*vlan_parent_blockers(settings, now), *ipv6_blockers(settings, now)], node)
+    return settings
 
 
 def _refuse(reasons: Sequence[str], node: Node) -> None:

@@ -52,7 +52,7 @@ from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
-from nornir_stack.tasks.vm.uplinks import deploy_uplinks, has_public_network, uplink_rules
+from nornir_stack.tasks.vm.uplinks import deploy_uplinks, has_public_network, release_bridges, uplink_rules
 
 SITE_HOSTS = ((HYPERVISORS | OPENSTACK_HOSTS | CLOUD_CEPH) - VMS) | CLOUD  # the VMs may not exist yet
 _PORT_SECONDS = 60.0  # a switch with STP blocks a new port for up to 50 s (IEEE 802.1D)
@@ -134,7 +134,7 @@ def connect_machines(run: Run) -> None:
     hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
     bridged = [host.name for host in hypervisors if settings_of(host, UplinkSettings).is_bridged]
     if bridged:
-        run.stage("bridges", [links], hosts(*bridged), serial=1)
+        run.stage("bridges", [release_bridges, links], hosts(*bridged), serial=1)
     if len(bridged) > 1:
         reach_each_other = Check(missing_neighbours, common_network_problems, hosts(*bridged), timeout=_PORT_SECONDS)
         run.stage("common networks", [], hosts(*bridged), before=reach_each_other)

@@ -23,6 +23,7 @@ from nornir_stack import (
     apply_with_rollback,
     command,
     interrupts_host,
+    read_script,
     refuse,
     role,
     settings_of,
@@ -31,13 +32,15 @@ from nornir_stack import (
 from nornir_stack.inventory import Network as PlannedNetwork
 from nornir_stack.inventory import networks_of
 from nornir_stack.settings import join_path
-from nornir_stack.tasks.networking.links import links
+from nornir_stack.tasks.networking.links import check_settings, links
 from nornir_stack.tasks.networking.observe import NetworkState, read_network
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
 from nornir_stack.tasks.system.firewall_backends.rules import IPV4
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, has_tables, reload_drop_in
+from nornir_stack.tasks.vm.libvirt_xml.network import bridge_of, has_own_bridge
+from nornir_stack.tasks.vm.networks import check_management_path, list_bridge_ports
 from nornir_stack.tasks.vm.proxy_arp import is_limited, proxy_arp_interfaces, set_proxy_arp, start_lines, stop_lines
 from nornir_stack.tasks.vm.settings import HypervisorSettings, contains
 from nornir_stack.tasks.vm.uplink_rules import (
@@ -56,6 +59,8 @@ RULES = "/etc/nornir-stack/external.nft"
 UNIT = "nornir-stack-external.service"
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
 _FORWARD = "/proc/sys/net/ipv4/ip_forward"
+_RUNNING_XML = 'virsh -c qemu:///system net-list --name | grep -qxF "$1" && virsh -c qemu:///system net-dumpxml "$1"'
+_RELEASE_BRIDGE = read_script("release_bridge.sh")
 _TARGETS = ("multi-user.target", "nftables.service")
 
 
@@ -89,8 +94,8 @@ def deploy_uplinks() -> Chain:
     """
     return Chain(
         "vm.deploy_uplinks",
-        Stage("network nodes", [links], role("network"), serial=1),
-        Stage("hypervisors", [links, uplink_rules], role("hypervisor"), serial=1),
+        Stage("network nodes", [links], role("network") - role("hypervisor"), serial=1),
+        Stage("hypervisors", [release_bridges, links, uplink_rules], role("hypervisor"), serial=1),
         Stage("upstream routers", [static_routes], role("router"), serial=1),
         needs=[DeviceClient],
     )
@@ -138,6 +143,48 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
     )
     _apply(node, desired, state, timeout)
     return node.result(PublicRanges({name: each.ranges for name, each in networks.items()}, tuple(dict.fromkeys(blocked))))
+
+
+def release_bridges(task: Task) -> Result[None]:
+    """Take the bridge of an uplink from libvirt, before that uplink becomes bridged. Its VMs stay attached.
+
+    Otherwise the hypervisor would keep the address of the gateway, and libvirt's firewall rules.
+
+    Raises:
+        RefusedError: The inventory still gives the bridge to libvirt, or the hypervisor's own connection depends on it.
+    """
+    node = Node(task)
+    uplinks = settings_of(task.host, UplinkSettings).networks.values()
+    nics = {uplink.bridge: uplink.interface for uplink in uplinks if uplink.mode == "bridged"}
+    for name, declared in settings_of(task.host, HypervisorSettings).networks.items():
+        bridge = str(declared.bridge)
+        if bridge not in nics:
+            continue
+        if declared.mode != "bridge":
+            raise RefusedError(f"{node.name}: the uplink is bridged, so give the network {name} 'mode: bridge' and no address.")
+        # Not by the client: a new machine has no libvirt yet.
+        live = node.read(sh(_RUNNING_XML, name, label=f"read the network {name}"), exit_codes=None, ignore_pending=True).text
+        if not live or not has_own_bridge(live) or bridge_of(live) != bridge:
+            continue
+        ports = list_bridge_ports(node)
+        if nics[bridge] in ports.on(bridge):
+            raise RefusedError(
+                f"{node.name}: {nics[bridge]} is already a port of {bridge}, which libvirt would delete. Run"
+                f" `virsh net-autostart --disable {name}` there, and reboot it."
+            )
+        check_management_path(node.name, name, live, ports)
+        _check_next_links(node, bridge)
+        node.run_task(uplink_rules)  # the old ones take all that comes from this bridge for an instance, also the operator
+        description = f"stop routing the network {name}. Its addresses pause until your router is their gateway"
+        node.change(sh(_RELEASE_BRIDGE, name, bridge, *ports.on(bridge)), description=description, keeps_connection=True)
+    return node.result()
+
+
+def _check_next_links(node: Node, bridge: str) -> None:
+    """Refuse the settings that `networking.links` would refuse only when the network has stopped."""
+    now = read_network(node)
+    others = {name: link for name, link in now.links.items() if name != bridge}
+    check_settings(node, replace(now, links=others), {})
 
 
 def has_public_network(host: Host) -> bool:

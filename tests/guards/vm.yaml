@@ -54,7 +54,7 @@ dangerous:
     tests: [tests/unit/vm/libvirt_xml/test_network.py]
   tasks/vm/uplinks.py:
     danger: Loads packet filters and enables proxy ARP, which can cut off the host and its neighbours.
-    tests: [tests/unit/vm/test_uplinks_guards.py]
+    tests: [tests/unit/vm/test_uplinks_guards.py, tests/unit/vm/test_uplinks_release.py]
     survivors:
       "deploy_uplinks: no argument: serial=1":
         The task 'links' interrupts its host, so the engine also takes one network node at a time.

@@ -70,12 +70,13 @@ class Machines:
     lab: Lab
     folder: Path
 
-    def init(self, name: str, *hosts: str) -> None:
+    def init(self, name: str, *hosts: str, uplink: str = "bridged") -> None:
         """Write an inventory from the real machines. Only the login is that of the lab."""
         with nornir(self.lab, {"hypervisor": list(hosts)}) as nr:
             found = {address(self.lab, host): facts for host, facts in survey(nr, machine._read, all_hosts).items()}
-        options = ["--name", "shop", "--address", ",".join(found), "--public-addresses", f"{self.lab.spec.network[64]}/28"]
-        options += ["--data-interface", "data0"] if len(hosts) > 1 else ["--uplink", "bridged"]
+        block = f"{self.lab.spec.network[64]}/28" if uplink == "bridged" else "203.0.113.8/29"
+        options = ["--name", "shop", "--address", ",".join(found), "--public-addresses", block]
+        options += ["--data-interface", "data0"] if len(hosts) > 1 else ["--uplink", uplink]
         with patch("nornir_stack.cli.cloud_answers.read_machine", found.get):
             assert main(["init", str(self.folder / name), "--cloud", *options, "--memory", "16", "--disk", "30"]) == 0
         defaults = self.folder / name / "inventory/defaults.yaml"
@@ -165,3 +166,33 @@ def test_the_first_machine_returns_after_a_power_cut(machines: Machines) -> None
     enter(machines.lab, "host1", "virsh start --paused empty")
     assert "master br-data" in enter(machines.lab, "host1", "ip link show empty0")
     assert well(machines.deploy("three")).changed == ()
+
+
+def test_an_uplink_with_proxy_arp_becomes_bridged(boot: Callable[..., Lab], tmp_path: Path) -> None:
+    """As the refusal of the growth advises. The guest keeps its public address, and the router becomes its gateway."""
+    lab = boot("host1", "router", image={"host1": "cloud", "router": "base"}, disk_mib=24 << 10)
+    enter(lab, "host1", IN_A_CONTAINER)
+    enter(lab, "host1", TAPS)
+    alone = Machines(lab, tmp_path)
+    alone.init("one", "host1", uplink="proxy_arp")
+    well(alone.deploy("one"))
+    enter(lab, "host1", STAND_IN.replace("br-data", "br-public").replace("172.16.99.$1/24", "203.0.113.10/29"))
+    enter(lab, "host1", EMPTY_VM.replace("'data'", "'public'"))
+
+    file = tmp_path / "one/inventory/hosts.yaml"
+    text = file.read_text().replace("mode: proxy_arp", "mode: bridged")
+    file.write_text(text)
+    assert "give the network public 'mode: bridge'" in reasons(alone.deploy("one"))
+    file.write_text(text.replace("mode: route, bridge: br-public, address: 203.0.113.9", "mode: bridge, bridge: br-public"))
+    static = "static: {control1: 203.0.113.10}"
+    assert static in reasons(alone.deploy("one", cloud.deploy_cloud, dry_run=True))
+    defaults = file.with_name("defaults.yaml")
+    defaults.write_text(defaults.read_text().replace("kind: public", f"kind: public\n      {static}"))
+    assert well(alone.deploy("one", dry_run=True)).exit_code == 3
+    well(alone.deploy("one"))
+    assert well(alone.deploy("one")).changed == ()
+
+    assert "203.0.113.9" not in enter(lab, "host1", "ip address")
+    assert "empty0" in enter(lab, "host1", "ls /sys/class/net/br-public/brif")
+    enter(lab, "router", "ip address add 203.0.113.9/29 dev host0")
+    enter(lab, "host1", "ip netns exec vm ping -c1 -w20 203.0.113.9")

@@ -40,6 +40,7 @@ def test_each_machine_must_answer_the_others(
     monkeypatch.setattr(cloud, "links", note_task("links"))
     site = scripted(nornir_stack.open(tmp_path))
     for name in ("host1", "host2", "host3"):
+        site[name].answer("read the network", "")
         site[name].answer(
             "ask who has addresses", lambda command: "\n".join(word for word in command.argv[5:] if word != silent)
         )
