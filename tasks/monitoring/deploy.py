@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from nornir_stack import Chain, Check, Run, Stage, chain, shell_hosts
+from nornir_stack import Check, Run, chain, shell_hosts
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.steps.checks import first_synced
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
+from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.monitoring.alertmanager import alertmanager
 from nornir_stack.tasks.monitoring.exporters import exporter_account, mysqld_exporter, node_exporter, open_exporter_ports
 from nornir_stack.tasks.monitoring.prometheus import prometheus
@@ -16,25 +17,20 @@ from nornir_stack.tasks.monitoring.targets import target_problems, target_status
 _SCRAPE_SECONDS = 150.0  # Prometheus reads new targets within a minute, and asks each once a minute by default.
 
 
-def deploy() -> Chain:
+@chain("monitoring.deploy", hosts=shell_hosts)
+def deploy(run: Run) -> None:
     """Monitor all hosts with Prometheus, and send alerts.
 
     Hosts get node_exporter, and members of the Galera cluster also mysqld_exporter. HAProxy has its own exporter. Exporters answer
     only the hosts with the role `monitoring`. These get Prometheus with alert rules, and Alertmanager. What others set up stays.
     """
-    return Chain(
-        "monitoring.deploy",
-        Stage("exporters", [open_exporter_ports, node_exporter], shell_hosts),
-        _create_account(),
-        Stage("MariaDB exporter", [mysqld_exporter], DB),
-        deploy_loadbalancer(),
-        Stage(
-            "Prometheus",
-            [alertmanager, prometheus],
-            MONITORING,
-            after=Check(target_status, target_problems, MONITORING, timeout=_SCRAPE_SECONDS),
-        ),
-    )
+    require_vrrp_secrets(run.inventory)
+    run.stage("exporters", [open_exporter_ports, node_exporter], shell_hosts)
+    run.include(_create_account())
+    run.stage("MariaDB exporter", [mysqld_exporter], DB)
+    run.include(deploy_loadbalancer())
+    targets_answer = Check(target_status, target_problems, MONITORING, timeout=_SCRAPE_SECONDS)
+    run.stage("Prometheus", [alertmanager, prometheus], MONITORING, after=targets_answer)
 
 
 @chain("database account", hosts=DB)

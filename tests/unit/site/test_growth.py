@@ -12,7 +12,7 @@ import nornir_stack
 from nornir_stack import Node, Survey, UsageError, hosts
 from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.scheduler.jobs import fitting_jobs
-from nornir_stack.tasks import loadbalancer, site
+from nornir_stack.tasks import loadbalancer, monitoring, site
 from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
 from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
@@ -81,7 +81,7 @@ def test_a_wrong_secret_of_keepalived_is_found_before_any_change(
     monkeypatch.setattr("nornir_stack.tasks.site.cloud.system_blockers", lambda _: [])
     monkeypatch.setattr("nornir_stack.tasks.site.cloud.check_machines", lambda _: [])
     assert "4 to 8 letters" in cloud.refusal(site.deploy_cloud())
-    for command in (site.deploy_database(), loadbalancer.deploy()):
+    for command in (site.deploy_database(), loadbalancer.deploy(), monitoring.deploy()):
         with pytest.raises(UsageError, match="4 to 8 letters"):
             cloud.run(command)
 
