@@ -110,7 +110,8 @@ class Cluster:
         new = [host for host, state in states.items() if not state.has_started]
         healthy = [host for host, state in states.items() if state.healthy]
         if not new:
-            run.stage("verify", [], self.hosts, after=self.guard())
+            # A read can take seconds, so it is repeated only if the cluster is not complete yet.
+            run.stage("verify", [], self.hosts, after=self.guard() if completion_problems(states) else None)
             return
 
         if healthy:
