@@ -18,7 +18,7 @@ from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.databases import databases, local_database, read_database_authority, trust_database
 from nornir_stack.tasks.openstack.deployment.access_files import write_access_files
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy
-from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
+from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_pools, ceph_users
 from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.deployment.https import (
     SiteNames,
@@ -125,6 +125,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     order = _deploy_keystone(run, topology, timeout)
     if topology.https:
         _deploy_https(run, topology, old_site)
+    if _has_more_apis(topology):
+        run.stage("rabbitmq", [rabbitmq], hosts(topology.controller), background=True)
     client_check = [check_client] if moved else []
     run.stage("register services", [*client_check, register_services], CLOUD)
     _deploy_services(run, topology, order, timeout)
@@ -192,12 +194,15 @@ def _deploy_foundation(run: Run, topology: Topology) -> None:
         run.include(_databases_in_cluster())
     else:
         run.stage("databases", [local_database, databases], CONTROLLER)
-    if topology.ceph:
-        run.stage("pools", [ceph_access], hosts(CLOUD_CEPH.resolve(run.inventory)[0]))
-    if nodes := ((NETWORK | COMPUTE | STORAGE) - CONTROLLER).resolve(run.inventory):
-        run.stage("node packages", [node_packages], hosts(*nodes), background=True)
+    ceph_hosts = CLOUD_CEPH.resolve(run.inventory)
+    if topology.ceph:  # Ceph takes seconds for each pool, but hardly any processor time
+        run.stage("pools", [ceph_pools], hosts(ceph_hosts[0]), background=True)
     if topology.virtual_ips:
         _deploy_clusters(run, topology)
+    if topology.ceph:
+        run.stage("users of Ceph", [ceph_users], hosts(ceph_hosts[0]))
+    if nodes := ((NETWORK | COMPUTE | STORAGE) - CONTROLLER).resolve(run.inventory):
+        run.stage("node packages", [node_packages], hosts(*nodes), background=True)
 
 
 def _deploy_clusters(run: Run, topology: Topology) -> None:
@@ -256,12 +261,11 @@ def _deploy_services(run: Run, topology: Topology, order: Sequence[str], timeout
     has_ovn = topology.runs_instances and topology.network_driver == "ovn"
     if has_ovn and not topology.virtual_ips:
         run.stage("ovn", [ovn_databases], CONTROLLER)
-    _deploy_apis(run, topology, order, timeout)
+    if _has_more_apis(topology):
+        _deploy_apis(run, topology, order, timeout)
     if has_ovn:
         run.stage("complete ovn", [finish_ovn_rebuild], CONTROLLER, serial=1)
-    _deploy_object_storage(run, get_layout(run.inventory), timeout)
-    _deploy_volumes(run, topology, timeout)
-    _deploy_network_and_compute(run, expected_agents(run.inventory), timeout)
+    _deploy_nodes(run, topology, timeout)
     if has_ovn and topology.is_redundant:
         # Only now do all clients know all members. After a restart another one leads, and Neutron writes only to the leader.
         run.include(restart_stale_members(cluster=OVN, unit=OVN_UNIT))
@@ -270,17 +274,31 @@ def _deploy_services(run: Run, topology: Topology, order: Sequence[str], timeout
             run.stage(service.name, [bind(deploy_service, service=service.name)], hosts(*topology.hosts_of(service)))
 
 
+def _has_more_apis(topology: Topology) -> bool:
+    """Tell whether the controllers have other APIs than Keystone."""
+    return any(service.catalog_entry and service.name != "keystone" for service in topology.services)
+
+
 def _deploy_apis(run: Run, topology: Topology, order: Sequence[str], timeout: float) -> None:
-    """Install the controllers' APIs apart from Keystone, and RabbitMQ for their messages."""
-    if not any(service.catalog_entry and service.name != "keystone" for service in topology.services):
-        return
-    run.stage("rabbitmq", [rabbitmq], hosts(topology.controller))
+    """Install the controllers' APIs apart from Keystone."""
     for host in order:
         apis = {service.name: service.catalog_entry.type for service in topology.on(host).own_services if service.catalog_entry}
         tasks = [bind(deploy_service, service=name) for name in apis if name != "keystone"]
         kinds = tuple(KINDS.get(type_, type_) for type_ in apis.values())
         name = f"services on {host}" if topology.is_redundant else "services"
         run.stage(name, tasks, hosts(host), after=_apis_answer(kinds, host, timeout))
+
+
+def _deploy_nodes(run: Run, topology: Topology, timeout: float) -> None:
+    """Install the network, compute and storage nodes. Storage is installed while the agents of the others start."""
+    agents = expected_agents(run.inventory)
+    if agents:
+        run.stage("network", [network_node], NETWORK | COMPUTE)
+        run.stage("compute", [compute_node], COMPUTE)
+    _deploy_object_storage(run, get_layout(run.inventory), timeout)
+    _deploy_volumes(run, topology, timeout)
+    if agents:
+        _wait_for_agents(run, agents, timeout)
 
 
 def _deploy_object_storage(run: Run, layout: SwiftLayout, timeout: float) -> None:
@@ -309,14 +327,10 @@ def _deploy_volumes(run: Run, topology: Topology, timeout: float) -> None:
     run.stage("volume services", [], CLOUD, after=Check(cinder_status, problems, CLOUD, timeout=timeout))
 
 
-def _deploy_network_and_compute(run: Run, agents: tuple[tuple[str, str], ...], timeout: float) -> None:
-    """Install the network and compute nodes. `agents` has the host and the program of each agent that must report."""
-    if not agents:
-        return
+def _wait_for_agents(run: Run, agents: tuple[tuple[str, str], ...], timeout: float) -> None:
+    """Wait until the nodes can take instances. `agents` has the host and the program of each agent that must report."""
     problems = partial(agent_problems, expected=agents, allow_evacuated=True)
     agents_report = Check(agent_status, problems, CLOUD, timeout=timeout)
-    run.stage("network", [network_node], NETWORK | COMPUTE)
-    run.stage("compute", [compute_node], COMPUTE)
     run.stage("agents", [agent_status], CLOUD, after=agents_report)
     run.stage("cell", [discover_hosts], hosts(CONTROLLER.resolve(run.inventory)[0]))
 

@@ -10,7 +10,7 @@ from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Res
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
 from nornir_stack.tasks.galera.restore import restore_cluster
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
-from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_access
+from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_pools, ceph_users
 from nornir_stack.tasks.openstack.deployment.ovn_sync import forget_old_databases
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.nova.identity import restore_identity
@@ -102,7 +102,7 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     empty = [host for host, state in states.items() if not state.has_survived and state.restore_phase in {"", BEGUN}]
     # Before the first disk, so that a later run cannot add the disks of another backup.
     run.stage("mark as begun", [bind(mark_restore, label=backup.label, phase=BEGUN)], hosts(*empty))
-    run.stage("pools", [ceph_access], hosts(CLOUD_CEPH.resolve(inventory)[0]))
+    run.stage("pools", [ceph_pools, ceph_users], hosts(CLOUD_CEPH.resolve(inventory)[0]))
     run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
     for host, uuid in manifest.compute_ids.items():
         if host in empty and FILES + host not in backup.parts:  # it was down during the backup

@@ -97,7 +97,15 @@ def test_all_hosts_get_the_names(nr: Nornir, scripted: Script) -> None:
 def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each cluster is prepared before it forms. The units of the services would otherwise start a RabbitMQ of its own."""
     steps = import_module("nornir_stack.tasks.openstack.deploy")
-    for name in ("write_access_files", "ceph_access", "api_proxy", "prepare_rabbitmq", "prepare_ovn", "open_ovn_databases"):
+    for name in (
+        "write_access_files",
+        "ceph_pools",
+        "ceph_users",
+        "api_proxy",
+        "prepare_rabbitmq",
+        "prepare_ovn",
+        "open_ovn_databases",
+    ):
         stand_in(monkeypatch, getattr(steps, name), note_task(name))
     stand_in(monkeypatch, steps.trust_authority, note_task("trust_authority"))
     stand_in(monkeypatch, steps.node_packages, lambda task: nornir_stack.Node(task).result())
@@ -115,17 +123,20 @@ def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Scri
 
     site = scripted(nr)
     assert reasons(site.run(foundation())) == ""
-    assert [change.partition(": ")[2] for change in site.changes] == [
+    changes = [change.partition(": ")[2] for change in site.changes]
+    assert changes[-1] == "ceph_users"
+    changes.remove("ceph_pools")  # in the background
+    assert changes == [
         *["trust_authority"] * 2,
         "write_access_files",
         "databases",
-        "ceph_access",
         "api_proxy",
         "prepare_rabbitmq",
         "form_rabbitmq",
         "prepare_ovn",
         "form_ovn",
         "open_ovn_databases",
+        "ceph_users",
     ]
 
 

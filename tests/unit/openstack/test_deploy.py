@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Node, Secret, Stage, Status, hosts
+from nornir_stack import Chain, Node, RefusedError, Secret, Stage, Status, hosts
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.deployment import https
@@ -22,14 +22,16 @@ from tests.unit.openstack.scripted_cloud import KEYSTONE, Cloud
 from tests.unit.scripted import Reply, lose_answer, reasons
 
 if TYPE_CHECKING:
+    from nornir.core.task import Task
+
     from nornir_stack.commands import Command
     from tests.unit.scripted import Script, ScriptedHost
 
 steps = import_module(deploy.__module__)
 
-TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases rabbitmq finish_ovn_rebuild
+TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases finish_ovn_rebuild
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
-READS = "node_packages record_secret protect_files agent_status cinder_status"
+READS = "rabbitmq node_packages record_secret protect_files agent_status cinder_status"
 CHECKS = "agent_problems volume_service_problems"
 DEVICES = ("10.0.0.6", "10.0.0.7")
 WHOLE = {"storage": ["st1"], "compute": ["n1"], "network": ["n1"]}
@@ -41,15 +43,14 @@ STEPS = [
     "cloud1: check_client",
     "cloud1: register_services",
     "ctl: ovn_databases",
-    "ctl: rabbitmq",
     *(f"ctl: deploy_service {name}" for name in ("glance", "placement", "nova", "neutron", "cinder", "gnocchi")),
     "ctl: finish_ovn_rebuild",
+    "n1: network_node",
+    "n1: compute_node",
     "st1: prepare_storage",
     *(f"st1: the ring of {server}" for server in SERVERS),
     "st1: storage_node",
     "st1: volume_node",
-    "n1: network_node",
-    "n1: compute_node",
     "ctl: discover_hosts",
     "ctl: deploy_service ceilometer",
     "cloud1: correct the public endpoint of keystone: https://10.0.0.5/identity/v3",
@@ -112,12 +113,23 @@ def test_each_service_follows_those_that_it_needs(whole: Cloud) -> None:
     assert [stage for stage in report.stages if stage.name.endswith(("node packages", "access"))][1:] == [report.stages[-1]]
 
 
+def test_no_service_starts_without_its_user_in_rabbitmq(whole: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """That user is created in the background."""
+
+    def rabbitmq(_: Task) -> None:
+        raise RefusedError("RabbitMQ is down")
+
+    monkeypatch.setattr(steps, "rabbitmq", rabbitmq)
+    assert "RabbitMQ is down" in reasons(whole.site.run(deploy()))
+    assert whole.site.changes[-1] == "cloud1: register_services"
+
+
 def test_a_small_cloud_gets_only_its_services(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The inventory has only a controller."""
     cloud = new_cloud(scripted, monkeypatch, {})
     report = cloud.site.run(deploy(horizon=False))
     assert report.ok
-    assert [stage.name for stage in report.stages if "storage" in stage.name] == []
+    assert [stage.name for stage in report.stages if "storage" in stage.name or "rabbitmq" in stage.name] == []
     assert cloud.site.changes == [*STEPS[:3], "cloud1: register_services", STEPS[-1]]
 
 
@@ -174,7 +186,7 @@ def test_the_endpoints_get_a_new_name_before_apache_forgets_the_old_one(whole: C
         (("ctl", 8774), "ctl: deploy_service gnocchi"),
         (("st1", 8080), "st1: storage_node"),
         ("volume_service_problems", "st1: volume_node"),
-        ("agent_problems", "n1: compute_node"),
+        ("agent_problems", "st1: volume_node"),
         (("ctl", 443), "ctl: deploy_horizon"),
     ],
 )

@@ -113,13 +113,13 @@ def test_ovn_restarts_after_its_clients_know_all_members(site: Site, monkeypatch
     def deploy_services(run: Run) -> None:
         steps._deploy_services(run, get_topology(run.inventory), (), 1)
 
-    for name in ("_deploy_apis", "_deploy_object_storage", "_deploy_volumes", "_deploy_network_and_compute"):
+    for name in ("_deploy_apis", "_deploy_nodes"):
         monkeypatch.setattr(steps, name, noting(name))
     monkeypatch.setattr(steps, "finish_ovn_rebuild", note_task("rebuild"))
     restart = Chain("restart", Stage("restart", [note_task("restart")], hosts("control1")))
     monkeypatch.setattr(steps, "restart_stale_members", lambda **_: restart)
     assert reasons(site.run(deploy_services())) == ""
-    assert site.changes[-2:] == ["control1: _deploy_network_and_compute", "control1: restart"]
+    assert site.changes[-2:] == ["control1: _deploy_nodes", "control1: restart"]
 
 
 def test_an_api_that_hangs_does_not_hide_the_others(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

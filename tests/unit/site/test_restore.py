@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from nornir_stack import Command, Run
     from tests.unit.scripted import Script
 
-STEPS = ("deploy_", "ceph_access", "restore ", "fetch", "restore_cluster", "forget_old")
+STEPS = ("deploy_", "ceph_", "restore ", "fetch", "restore_cluster", "forget_old")
 DATA = ("restore ", "unpack", "fetch", "restore_cluster")
 
 
@@ -56,7 +56,7 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> 
     for name in ("deploy_machines", "deploy_storage", "deploy_services", "restore_cluster"):
         monkeypatch.setattr(module, name, partial(step, name))
     monkeypatch.setattr(module, "check_site", lambda *_: None)
-    for name in ("ceph_access", "forget_old_databases"):
+    for name in ("ceph_pools", "ceph_users", "forget_old_databases"):
         stand_in(monkeypatch, getattr(module, name), note_task(name))
     stand_in(monkeypatch, module.service, lambda task, **_: note_task("stop nova")(task))
     cloud.disks = []
@@ -79,7 +79,8 @@ def test_all_data_are_in_place_before_a_service_starts(cloud: SavedCloud) -> Non
     expected = [
         "deploy_machines",
         "deploy_storage",
-        "ceph_access",
+        "ceph_pools",
+        "ceph_users",
         "restore",
         "forget_old_databases",
         "fetch",
