@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from nornir_stack.errors import UsageError
@@ -59,7 +60,7 @@ class _Scan:
 def parse_ini(text: str, *, dialect: Dialect = "oslo") -> dict[str, dict[str, tuple[str, ...]]]:
     """Return section to key to values, in the order of the file. The last value counts, unless the option is a list."""
     found: dict[str, dict[str, tuple[str, ...]]] = {}
-    scan = _scan(_split_lines(text), dialect)
+    scan = _scan_text(text, dialect)
     for name, _ in scan.headers:
         found.setdefault(_section_id(name, dialect), {})
     for entry in scan.entries:
@@ -80,7 +81,7 @@ def get_value(text: str, section: str, key: str, default: str = "", *, dialect: 
 
 def syntax_problems(text: str, *, dialect: Dialect = "oslo") -> tuple[str, ...]:
     """List the lines that prevent programs from starting, as `line 7: ...`."""
-    scan = _scan(_split_lines(text), dialect)
+    scan = _scan_text(text, dialect)
     return (*scan.problems, *(_find_duplicates(scan) if dialect == "paste" else ()))
 
 
@@ -109,15 +110,16 @@ def edit_ini(text: str, wanted: Mapping[str, Mapping[str, Sequence[str]]], *, di
     Raises:
         UsageError: A name or value would be read differently, or the edit would change another key.
     """
-    lines = _split_lines(text)
+    lines = _scan_text(text, dialect).lines
     now = parse_ini(text, dialect=dialect)
     for section, keys in wanted.items():
         for key, several in keys.items():
             _check_names_and_values(section, key, several, dialect)
-            if now.setdefault(_section_id(section, dialect), {}).get(key, ()) == tuple(several):
-                continue  # parsing the file again for each of a hundred keys takes seconds
-            now[_section_id(section, dialect)][key] = tuple(several)
-            lines = _set_values(lines, dialect, section, key, tuple(several))
+        present = now.setdefault(_section_id(section, dialect), {})
+        changes = {key: tuple(several) for key, several in keys.items() if present.get(key, ()) != tuple(several)}
+        if changes:
+            lines = _edit_section(lines, dialect, section, changes)
+            present.update(changes)
     new = "".join(lines)
     if new != text:
         _check_only_wanted_changed(parse_ini(text, dialect=dialect), parse_ini(new, dialect=dialect), wanted, dialect)
@@ -146,6 +148,12 @@ def _split_lines(text: str) -> list[str]:
 
 def _section_id(section: str, dialect: Dialect) -> str:
     return section if dialect == "paste" or section == "DEFAULT" else section.lower()
+
+
+@lru_cache(maxsize=4)
+def _scan_text(text: str, dialect: Dialect) -> _Scan:
+    """Scan a file once for the many questions of a task. Callers share the result, and must not change it."""
+    return _scan(_split_lines(text), dialect)
 
 
 def _scan(lines: list[str], dialect: Dialect) -> _Scan:
@@ -252,6 +260,19 @@ def _format_value(value: str, dialect: Dialect, end: str = "\n") -> str:
     if dialect == "oslo" and (first != first.strip() or (first[:1] in {"'", '"'} and first[:1] == first[-1:])):
         first = f'"{first}"'
     return "".join([first, *(f"{end}{_INDENT}{line}" for line in more)])
+
+
+def _edit_section(lines: list[str], dialect: Dialect, section: str, changes: Mapping[str, tuple[str, ...]]) -> list[str]:
+    """Set the keys of one section. Each key needs a new scan, so leave out the other sections: nova.conf has 10,000 lines."""
+    start, end = 0, len(lines)
+    if spans := _section_spans(_scan(lines, dialect), section):
+        header, end = spans[0][0] - 1, spans[-1][1]
+        if _line_end([lines[header]]) == _line_end(lines):  # new lines end like the first one
+            start = header
+    part = lines[start:end]
+    for key, several in changes.items():
+        part = _set_values(part, dialect, section, key, several)
+    return [*lines[:start], *part, *lines[end:]]
 
 
 def _set_values(lines: list[str], dialect: Dialect, section: str, key: str, wanted: tuple[str, ...]) -> list[str]:
