@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import os
 import sys
+import threading
 import time
 from collections import defaultdict
 from contextlib import ExitStack
@@ -47,7 +48,8 @@ class Stopwatch:
         self._began, self._used = time.monotonic(), read_processor_time()
 
     def __call__(self, event: Event) -> None:
-        if event.kind == "part":
+        is_background = threading.current_thread() is not threading.main_thread()
+        if event.kind == "part" and not is_background:
             self.begin(event.path)
 
     def begin(self, stage: str) -> None:
