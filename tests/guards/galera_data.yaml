@@ -105,7 +105,7 @@ dangerous:
     tests: [tests/unit/monitoring/test_prometheus_config.py]
   tasks/monitoring/deploy.py:
     danger: Builds the chain that restarts exporters and changes load balancers.
-    tests: [tests/unit/monitoring/test_deploy.py]
+    tests: [tests/unit/monitoring/test_deploy.py, tests/unit/site/test_growth.py]
   tasks/site/database.py:
     danger: Inserts a stage into the chain of galera.deploy, which bootstraps.
     tests: [tests/unit/test_deploy_database.py, tests/unit/site/test_growth.py]

@@ -139,6 +139,7 @@ def test_a_value_that_is_there_in_another_writing_is_left() -> None:
 def test_line_ends_and_a_missing_last_one_are_kept() -> None:
     """A file with CRLF keeps CRLF. A missing newline at the end stays missing if no line is added."""
     assert edit_ini("[a]\r\nb = 1\r\n", {"a": {"c": ["2"]}}) == "[a]\r\nb = 1\r\nc = 2\r\n"
+    assert edit_ini("[a]\r\n[b]", {"b": {"c": ["2"]}}) == "[a]\r\n[b]\r\nc = 2\r\n"
     assert edit_ini("[a]\nb = 1", {"a": {"b": ["2"]}}) == "[a]\nb = 2"
     assert edit_ini("[a]\nb = 1", {"a": {"c": ["2"]}}) == "[a]\nb = 1\nc = 2\n"
     assert edit_ini("", {"a": {"c": ["2"]}}) == "[a]\nc = 2\n"
