@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result
+    from nornir_stack.execution.events import Event
     from nornir_stack.tasks.openstack.http_probe import BaseUrl
     from tests.unit.scripted import Script, Site
 
@@ -118,7 +119,10 @@ def test_ovn_restarts_after_its_clients_know_all_members(site: Site, monkeypatch
     monkeypatch.setattr(steps, "finish_ovn_rebuild", note_task("rebuild"))
     restart = Chain("restart", Stage("restart", [note_task("restart")], hosts("control1")))
     monkeypatch.setattr(steps, "restart_stale_members", lambda **_: restart)
-    assert reasons(site.run(deploy_services())) == ""
+    events: list[Event] = []
+    assert reasons(site.run(deploy_services(), listeners=[events.append])) == ""
+    # Two controllers must not rebuild the same load balancers at once.
+    assert {len(event.data["hosts"]) for event in events if event.kind == "batch"} == {1}
     assert site.changes[-2:] == ["control1: _deploy_nodes", "control1: restart"]
 
 
