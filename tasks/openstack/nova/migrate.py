@@ -31,6 +31,8 @@ from nornir_stack.tasks.openstack.topology import address_of
 
 _MIGRATION_SECONDS = 3600.0
 _CLEANUP_SECONDS = 120.0
+_REPORT_SECONDS = 90.0
+_REPORT_PAUSE = 2.0
 _PAUSE = 0.5
 _SSH = 22
 # What the API would show of an instance that its owner deleted in the meantime.
@@ -52,17 +54,22 @@ def disable_node(task: Task, *, node: str, reason: str = "drained") -> Result[No
 def enable_node(task: Task, *, node: str) -> Result[None]:
     """Enable a compute node that this library disabled: Nova starts instances on it again.
 
+    The task first waits for the next report of its nova-compute, which usually comes within ten seconds.
+
     Args:
         node: The compute node.
 
     Raises:
-        RefusedError: The node is down, or an operator disabled it.
+        RefusedError: The node does not report within 90 seconds, or an operator disabled it.
     """
     cloud_host = Node(task)
     found = _require_node(read_compute_nodes(cloud_host), node)
-    if not found.up:
-        raise RefusedError(f"{node}: nova-compute is down. Start nova-compute before you enable the node.")
     refuse(enable_blockers(found))
+    if found.up and found.enabled:
+        return cloud_host.result()
+    is_up = found.up if cloud_host.dry_run else _wait_for_report(cloud_host, found)
+    if not is_up:
+        raise RefusedError(f"{node}: nova-compute is down. Start nova-compute before you enable the node.")
     if not found.enabled:
         _update_service(OpenStackClient(cloud_host), f"enable {node}", found, {"status": "enabled"})
     return cloud_host.result()
@@ -203,6 +210,27 @@ def _require_node(nodes: ComputeNodes, host: str) -> ComputeNode:
     if node is None:
         raise RefusedError("\n".join(unknown_node_blockers(nodes, host)))
     return node
+
+
+def _wait_for_report(cloud_host: Node, node: ComputeNode) -> bool:
+    """Wait for the next report of a nova-compute, and return whether it came.
+
+    After a restart, "up" may rest on the last report of the old process. That can expire before the new one reports.
+    """
+    cloud = OpenStackClient(cloud_host)
+
+    def read_reports() -> set[str]:
+        services = cloud.read("reports", lambda c: get_json(c.compute, "/os-services?binary=nova-compute", "2.53")["services"])
+        return {each["updated_at"] for each in services if each["host"] == node.host and each["state"] == "up"}
+
+    earlier = read_reports()
+    return cloud_host.wait_until(
+        f"nova-compute on {node.host} reports",
+        lambda: bool(read_reports() - earlier),
+        timeout=_REPORT_SECONDS,
+        pause=_REPORT_PAUSE,
+        check=False,
+    )
 
 
 def _disable(cloud: OpenStackClient, node: ComputeNode, reason: str) -> None:

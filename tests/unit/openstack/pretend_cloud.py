@@ -32,6 +32,7 @@ class State:
             number(f"service {host}"): {"host": host, "status": "enabled", "up": True, "forced_down": False, "why": None}
             for host in HOSTS
         }
+        self.reports = 0  # each list of the services shows a newer one
         self.providers = {number(host): host for host in HOSTS}
         self.servers: dict[str, dict[str, Any]] = {}
         self.given: dict[str, dict[str, dict[str, int]]] = {}  # consumer to provider to resources
@@ -129,10 +130,12 @@ class State:
         return 200, {"service": {}}
 
     def services_shown(self) -> list[dict[str, Any]]:
+        self.reports += 1
         return [
             {
                 "id": key,
                 "host": one["host"],
+                "updated_at": one.get("last_report", f"report {self.reports}"),
                 "binary": "nova-compute",
                 "status": one["status"],
                 "state": "up" if one["up"] and not one["forced_down"] else "down",

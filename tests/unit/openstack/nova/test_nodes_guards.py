@@ -486,6 +486,23 @@ def test_an_evacuated_node_returns_after_it_deleted_its_copies(site: Site, cloud
     ]
 
 
+@pytest.mark.parametrize("status", ["enabled", "disabled"])
+def test_a_restarted_node_may_seem_down_until_its_first_report(
+    site: Site, cloud: ComputeCloud, monkeypatch: pytest.MonkeyPatch, status: str
+) -> None:
+    service, show = cloud.state.at("n1"), cloud.state.services_shown
+    service.update(DRAINED, status=status)
+    states = iter([False, False, False])
+
+    def show_late() -> list[dict[str, Any]]:
+        service["up"] = next(states, True)
+        return show()
+
+    monkeypatch.setattr(cloud.state, "services_shown", show_late)
+    assert site.run(Chain("return", Stage("enable", [bind(enable_node, node="n1")], CLOUD))).ok
+    assert (service["up"], service["status"]) == (True, "enabled")
+
+
 @pytest.mark.usefixtures("cell")
 def test_a_reinstalled_node_gets_its_uuid_only_if_it_is_empty(site: Site, cloud: ComputeCloud) -> None:
     """With its UUID it would start the instances, which may still run on the old installation."""
@@ -522,6 +539,7 @@ def test_a_node_without_its_network_agent_stays_disabled(site: Site, cloud: Comp
         (add_node(node="n1"), {"why": "fan broken"}, "an operator disabled this compute node (fan broken)"),
         (bind(enable_node, node="n1"), {"why": "fan broken"}, "an operator disabled this compute node (fan broken)"),
         (bind(enable_node, node="n1"), {"up": False}, "nova-compute is down"),
+        (bind(enable_node, node="n1"), {"last_report": "before its restart"}, "nova-compute is down"),
         (bind(disable_node, node="n9"), {}, "Nova does not know this compute node"),
     ],
 )
