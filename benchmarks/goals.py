@@ -71,7 +71,7 @@ def measure_cluster() -> Round:
         "restart": Goal("rolling restart", life.HAND, 1.15),
         "recover": Goal("recovery", life.HAND, 1.15),
     }
-    seconds = life.compare(1).seconds
+    seconds = life.compare(1, peers=(life.HAND,), operations=("restart", "recover")).seconds
     return {goal: Seconds(seconds[name][life.OURS][0], seconds[name][life.HAND][0]) for name, goal in goals.items()}
 
 

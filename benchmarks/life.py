@@ -43,26 +43,27 @@ INSTALL_PYTHON = "apt-get update -q && apt-get install -y -q --no-install-recomm
 class Benchmark:
     """The hosts, and the seconds of each round by operation and tool."""
 
-    def __init__(self, lab: Lab, folder: Path, playbook: Path) -> None:
-        self.lab, self.folder, self.playbook = lab, folder, playbook
+    def __init__(self, lab: Lab, folder: Path) -> None:
+        self.lab, self.folder = lab, folder
         self.cluster = Served(lab, folder / "inventory")
         self.cluster.write(galera="      tls: false\n")  # the scripts and playbooks create no certificates
         self.seconds: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
 
-    def run_round(self) -> None:
-        """Run each operation with each tool. All tools use the configuration that galera.deploy writes."""
+    def run_round(self, peers: tuple[str, ...], operations: tuple[str, ...]) -> None:
+        """Form a cluster and run the operations with each tool. All tools use the configuration that galera.deploy writes."""
         self.form(OURS)
         for name in DB:
             (self.folder / f"{name}.cnf").write_text(inside(self.lab, name, f"cat {CONFIG}"))
         (self.folder / "hosts").write_text("".join(f"{self.cluster.address(name)} {name}\n" for name in DB))
         well(self.cluster.run(deploy_load_balancer()))
-        self.cluster.everywhere(INSTALL_PYTHON)
+        if ANSIBLE in peers:
+            self.cluster.everywhere(INSTALL_PYTHON)
         os.sync()  # otherwise the first tool waits for the disk
-        for operation in ("restart", "recover", "backup"):
-            for tool in TOOLS:
+        for operation in operations:
+            for tool in (OURS, *peers):
                 self.under_load(operation, tool)
-        self.form(HAND)
-        self.form(ANSIBLE)
+        for tool in peers:
+            self.form(tool)
 
     def form(self, tool: str) -> None:
         self.lab.reset(*DB)
@@ -82,6 +83,7 @@ class Benchmark:
     def measure(self, operation: str, tool: str) -> None:
         """Run an operation with new connections, and record its time."""
         config = str(self.lab.spec.state / "ssh_config")
+        playbook = Path(python_of("ansible")).with_name("ansible-playbook") if tool == ANSIBLE else None
         started = time.monotonic()
         if tool == OURS:
             stages = well(self.cluster.run(CHAINS[operation]())).stages
@@ -90,7 +92,7 @@ class Benchmark:
             run("sh", f"{STEPS}/{operation}.sh", config, str(self.folder), *DB)
         else:
             run(
-                str(self.playbook),
+                str(playbook),
                 f"--inventory={','.join(DB)}",
                 f"--extra-vars=folder={self.folder} datadir={DATADIR} ansible_python_interpreter=/usr/bin/python3",
                 f"{STEPS}/{operation}.yml",
@@ -123,22 +125,22 @@ def run(*argv: str, **environment: str) -> str:
     return done.stdout
 
 
-def compare(rounds: int) -> Benchmark:
+def compare(rounds: int, *, peers: tuple[str, ...], operations: tuple[str, ...]) -> Benchmark:
     """Boot the hosts, run the rounds, and remove the hosts."""
-    playbook = Path(python_of("ansible")).with_name("ansible-playbook")
     hosts = tuple(HostSpec(name, f"{NETWORK[11 + i]}/24", image="db") for i, name in enumerate((*DB, "lb1")))
     with tempfile.TemporaryDirectory(dir="/var/tmp") as scratch:
         os.environ["XDG_STATE_HOME"] = scratch
         lab = Lab(LabSpec("life", NETWORK, hosts, Path(scratch) / "lab"), print)
         lab.up()
         try:
-            benchmark = Benchmark(lab, Path(scratch), playbook)
+            benchmark = Benchmark(lab, Path(scratch))
             for _ in range(rounds):
-                benchmark.run_round()
+                benchmark.run_round(peers, operations)
             return benchmark
         finally:
             lab.down()
 
 
 if __name__ == "__main__":
-    compare(int(sys.argv[1]) if len(sys.argv) > 1 else 3).print_table()
+    count = int(sys.argv[1]) if len(sys.argv) > 1 else 3
+    compare(count, peers=(HAND, ANSIBLE), operations=("restart", "recover", "backup")).print_table()
