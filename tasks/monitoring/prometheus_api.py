@@ -39,7 +39,7 @@ def _get(node: Node, port: int, path: str) -> str | None:
         connection.sock = socket
         try:
             connection.request("GET", path, headers={"Connection": "close"})
-            response = connection.getresponse()
-            return response.read().decode("utf-8", "replace") if response.status == _OK else None
+            with connection.getresponse() as response:
+                return response.read().decode("utf-8", "replace") if response.status == _OK else None
         except (HTTPException, OSError):
             return None

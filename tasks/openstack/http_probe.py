@@ -106,9 +106,9 @@ def _request(node: Node, base: BaseUrl, path: str) -> tuple[int, Mapping[str, st
         connection = HTTPConnection(base.host, base.port)
         connection.sock = socket
         connection.request("GET", path, headers={"Connection": "close", "Accept": "application/json"})
-        response = connection.getresponse()
-        headers = {name.lower(): value for name, value in response.getheaders()}
-        return response.status, headers, response.read(_MAX_BYTES)
+        with connection.getresponse() as response:  # it would keep the socket open
+            headers = {name.lower(): value for name, value in response.getheaders()}
+            return response.status, headers, response.read(_MAX_BYTES)
     finally:
         socket.close()
 
