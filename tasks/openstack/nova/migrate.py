@@ -67,7 +67,7 @@ def enable_node(task: Task, *, node: str) -> Result[None]:
     refuse(enable_blockers(found))
     if found.up and found.enabled:
         return cloud_host.result()
-    is_up = found.up if cloud_host.dry_run else _wait_for_report(cloud_host, found)
+    is_up = found.up if cloud_host.dry_run or found.forced_down else _wait_for_report(cloud_host, found)
     if not is_up:
         raise RefusedError(f"{node}: nova-compute is down. Start nova-compute before you enable the node.")
     if not found.enabled:
