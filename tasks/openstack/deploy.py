@@ -29,6 +29,7 @@ from nornir_stack.tasks.openstack.deployment.https import (
     renamed_endpoints,
     require_internal_client,
 )
+from nornir_stack.tasks.openstack.deployment.keepalive import set_tcp_keepalive
 from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
 from nornir_stack.tasks.openstack.deployment.ovn_sync import finish_ovn_rebuild
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
@@ -177,12 +178,13 @@ def _databases_in_cluster(run: Run) -> None:
             run="galera.status",
         )
     topology = get_topology(run.inventory)
+    clients = CONTROLLER | hosts(*topology.volume_nodes)
     if topology.is_encrypted:
         authorities = run.read(read_database_authority, hosts(synced[0]), name="TLS")
         authorities.require_all()
-        clients = CONTROLLER | hosts(*topology.volume_nodes)
         run.stage("trust", [bind(trust_database, authority=authorities[synced[0]])], clients)
     run.stage("create databases", [databases], hosts(synced[0]))
+    run.stage("keepalive", [set_tcp_keepalive], clients)
 
 
 def _deploy_foundation(run: Run, topology: Topology) -> None:

@@ -11,6 +11,7 @@ import pytest
 
 from nornir_stack import Chain, ConnectError, Node, RefusedError, Run, Stage, TimedOutError, chain, hosts
 from nornir_stack.tasks.openstack import http_probe
+from nornir_stack.tasks.openstack.deployment import keepalive
 from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
@@ -78,17 +79,19 @@ def test_only_new_controllers_get_keys(site: Site, monkeypatch: pytest.MonkeyPat
 
 
 def test_all_controllers_trust_the_database_before_it_has_their_users(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nothing changes without its CA."""
+    """Nothing changes without its CA. They all get short keepalives, too."""
     controllers = CONTROLLER.resolve(site.nr.inventory)
     authorities: dict[str, object] = {}
     monkeypatch.setattr(steps, "member_status", reading(dict.fromkeys(controllers, SimpleNamespace(synced=True))))
     monkeypatch.setattr(steps, "read_database_authority", reading(authorities))
     monkeypatch.setattr(steps, "trust_database", note_task("trust"))
     monkeypatch.setattr(steps, "databases", note_task("databases"))
+    monkeypatch.setattr(keepalive, "sysctl", lambda task, **_: note_task("keepalive")(task))
     assert "No answer from control1" in site.refusal(steps._databases_in_cluster())
     authorities["control1"] = "CA"
     assert reasons(site.run(steps._databases_in_cluster())) == ""
-    assert sorted(site.changes[:-1]) == [f"{name}: trust CA" for name in controllers]
+    assert sorted(site.changes[:3]) == [f"{name}: trust CA" for name in controllers]
+    assert sorted(site.changes[-3:]) == [f"{name}: keepalive" for name in controllers]
 
 
 def test_rings_grow_after_the_new_servers_run(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,0 +1,28 @@
+"""TCP keepalives for the services that reach their database at a virtual IP."""
+
+from __future__ import annotations
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result
+from nornir_stack.tasks.loadbalancer.settings import load_balancers
+from nornir_stack.tasks.system.sysctl import sysctl
+
+# In seconds, see tcp(7). The kernel of a busy peer still answers, so a slow query is not cut.
+KEEPALIVE = {"net.ipv4.tcp_keepalive_time": 10, "net.ipv4.tcp_keepalive_intvl": 10}
+
+
+def set_tcp_keepalive(task: Task) -> Result[None]:
+    """Let a query fail after ten seconds if its load balancer dies before the answer. The default is two hours.
+
+    A client that waits sends nothing, so the new owner of the virtual IP cannot reset its connection. PyMySQL enables keepalives, but
+    leaves their times to the kernel. Skip this if no load balancers share a virtual IP.
+
+    Raises:
+        RefusedError: Another file overrides these kernel settings at boot.
+    """
+    node = Node(task)
+    if not any(balancer.keepalived for balancer in load_balancers(task.nornir.inventory).values()):
+        return node.skipped("no load balancers share a virtual IP")
+    sysctl(task, values=KEEPALIVE, label="database-clients")
+    return node.result()
