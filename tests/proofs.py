@@ -186,6 +186,7 @@ PROOFS = (
     Proof("swift-rings", ("openstack/swift",), on_hosts("swift_rings"), labs=1),
     # Clouds
     Proof("cloud-clusters", ("openstack", "galera", "system"), on_hosts("openstack_clusters"), labs=1),
+    Proof("cloud-keepalive", ("openstack/deployment", *CLUSTER), on_hosts("openstack_keepalive"), labs=1),
     Proof("cloud-demo", (*CLOUD, *CLUSTER, "ceph"), on_hosts("demo_cloud"), labs=1, data=("inventory/demo-cloud",)),
     Proof("cloud-tutorial", (*CLOUD, *CLUSTER, "ceph"), on_hosts("tutorial_cloud"), labs=1, data=("inventory/demo-cloud",)),
     Proof(
