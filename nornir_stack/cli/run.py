@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 import signal
 import sys
 from contextlib import nullcontext, redirect_stdout
@@ -141,6 +142,8 @@ def _agrees(question: str) -> bool:
     try:
         sys.stderr.write(f"\n{question} Type 'yes': ")
         sys.stderr.flush()
+        while not select.select([sys.stdin], [], [], 0.1)[0]:
+            pass  # a blocking read would miss a signal that came just before it
         return sys.stdin.readline().strip().lower() in {"y", "yes"}
     except KeyboardInterrupt:
         signal.signal(signal.SIGINT, handler)

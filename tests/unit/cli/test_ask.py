@@ -6,6 +6,7 @@ import os
 import pty
 import signal
 import subprocess
+import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -95,6 +96,21 @@ def test_a_chain_asks_only_on_a_terminal(place: Path) -> None:
     assert not (place / "db1.conf").exists()
     assert answer_chain(place, b"yes\n") == 0
     assert (place / "db1.conf").exists()
+
+
+# Like a signal just before the read, interrupt_main leaves the handler pending and does not end a system call.
+EARLY_SIGNAL = """
+import _thread, signal, sys, threading
+from nornir_stack.cli.run import _agrees
+signal.signal(signal.SIGINT, lambda *_: sys.exit(130))
+threading.Timer(0.5, _thread.interrupt_main).start()
+_agrees("Continue?")
+"""
+
+
+def test_ctrl_c_just_before_the_read_is_not_lost() -> None:
+    with subprocess.Popen([sys.executable, "-c", EARLY_SIGNAL], cwd=ROOT, stdin=subprocess.PIPE) as process:
+        assert process.wait(timeout=20) == 130
 
 
 def test_ask_changes_only_after_a_yes(place: Path) -> None:
