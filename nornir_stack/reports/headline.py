@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from nornir_stack.results import Report
 
 _INVENTORY = re.compile(r" (?:-i ?|--inventory[ =])(?:'[^']*'|\S+)")  # in a command line. Another command needs it, too
+_LIMIT = re.compile(r" --limit[ =](?:'[^']*'|\S+)")
 _GIVE_UP = "Start the host and repeat the command. Only if it stays down, continue without it:"
 _ASKS_FOR_FENCE = re.compile(r"\badd fenced=(\S+)\.$")
 _MOST_HOSTS = 6
@@ -77,8 +78,7 @@ def next_step(report: Report) -> tuple[str, str]:
     if report.interrupted:
         return "To continue:", report.command
     if remedy := next((failure.remedy for failure in find_failures(report)), ""):
-        folder = _INVENTORY.search(report.command)
-        solution = f"nornir-stack run{folder[0] if folder else ''} {remedy}"
+        solution = _remedy_command(report, remedy)
         if solution != report.command:  # this command was just refused
             gives_up = " lost=" in remedy
             return (_GIVE_UP if gives_up else "To solve this:"), solution
@@ -87,6 +87,16 @@ def next_step(report: Report) -> tuple[str, str]:
         if fence and report.command:
             return "Only when you have checked this, continue with:", f"{report.command} fenced={fence[1]}"
     return "When this is solved, continue with:", report.command
+
+
+def _remedy_command(report: Report, remedy: str) -> str:
+    """Add the inventory of the run. The same chain also keeps its limit, or it would change hosts that the operator has left out."""
+    words = ["nornir-stack run"]
+    words += _INVENTORY.findall(report.command)[:1]
+    words.append(f" {remedy}")
+    if remedy.split(maxsplit=1)[0] == report.chain and not _LIMIT.search(remedy):
+        words += _LIMIT.findall(report.command)
+    return "".join(words)
 
 
 def answer_of(report: Report) -> tuple[str, ...]:

@@ -101,6 +101,21 @@ def test_a_failure_can_name_the_chain_that_solves_it(folder: str) -> None:
     assert command == f"nornir-stack run{folder} galera.recover"
 
 
+@pytest.mark.parametrize(
+    ("limit", "remedy", "words"),
+    [
+        ("--limit db2,lb1", "c lost=db3", "c lost=db3 --limit db2,lb1"),
+        ("--limit=-db1", "c lost=db3", "c lost=db3 --limit=-db1"),
+        ("--limit db", "c --limit db2", "c --limit db2"),
+        ("--limit lb1", "galera.recover", "galera.recover"),
+    ],
+)
+def test_the_same_chain_keeps_its_limit(limit: str, remedy: str, words: str) -> None:
+    """Otherwise the advice after a shutdown of one host would switch off all of them."""
+    plan = replace(stage(FAILED, "db3 does not answer.", kind="plan", db2=FINE), remedy=remedy)
+    assert advice(run(plan, command=f"nornir-stack run c {limit}"))[1] == f"nornir-stack run {words}"
+
+
 def test_a_refused_command_is_not_the_solution() -> None:
     """The refusal can name the same chain with other parameters. The same command only helps when the cause is removed."""
     command = "nornir-stack run galera.recover"
