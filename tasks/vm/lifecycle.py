@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, LibvirtClient, Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import ConnectError, LibvirtClient, Node, RefusedError, Result, read_script, role, settings_of, sh
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DomainState,
@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 _POLL_SECONDS = 0.5
 _CHECKPOINTS = 5_006_000  # the first version of libvirt with checkpoints
+# Their clusters need a majority of all members, even of those that have stopped in order.
+_VOTERS = (role("controller"), role("ceph"))
 DISK_LOCKS = read_script("disk_locks.sh")
 IMAGE_FILES = read_script("image_files.sh")
 
@@ -146,15 +148,16 @@ def _other_host_running(node: Node, vm: str) -> str:
 
 
 def stop(task: Task, *, vm: str, timeout: float = 120.0, force: bool = False) -> Result[bool]:
-    """Shut down a VM.
+    """Shut down a VM. One of several controllers or hosts of Ceph stops only while the others work.
 
     Args:
         vm: Its name.
         timeout: Seconds for the guest to shut down.
-        force: Switch the VM off if it is paused or does not shut down in time. This can damage its file systems.
+        force: Switch the VM off if it is paused or does not shut down in time. This can damage its file systems. Also
+            skip the check of the other members.
 
     Raises:
-        RefusedError: If the VM is paused, or still runs after the timeout.
+        RefusedError: If the VM is paused, its cluster needs it, or it still runs after the timeout.
     """
     node = Node(task)
     domain = get_domain(node, vm)
@@ -162,6 +165,8 @@ def stop(task: Task, *, vm: str, timeout: float = 120.0, force: bool = False) ->
         return node.result(False)
     if not force:
         check_not_paused(domain)
+        if _is_one_of_several_voters(task, vm):
+            node.wait_for_turn()
     virt = LibvirtClient(node)
     if not domain.paused:
         virt.change(f"shut down {vm}", with_domain(vm, lambda found: found.shutdown()), idempotent=True)
@@ -173,6 +178,11 @@ def stop(task: Task, *, vm: str, timeout: float = 120.0, force: bool = False) ->
             )
         virt.change(f"switch off {vm}", with_domain(vm, lambda found: found.destroy()))
     return node.result(False)
+
+
+def _is_one_of_several_voters(task: Task, vm: str) -> bool:
+    clusters = [voters.resolve(task.nornir.inventory) for voters in _VOTERS]
+    return any(vm in members and len(members) > 1 for members in clusters)
 
 
 def _wait_until_off(node: Node, virt: LibvirtClient, vm: str, timeout: float) -> bool:

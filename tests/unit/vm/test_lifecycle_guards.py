@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import libvirt
 import pytest
+from nornir.core.inventory import Group
 
-from nornir_stack import bind, hosts
+from nornir_stack import Check, Node, bind, hosts
 from nornir_stack.tasks.vm.lifecycle import DISK_LOCKS, IMAGE_FILES, delete, start, stop
 from tests.unit.scripted import reasons
 from tests.unit.vm.hypervisors import DATA_DISK, HV1, IMAGE, NOVAS, ROOT_DISK, SEED_DISK, disk, token_in
@@ -76,6 +77,23 @@ def test_stop_asks_the_guest_first(site: Site, hv1: Hypervisor, state: str, forc
     """Even with force=yes, a guest that shuts down is not switched off."""
     hv1.add_vm(state=state)
     assert reasons(site.run(bind(stop, vm="vm1", force=force), on=HV1)) == ""
+    assert hv1.calls == calls
+
+
+@pytest.mark.parametrize(
+    ("controllers", "force", "calls"),
+    [(["vm1", "hv2", "hv3"], False, []), (["vm1", "hv2", "hv3"], True, ["shutdown vm1"]), (["vm1"], False, ["shutdown vm1"])],
+)
+def test_a_controller_stops_only_while_the_others_work(  # noqa: PLR0917  a table
+    site: Site, hv1: Hypervisor, monkeypatch: pytest.MonkeyPatch, controllers: list[str], force: bool, calls: list[str]
+) -> None:
+    """RabbitMQ and OVN would lose their majority. The only controller of a cloud has none to lose."""
+    guard = Check(lambda task: Node(task).result(), lambda _: ["another member is down"], HV1)
+    monkeypatch.setattr("nornir_stack.execution.chain_run.guard_checks", lambda *_, **__: [guard])
+    for name in controllers:
+        site.nr.inventory.hosts[name].groups.append(Group("controller"))
+    hv1.add_vm()
+    site.run(bind(stop, vm="vm1", force=force), on=HV1)
     assert hv1.calls == calls
 
 
