@@ -11,6 +11,7 @@ from pathlib import Path
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache").expanduser() / "nornir-stack-benchmarks"
 PEERS = {  # the packages of each program in peers/
     "nornir_stack": "",  # the environment that runs the benchmark
+    "asyncssh": "",
     "ssh2": "ssh2-python==1.2.0.post1",
     "paramiko": "paramiko==5.1.0",
     "pssh": "parallel-ssh==2.16.0.post1",

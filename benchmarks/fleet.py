@@ -89,6 +89,7 @@ def measure(peer: str, python: str, title: str, job: dict[str, Any], row: dict[s
         files = {"source": str(source) if "size" in job else "", "target": f"{folder}/copy-"}
         argument = json.dumps({"cold": 0, "warm": 0, "facts": 0, "folder": folder, **files, **job})
         environment = {"PATH": os.environ["PATH"], "HOME": folder, "PYTHONPATH": "" if PEERS[peer] else str(HERE.parent)}
+        environment["PYTHONWARNINGS"] = "ignore:DSA is deprecated"  # at the import of asyncssh
         for name in (title, AGAIN) if title == JOBS["small"][0] and peer in MANAGERS else (title,):
             written = {path: path.stat().st_mtime_ns for path in Path(folder).glob("copy-*")}
             started, before = time.perf_counter(), time_of_hosts()
