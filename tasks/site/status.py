@@ -8,9 +8,17 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, Result, Run, Survey, UsageError, bind, chain
+from nornir_stack import Node, OpenStackClient, Result, Run, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.maintenance.cloud_parts import describe_cloud, format_parts
-from nornir_stack.tasks.maintenance.redundancy import DATABASE, host_parts, list_parts, redundancy_problems
+from nornir_stack.tasks.maintenance.outage.note import read_note
+from nornir_stack.tasks.maintenance.redundancy import (
+    DATABASE,
+    HostParts,
+    host_parts,
+    is_one_spare_machine,
+    list_parts,
+    redundancy_problems,
+)
 from nornir_stack.tasks.monitoring.settings import MONITORING
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
@@ -19,6 +27,9 @@ from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_com
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
 from nornir_stack.tasks.system.textfile import write_textfile
 from nornir_stack.text import shorten_list
+
+_ONE_IS_LOST = "If a machine is lost for good, install a new one and run site.replace_machine."
+_TWO_ARE_LOST = "The cloud needs two of its three machines. If two are lost for good, only site.restore helps."
 
 
 @dataclass(frozen=True)
@@ -53,10 +64,10 @@ def status(run: Run, *, textfile: str = "") -> None:
         lines.append(f"Telemetry is not redundant. It runs only on {topology.controller}.")
 
     problems = redundancy_problems(found, inventory=inventory)
-    # The problems of agents name their own remedies. A deployment does not return an evacuated node to service.
-    remedy = "site.deploy_cloud" if problems and not found.missing else ""
-    if remedy and any(DATABASE in own.risks for own in found.values()):
-        remedy = "galera.rolling_restart"  # it returns a drained member to service
+    notes = run.read(read_note, hosts(*found), name="maintenance")
+    resting = [host for host, outage in notes.items() if outage]
+    problems += [f"{host} is out of service. Run maintenance.resume, unless another run is at work." for host in resting]
+    remedy = _choose_remedy(found, resting) if problems else ""
     is_outage = not all(part.works for part in parts)
     if not is_outage:  # otherwise the question would only wait for its timeout
         expected = tuple((host, binary) for host, binary in expected_agents(inventory) if host in found)
@@ -72,11 +83,22 @@ def status(run: Run, *, textfile: str = "") -> None:
     if found.unreachable.keys() - found.failed:
         problems.append("Start the hosts that do not answer.")
         if topology.is_redundant:
-            problems.append("If a machine is lost for good, install a new one and run site.replace_machine.")
+            problems.append(_ONE_IS_LOST if is_one_spare_machine(inventory, found.missing) else _TWO_ARE_LOST)
     if textfile:
         write = bind(write_metrics, folder=textfile, works=not is_outage, is_complete=not problems)
         run.stage("metrics", [write], MONITORING)
     run.refuse(problems, run=remedy)
+
+
+def _choose_remedy(found: Survey[HostParts], resting: Sequence[str]) -> str:
+    """Name the chain that repairs the parts. The agents have their own remedies: a deployment does not enable an evacuated node."""
+    if found.missing:
+        return ""
+    if resting:
+        return "maintenance.resume"
+    if any(DATABASE in own.risks for own in found.values()):
+        return "galera.rolling_restart"  # it returns a drained member to service
+    return "site.deploy_cloud"
 
 
 def write_metrics(task: Task, *, folder: str, works: bool, is_complete: bool) -> Result[None]:

@@ -14,6 +14,7 @@ from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.tasks import loadbalancer, monitoring, site
 from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
+from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE
 from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy, render_config
@@ -30,6 +31,7 @@ from nornir_stack.tasks.system.sysctl import sysctl
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.installed_host import InstalledHost
 from tests.unit.maintenance.models import stand_in
+from tests.unit.scripted import reasons
 from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
@@ -232,6 +234,34 @@ def test_the_status_names_the_remedy_for_a_drained_member(
     report = scripted(open_cloud(tmp_path)).run(status())
     assert "galera.rolling_restart" in report.to_json()
     assert '<td>3 of 3</td><td class="status failed">no: drained</td>' in report._repr_html_()
+
+
+def test_the_status_names_a_machine_that_has_not_returned_to_service(
+    tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After its boot all its programs run, but it gets no instances, and Ceph would not give up a dead disk."""
+    stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(ALL_PARTS, {})))
+    stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
+    site = scripted(open_cloud(tmp_path))
+    site["host2"].files[NOTE_FILE] = '{"machine": "host2", "hosts": ["host2"]}'
+    report = site.run(status())
+    assert "host2 is out of service" in reasons(report)
+    assert [stage.remedy for stage in report.stages if stage.remedy] == ["maintenance.resume"]
+
+
+@pytest.mark.parametrize(("silent", "advice"), [(["host3"], "site.replace_machine"), (["host2", "host3"], "site.restore")])
+def test_only_one_lost_machine_can_be_replaced(
+    tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, silent: list[str], advice: str
+) -> None:
+    def read_parts(task: Task) -> object:
+        Node(task).read_file("/etc/hostname")
+        return Node(task).result(HostParts((), {}))
+
+    stand_in(monkeypatch, host_parts, read_parts)
+    site = scripted(open_cloud(tmp_path))
+    for name in silent:
+        site[name].reachable = False
+    assert advice in reasons(site.run(status()))
 
 
 @pytest.mark.parametrize(
