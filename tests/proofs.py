@@ -221,6 +221,13 @@ PROOFS = (
         labs=1,
         data=TENANT_CLOUD,
     ),
+    Proof(
+        "cloud-stop-machine",
+        (*CLOUD, *CLUSTER, "ceph", "maintenance"),
+        on_hosts("maintenance_stop_machine"),
+        labs=1,
+        data=TENANT_CLOUD,
+    ),
     Proof("cloud-redundant", (*CLOUD, *CLUSTER, "ceph"), (REDUNDANT,), ("-k", "not interop"), labs=1, data=TENANT_CLOUD),
     Proof("cloud-redundant-interop", (*CLOUD, "ceph"), (REDUNDANT,), ("-k", "interop"), labs=1, data=TENANT_CLOUD),
     Proof(

@@ -18,3 +18,4 @@ from .rotate_logs import logrotate_rule as logrotate_rule
 from .rotate_logs import rotate_logs as rotate_logs
 from .rotate_logs import truncate_log as truncate_log
 from .settings import Care as Care
+from .stop_machine import stop_machine as stop_machine

@@ -20,6 +20,7 @@ from nornir_stack.tasks.galera.planning.stalls import stall_problems
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.maintenance.redundancy import redundant_machines
 from nornir_stack.tasks.maintenance.service_state import (
     GROUPS,
     STATE_FILE,
@@ -31,12 +32,14 @@ from nornir_stack.tasks.maintenance.service_state import (
     service_state,
 )
 from nornir_stack.tasks.openstack.cloud import INSTANCES
+from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import join_words
 
 HYPERVISORS = role("hypervisor")
+_SKIPPED = Selector("skipped", lambda host: bool(host.get("skip")))
 # Load balancers only tell which member takes the writes, so a skipped one is not needed. A skipped member may still run.
-_DATABASE_HOSTS = DB | (LOADBALANCER - Selector("skipped", lambda host: bool(host.get("skip"))))
+_DATABASE_HOSTS = DB | (LOADBALANCER - _SKIPPED)
 _VM_STOP_SECONDS = 300.0  # for a VM to switch off. systemd gives each of its services 90 seconds.
 # Runs a command that cuts the connection. By default a timer may be a minute late.
 AFTER_ANSWER = ("systemd-run", "--quiet", "--on-active=3", "--timer-property=AccuracySec=1s")
@@ -49,7 +52,7 @@ def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
 
     The order is: OpenStack, web servers, RabbitMQ, database members, load balancers. The member that takes the writes stops last.
     Each host saves which services ran, and maintenance.startup starts exactly these. An interrupted run continues when it is run
-    again. Instances of the cloud are not stopped: libvirt-guests does that when their compute node is switched off.
+    again. Instances of the cloud are not shut down, so they end with their compute node.
 
     Args:
         off: Also switch the hosts off, hypervisors last. The host on which this command runs stays on.
@@ -58,6 +61,7 @@ def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
     remaining = shell_hosts - hosts(*lost)
     remaining.resolve(run.inventory)  # an unknown host in `lost` is a usage error
 
+    run.refuse(partial_stop_blockers(run))
     services = run.read(service_state, shell_hosts, name="check hosts")
     check_reachable(services, lost=lost, off=off)
     run.explain(describe_running(services))
@@ -67,6 +71,13 @@ def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
     if off:
         run.stage("power off", [power_off], remaining - HYPERVISORS)
         run.stage("power off hypervisors", [wait_for_vms, power_off], remaining & HYPERVISORS)
+
+
+def partial_stop_blockers(run: Run) -> list[str]:
+    """Refuse a limit in a redundant cloud. The shutdown asks no guards, moves no instances, and expects all members to stop."""
+    if redundant_machines(run.inventory) and run.left_out(CLOUD_HOSTS - _SKIPPED):
+        return ["Nothing was stopped. This command stops the whole cloud. For one machine, run maintenance.stop_machine."]
+    return []
 
 
 def require_database_can_stop(run: Run, *, lost: Sequence[str] = ()) -> None:

@@ -15,6 +15,7 @@ from nornir_stack import (
     Result,
     Selector,
     Survey,
+    UsageError,
     hosts,
     settings_of,
 )
@@ -50,6 +51,7 @@ from nornir_stack.tasks.openstack.topology import (
 from nornir_stack.tasks.system.services import list_running
 from nornir_stack.tasks.vm.deploy import VMS
 from nornir_stack.tasks.vm.settings import VmSettings
+from nornir_stack.text import join_words
 
 VIRTUAL_IPS, APIS, DATABASE, MESSAGES = "virtual IPs", "APIs", "database", "messages"
 NETWORKS, GATEWAYS, INSTANCES, DISKS, OBJECTS = "networks", "gateways", "compute", "disks", "objects"
@@ -79,6 +81,16 @@ def redundant_machines(inventory: Inventory) -> set[str]:
     if not cloud_clusters(inventory) or not get_topology(inventory).ceph:
         return set()
     return {machine_of(inventory, host) for host in CLOUD_HOSTS.resolve(inventory)}
+
+
+def require_machine(inventory: Inventory, name: str, *, for_vm: str) -> None:
+    """Raise UsageError unless this is a machine of a redundant cloud. `for_vm` is the advice if it is a VM."""
+    machines = redundant_machines(inventory)
+    if name in machines:
+        return
+    if name in inventory.hosts and (machine := machine_of(inventory, name)) in machines:
+        raise UsageError(f"{name} is a VM on the machine {machine}. {for_vm}")
+    raise UsageError(f"{name} is not a machine of this cloud. These are: {join_words(sorted(machines))}.")
 
 
 def is_one_spare_machine(inventory: Inventory, down: Collection[str]) -> bool:

@@ -1,4 +1,4 @@
-"""`maintenance.resume`: start what `maintenance.patch` stopped for the reboot of a machine."""
+"""`maintenance.resume`: start what `maintenance.patch` or `maintenance.stop_machine` stopped with a machine."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ _SETTLE_SECONDS = 120.0
 
 @chain("maintenance.resume", hosts=_MACHINES, needs=[OpenStackClient])
 def resume(run: Run) -> None:
-    """Start the VMs, services and instances that maintenance.patch stopped for a reboot, and check them.
+    """Return a machine to service: start its VMs, services and instances, and check them.
 
-    maintenance.patch does this itself. You need this command only if that run failed or was interrupted, before or after the
-    reboot. It installs nothing and reboots nothing.
+    Run this when a machine has booted after maintenance.stop_machine. maintenance.patch does it by itself, unless its run failed or
+    was interrupted. This command installs nothing and reboots nothing.
     """
     notes = run.read(read_note, _MACHINES, name="interrupted reboots")
     outages = [outage for outage in notes.values() if outage]

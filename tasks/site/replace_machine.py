@@ -6,7 +6,7 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack import DeviceClient, LibvirtClient, OpenStackClient, Run, UsageError, bind, chain, hosts
 from nornir_stack.tasks.ceph.replace import replace_host
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, redundant_machines
+from nornir_stack.tasks.maintenance.redundancy import full_redundancy, redundant_machines, require_machine
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restore_identity, was_reinstalled
 from nornir_stack.tasks.openstack.nova.node_rules import enable_blockers, require_compute_nodes
@@ -15,7 +15,6 @@ from nornir_stack.tasks.openstack.nova.nodes import add_node
 from nornir_stack.tasks.openstack.systems import read_system
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
 from nornir_stack.tasks.site.cloud import SITE_HOSTS, check_site, deploy_machines, deploy_services, deploy_storage
-from nornir_stack.text import join_words
 
 
 @chain("site.replace_machine", hosts=SITE_HOSTS, needs=[DeviceClient, LibvirtClient, OpenStackClient])
@@ -57,11 +56,9 @@ def replace_machine(run: Run, *, machine: str, fenced: str = "", confirm: str = 
 
 
 def _check_names(inventory: Inventory, machine: str, fenced: str) -> None:
-    machines = redundant_machines(inventory)
-    if not machines:
+    if not redundant_machines(inventory):
         raise UsageError("This cloud does not have three machines, so no other one has its data. Run site.restore.")
-    if machine not in machines:
-        raise UsageError(f"{machine} is not a machine of this cloud. These are: {join_words(sorted(machines))}.")
+    require_machine(inventory, machine, for_vm="To rebuild only this VM, delete it with vm.delete, and run site.deploy_cloud.")
     if fenced not in {"", machine}:
         raise UsageError(f"fenced={fenced} must name the same machine as machine={machine}.")
 

@@ -19,6 +19,10 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
+  tasks/maintenance/stop_machine.py:
+    danger: Takes a machine out of its clusters, and switches it off.
+    tests:
+      - tests/unit/maintenance/test_in_turn.py
   tasks/maintenance/resume.py:
     danger: Starts a cloud after a reboot, and deletes the note of what was stopped.
     tests:

@@ -27,6 +27,7 @@ from tests.integration.three_machines import (
     clients_of,
     create_second_instance,
     deploy_three,
+    find_node,
     restarting_containers,
     wait_for_redundancy,
     wait_for_volume,
@@ -67,10 +68,6 @@ def find_virtual_ips(cloud: Cloud) -> int:
     show = f"ip -o address show to {cloud.address(10)}"
     (owner,) = [number for number in (1, 2, 3) if enter(cloud.lab, f"control{number}", show)]
     return owner
-
-
-def find_node(cloud: Cloud, instance: str) -> str:
-    return str(cloud.login("admin")(lambda c: c.compute.find_server(instance, all_projects=True).compute_host))
 
 
 def find_other_guest(cloud: Cloud, number: int) -> str:

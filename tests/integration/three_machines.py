@@ -95,6 +95,10 @@ def deploy_three(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
     return cloud
 
 
+def find_node(cloud: Cloud, instance: str) -> str:
+    return str(cloud.login("admin")(lambda c: c.compute.find_server(instance, all_projects=True).compute_host))
+
+
 def attach_volume(cloud: Cloud) -> None:
     """Give the first instance a volume with data."""
 

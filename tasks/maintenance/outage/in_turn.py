@@ -1,4 +1,4 @@
-"""Reboot one machine of a redundant cloud, while the others keep it working."""
+"""Take one machine of a redundant cloud out of service, while the others keep it working."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def reboot_in_turn(
         return []
     run.stage(f"redundancy before {machine}", [], hosts(machine), before=full_redundancy(run.inventory))
     try:
-        outage, obstacles = _plan(run, machine, before, clusters)
+        outage, obstacles = plan_turn(run, machine, before, clusters)
     except RefusedError as error:
         run.warn([f"{required} {error}"])
         return []
@@ -91,11 +91,11 @@ def describe_interruption(outage: Outage, obstacles: Sequence[str], cloud_hosts:
     return " ".join(sentences)
 
 
-def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequence[Cluster]) -> tuple[Outage, list[str]]:
+def plan_turn(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequence[Cluster]) -> tuple[Outage, list[str]]:
     """Find out what stops with a machine. Also return why its instances cannot migrate, if that is so.
 
     Raises:
-        RefusedError: The machine must not reboot now. The message has the way forward.
+        RefusedError: The machine must not stop now. The message has the way forward.
     """
     inventory = run.inventory
     answers = run.read(active_vms, hosts(machine), name="VMs")
@@ -115,7 +115,7 @@ def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequ
     stopping = [*outage.hosts, *outage.instance_hosts]
     own_clusters = [cluster for cluster in clusters if cluster not in cloud_clusters(inventory)]
     if blockers := majority_blockers(stopping, inventory) + own_cluster_blockers(stopping, inventory, own_clusters):
-        raise RefusedError(f"It does not reboot alone, because {'; '.join(blockers)}. {BY_HAND.format(machine)}")
+        raise RefusedError(f"It cannot stop alone, because {'; '.join(blockers)}. {BY_HAND.format(machine)}")
     blockers = [
         *left_out_blockers(run, outage),
         *vm_blockers(vms, is_compute=before[machine].is_compute),
@@ -123,14 +123,20 @@ def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequ
         *command_blockers(outage, before),
     ]
     if blockers:
-        raise RefusedError(f"{' '.join(blockers)} Then run maintenance.patch again.")
+        raise RefusedError(f"{' '.join(blockers)} Then run the command again.")
     return with_state_before(run, outage, before), obstacles
 
 
 @chain("reboot", hosts=hosts())
 def _reboot(run: Run, *, outage: Outage, migrates: bool, is_this_machine: bool) -> None:
-    """Move the instances and the clients away. The other services of a control VM leave their clusters when it shuts down."""
+    """Leave service, reboot, and return."""
     leave_note(run, outage, is_this_machine=is_this_machine)
+    leave_service(run, outage, migrates=migrates)
+    stop_vms_and_reboot(run, outage, is_this_machine=is_this_machine)
+
+
+def leave_service(run: Run, outage: Outage, *, migrates: bool) -> None:
+    """Move the instances and the clients away. The other services of a control VM leave their clusters when it shuts down."""
     if migrates:
         for name in outage.compute_nodes:
             run.include(drain_node(node=name))
@@ -145,4 +151,3 @@ def _reboot(run: Run, *, outage: Outage, migrates: bool, is_this_machine: bool) 
         stages += stop_for_update(name)
     if stages:
         run.include(Chain("leave service", *stages))
-    stop_vms_and_reboot(run, outage, is_this_machine=is_this_machine)

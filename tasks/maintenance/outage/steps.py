@@ -53,13 +53,17 @@ def leave_note(run: Run, outage: Outage, *, is_this_machine: bool) -> None:
     run.stage("write note", [bind(write_note, outage=outage)], machine)
 
 
+def stop_vms(run: Run, outage: Outage) -> None:
+    """Tell Ceph to wait for the machine, and shut down its VMs."""
+    if outage.ceph_host:
+        run.stage("set noout", [bind(set_noout, wanted=True)], hosts(outage.ceph_host))
+    run.stage("stop VMs", [bind(shut_down_vms, vms=outage.vms)], hosts(outage.machine))
+
+
 def stop_vms_and_reboot(run: Run, outage: Outage, *, is_this_machine: bool) -> None:
     """Shut down the VMs, reboot, and start everything again. This machine does the last step by itself."""
     machine = hosts(outage.machine)
-    if outage.ceph_host:
-        run.stage("set noout", [bind(set_noout, wanted=True)], hosts(outage.ceph_host))
-    run.stage("stop VMs", [bind(shut_down_vms, vms=outage.vms)], machine)
-
+    stop_vms(run, outage)
     if is_this_machine:
         run.stage("reboot", [reboot_after_exit], machine)
         result = f"Read the result with `journalctl -u {UNIT}`. If that run fails, run maintenance.resume."

@@ -44,8 +44,8 @@ def shut_down_vms(task: Task, *, vms: Sequence[str]) -> Result[None]:
     )
     if left:
         raise RefusedError(
-            f"{node.name} does not reboot, because these VMs are still on: {join_words(list(left))}. Run maintenance.resume."
-            " Then shut them down from inside, and run maintenance.patch again.",
+            f"{node.name} does not stop, because these VMs are still on: {join_words(list(left))}. Run maintenance.resume."
+            " Then shut them down from inside, and repeat your first command.",
             run="maintenance.resume",
         )
     return node.result()

@@ -1,4 +1,4 @@
-"""`maintenance.patch` reboots the machines of a redundant cloud in turn. The proof `cloud-faults` does that under load."""
+"""The machines of a redundant cloud reboot in turn, or one is switched off. Two proofs do that on hosts."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ import signal
 import time
 from dataclasses import replace
 from functools import partial
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Check, Node, hosts
+from nornir_stack import Chain, Check, Node, UsageError, hosts
 from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
@@ -24,8 +25,11 @@ from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, resume_at_boot
 from nornir_stack.tasks.maintenance.outage.vms import LIST_VMS
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.patch_steps import patch_host, release_virtual_ip, share_virtual_ip, stop_for_update
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, redundant_machines
+from nornir_stack.tasks.maintenance.pending_updates import pending_updates
+from nornir_stack.tasks.maintenance.power import shutdown
+from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of, redundant_machines
 from nornir_stack.tasks.maintenance.resume import resume
+from nornir_stack.tasks.maintenance.stop_machine import stop_machine
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
@@ -267,3 +271,60 @@ def test_ctrl_c_lets_the_machine_return(machines: Machines) -> None:
     with pytest.raises(Interrupted):
         machines.site.run(patch())
     assert machines.steps == turn(1)
+
+
+STOP = stop_machine(machine="hv2")
+
+
+def test_a_machine_is_switched_off_and_returns(machines: Machines) -> None:
+    """Until it is back in service, no machine stops. That would overwrite its note, or cost the majority."""
+    assert machines.site.run(STOP, dry_run=True).exit_code == 3
+    report = machines.site.run(STOP)
+    assert (report.exit_code, machines.steps) == (0, [*turn(2)[:5], "hv2: switch off"])
+    assert "run maintenance.resume" in report.answer
+    machines.site.changes.clear()
+    machines.site["hv2"].reachable = False
+    assert "only while all of them run" in machines.site.refusal(stop_machine(machine="hv1"))
+    machines.site["hv2"].reachable = True
+    assert "hv2 is still out of service" in machines.site.refusal(STOP)
+    assert machines.site.run(resume()).exit_code == 0
+    assert machines.steps == turn(2)[6:]
+
+
+def test_no_machine_is_switched_off_without_full_redundancy(machines: Machines) -> None:
+    machines.risks[""] = "disks: some data do not have all their copies."
+    assert "all their copies" in machines.site.refusal(STOP)
+
+
+def test_instances_are_switched_off_with_their_machine_only_if_the_operator_agrees(machines: Machines) -> None:
+    machines.add_instance("hv2", fits=False)
+    assert "So these instances stop: web. To agree, add interrupt=yes." in machines.site.refusal(STOP)
+    assert machines.site.run(stop_machine(machine="hv2", interrupt=True)).exit_code == 0
+    assert machines.steps[:2] == turn(2, migrates=False)[:2]
+
+
+@pytest.mark.parametrize("local", ["hv2", "db2"])
+def test_the_command_does_not_switch_off_its_own_machine(scripted: Script, monkeypatch: pytest.MonkeyPatch, local: str) -> None:
+    assert f"This command runs on {local}" in Machines(scripted, monkeypatch, local).site.refusal(STOP)
+
+
+def test_a_host_in_an_unknown_state_is_not_switched_off(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in (*MACHINES, *MEMBERS):
+        machines.site[name].answer("broken", Reply(exit_code=1, err="no space left"))
+    stand_in(monkeypatch, pending_updates, lambda task: Node(task).result(Node(task).read("broken")))
+    assert "no space left" in machines.site.refusal(STOP)
+
+
+def test_only_a_machine_of_a_redundant_cloud_is_switched_off(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(UsageError, match="hv9 is not a machine of this cloud"):
+        machines.site.run(stop_machine(machine="hv9"))
+    stand_in(monkeypatch, machine_of, lambda *_: "hv2")
+    with pytest.raises(UsageError, match="db2 is a VM on the machine hv2"):
+        machines.site.run(stop_machine(machine="db2"))
+    monkeypatch.setattr(import_module(stop_machine.__module__), "redundant_machines", lambda _: set())
+    with pytest.raises(UsageError, match=r"Run maintenance\.shutdown"):
+        machines.site.run(STOP)
+
+
+def test_a_shutdown_does_not_stop_a_part_of_the_cloud(machines: Machines) -> None:
+    assert "run maintenance.stop_machine" in machines.site.refusal(shutdown(off=True), limit="hv2,db2")
