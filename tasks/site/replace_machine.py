@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import DeviceClient, LibvirtClient, OpenStackClient, Run, UsageError, bind, chain, hosts
+from nornir_stack import Chain, DeviceClient, LibvirtClient, OpenStackClient, Run, UsageError, bind, chain, hosts
 from nornir_stack.tasks.ceph.replace import replace_host
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, redundant_machines, require_machine
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.galera.steps.rolling import return_to_service
+from nornir_stack.tasks.maintenance.outage.ceph_flag import has_noout
+from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of, redundant_machines, require_machine
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restore_identity, was_reinstalled
 from nornir_stack.tasks.openstack.nova.node_rules import enable_blockers, require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, list_compute_nodes
@@ -51,6 +53,7 @@ def replace_machine(run: Run, *, machine: str, fenced: str = "", confirm: str = 
         run.stage("identity", [bind(restore_identity, uuid=lost.provider)], hosts(machine))
     deploy_services(run)
     _return_to_service(run, known)
+    _end_maintenance(run, machine)
     run.stage("redundancy", [], hosts(machine), after=full_redundancy(run.inventory))
     run.conclude(f"{machine} is complete. The cloud would survive the loss of any machine.")
 
@@ -88,3 +91,16 @@ def _return_to_service(run: Run, known: ComputeNode | None) -> None:
         run.warn([*reasons, f"Then run nova.add_node node={known.host}."])
     else:
         run.include(add_node(node=known.host))
+
+
+def _end_maintenance(run: Run, machine: str) -> None:
+    """Undo what the others remember of a machine that did not return from a reboot or a repair. Its own note is lost."""
+    inventory = run.inventory
+    members = [name for name in CLOUD_DB.resolve(inventory) if machine_of(inventory, name) == machine]
+    if members:
+        run.include(Chain("return to service", *map(return_to_service, members)))
+    flags = run.read(has_noout, hosts(machine) & CLOUD_CEPH, name="flags of Ceph")
+    if any(flags.values()):
+        run.warn(
+            ["Ceph has the flag noout, so it never gives up a dead disk. Unless you need that, run `ceph osd unset noout`."]
+        )

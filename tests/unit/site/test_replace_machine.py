@@ -12,13 +12,14 @@ import pytest
 
 from nornir_stack import Check, Node, UsageError, hosts
 from nornir_stack.tasks.ceph.replace import replace_host
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy
+from nornir_stack.tasks.galera.steps.rolling import return_to_service
+from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import add_node
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.site.replace_machine import replace_machine
 from nornir_stack.tasks.system.packages import packages
-from tests.unit.maintenance.models import note_task, stand_in
+from tests.unit.maintenance.models import note_step, note_task, stand_in
 from tests.unit.scripted import reasons
 from tests.unit.site.test_restore import step
 from tests.unit.site.three_machines import open_cloud
@@ -46,6 +47,7 @@ class Cloud:
         self.site = scripted(open_cloud(folder))
         self.known = ComputeNode("host2", "s", up=False, provider=PROVIDER, instances=(WEB,))
         self.risks: list[str] = []
+        self.site["host2"].answer("osd dump", '{"flags": "sortbitwise"}')
         module, use = import_module(replace_machine.__module__), partial(stand_in, monkeypatch)
         for name in ("deploy_machines", "deploy_storage", "deploy_services"):
             monkeypatch.setattr(module, name, partial(step, name))
@@ -99,6 +101,15 @@ def test_a_machine_that_an_operator_disabled_stays_disabled(cloud: Cloud) -> Non
     cloud.known = replace(cloud.known, enabled=False, disabled_reason="fan broken")
     assert "an operator disabled this compute node (fan broken)" in str(cloud.site.run(REPLACE))
     assert cloud.steps == STEPS
+
+
+def test_a_machine_that_never_returned_from_its_repair(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The other load balancers still drain its member. Ceph's flag stays, because an operator may have set it."""
+    stand_in(monkeypatch, machine_of, lambda _, name: name.replace("control", "host"))
+    stand_in(monkeypatch, return_to_service, partial(note_step, "undrain"))
+    cloud.site["host2"].answer("osd dump", '{"flags": "noout"}')
+    assert "ceph osd unset noout" in cloud.site.run(REPLACE).to_json()
+    assert cloud.site.changes[-1] == "control2: undrain"
 
 
 def test_success_needs_full_redundancy(cloud: Cloud) -> None:
