@@ -9,7 +9,13 @@ from nornir_stack.tasks.loadbalancer.settings import load_balancers
 from nornir_stack.tasks.system.sysctl import sysctl
 
 # In seconds, see tcp(7). The kernel of a busy peer still answers, so a slow query is not cut.
-KEEPALIVE = {"net.ipv4.tcp_keepalive_time": 10, "net.ipv4.tcp_keepalive_intvl": 10}
+KEEPALIVE = {
+    "net.ipv4.tcp_keepalive_time": 10,
+    "net.ipv4.tcp_keepalive_intvl": 10,
+    # The maximum, so that idle connections outlast 42 minutes without a network. If Python 3.13.5 writes to a TLS connection that has
+    # timed out, the error stays in OpenSSL's queue. The service then takes it for a timeout of its messages, and spins for good.
+    "net.ipv4.tcp_keepalive_probes": 255,
+}
 
 
 def set_tcp_keepalive(task: Task) -> Result[None]:
