@@ -186,7 +186,7 @@ def agent_problems(
                     problems.append(f"{host} was evacuated. To return it to service, run nova.add_node node={host}.")
             elif not alive.get((host, binary)):
                 since = "no longer reports" if (host, binary) in alive else "never reported"
-                problems.append(f"{host}: {binary} {since} to the cloud. Read its log.")
+                problems.append(f"{host}: {binary} {since} to the cloud. Read its log. If that shows no cause, restart it.")
     return problems
 
 

@@ -26,8 +26,8 @@ def test_missing_and_stopped_agents_are_problems() -> None:
     assert ("n2", "neutron-l3-agent") not in expected
     agents = tuple(Agent(host, binary, (host, binary) != ("n1", "nova-compute"), {}) for host, binary in expected[1:])
     assert agent_problems(Survey({"cloud1": agents}), expected=expected) == [
-        "n1: neutron-openvswitch-agent never reported to the cloud. Read its log.",
-        "n1: nova-compute no longer reports to the cloud. Read its log.",
+        "n1: neutron-openvswitch-agent never reported to the cloud. Read its log. If that shows no cause, restart it.",
+        "n1: nova-compute no longer reports to the cloud. Read its log. If that shows no cause, restart it.",
     ]
 
 
@@ -36,7 +36,7 @@ def test_wrong_bridge_mappings_are_problems() -> None:
     agents = (Agent("n1", OVS_AGENT, True, {"physnet1": "br-ex"}), Agent("n2", OVS_AGENT, False, {}))
     expected = {"physnet1": "br-ex", "physnet2": "br-ex2"}
     assert bridge_mapping_problems(Survey({"cloud1": agents}), expected=expected, nodes=("n1", "n2", "n3")) == [
-        "n2: neutron-openvswitch-agent no longer reports to the cloud. Read its log.",
-        "n3: neutron-openvswitch-agent never reported to the cloud. Read its log.",
+        "n2: neutron-openvswitch-agent no longer reports to the cloud. Read its log. If that shows no cause, restart it.",
+        "n3: neutron-openvswitch-agent never reported to the cloud. Read its log. If that shows no cause, restart it.",
         "n1: the agent maps physnet2 to no bridge, not to br-ex2",
     ]
