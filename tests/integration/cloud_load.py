@@ -191,6 +191,11 @@ class Load:
             wait_for(lambda: not waiting(), timeout, "all clients")
         assert not waiting(), {name: self.errors.get(name) for name in waiting()}
 
+    def forget_earlier_pauses(self) -> None:
+        """Measure from the last success of each client. An overloaded lab also makes them wait before a fault."""
+        for times in self.successes.values():
+            del times[:-1]
+
     def __str__(self) -> str:
         return ", ".join(f"{name} {seconds:.1f} s" for name, seconds in self.pauses.items())
 

@@ -116,6 +116,7 @@ def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number:
     with under_load(clients_of(cloud), guest, is_intense=True) as load:
         load.pauses["a new instance before the cut"] = clients_of(cloud).create_instance()
         time.sleep(15)  # its deletion keeps the cloud busy
+        load.forget_earlier_pauses()
         cloud.lab.kill(f"host{number}", f"control{number}")
         load.pauses["a new instance"] = clients_of(cloud).create_instance()
         time.sleep(15)  # now each timeout of a cluster is over
@@ -143,6 +144,10 @@ def test_a_machine_is_isolated(cloud: Cloud) -> None:
         cloud.lab.reconnect()
         time.sleep(30)  # the return can pause the clients too
     measured(f"the isolation of the machine with the virtual IPs, and its return: {load}")
+    wait_for_redundancy(cloud)
+    for _ in range(3):  # each conductor gets one, and uses a connection to the database that was idle meanwhile
+        clients_of(cloud).create_instance()
+    time.sleep(30)  # until Nova would miss the reports of a service that hangs
     wait_for_redundancy(cloud)
     clients_of(cloud).assert_nothing_is_lost()
 
