@@ -78,12 +78,14 @@ def status(run: Run, *, textfile: str = "") -> None:
     if not is_outage and (silent := [host for host in COMPUTE.resolve(inventory) if host in found.missing]):
         compute = run.read(list_compute_nodes, CLOUD, name="instances")
         problems += [line for nodes in compute.values() for line in describe_silent_nodes(nodes, silent)]
-    answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=sorted(found.failed))
+    off = list(found.connect_reasons)
+    unknown = sorted(found.unreachable.keys() - off)  # a busy host accepts the login, but may answer too late
+    answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=unknown)
     run.conclude("\n".join([answer, *lines]), is_outage=is_outage, down=list(found.missing))
-    if found.unreachable.keys() - found.failed:
+    if off:
         problems.append("Start the hosts that do not answer.")
         if topology.is_redundant:
-            problems.append(_ONE_IS_LOST if is_one_spare_machine(inventory, found.missing) else _TWO_ARE_LOST)
+            problems.append(_ONE_IS_LOST if is_one_spare_machine(inventory, off) else _TWO_ARE_LOST)
     if textfile:
         write = bind(write_metrics, folder=textfile, works=not is_outage, is_complete=not problems)
         run.stage("metrics", [write], MONITORING)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import nornir_stack
-from nornir_stack import Node, Survey, UsageError, hosts
+from nornir_stack import Node, Survey, TimedOutError, UsageError, hosts
 from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.tasks import loadbalancer, monitoring, site
@@ -247,6 +247,16 @@ def test_the_status_names_a_machine_that_has_not_returned_to_service(
     report = site.run(status())
     assert "host2 is out of service" in reasons(report)
     assert [stage.remedy for stage in report.stages if stage.remedy] == ["maintenance.resume"]
+
+
+def test_a_busy_host_is_not_taken_for_a_lost_one(tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    def answer_too_late(_: Task) -> None:
+        raise TimedOutError("`rabbitmq-queues` did not end within 12 s.")
+
+    stand_in(monkeypatch, host_parts, answer_too_late)
+    report = scripted(open_cloud(tmp_path)).run(status())
+    assert report.answer.startswith("Cloud may be down")
+    assert "site.restore" not in reasons(report)
 
 
 @pytest.mark.parametrize(("silent", "advice"), [(["host3"], "site.replace_machine"), (["host2", "host3"], "site.restore")])
