@@ -10,11 +10,12 @@ import time
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Check, Node, UsageError, hosts
+from nornir_stack import Chain, Check, Node, RefusedError, UsageError, hosts
 from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
@@ -308,11 +309,27 @@ def test_the_command_does_not_switch_off_its_own_machine(scripted: Script, monke
     assert f"This command runs on {local}" in Machines(scripted, monkeypatch, local).site.refusal(STOP)
 
 
-def test_a_host_in_an_unknown_state_is_not_switched_off(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in (*MACHINES, *MEMBERS):
-        machines.site[name].answer("broken", Reply(exit_code=1, err="no space left"))
-    stand_in(monkeypatch, pending_updates, lambda task: Node(task).result(Node(task).read("broken")))
+def test_no_machine_is_switched_off_while_the_state_of_a_host_is_unknown(
+    machines: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def read_updates(task: Task) -> Result[object]:
+        if task.host.name == "db1":
+            raise RefusedError("no space left")
+        return Node(task).result(SimpleNamespace(is_this_machine=False, is_compute=True, failed_units=()))
+
+    stand_in(monkeypatch, pending_updates, read_updates)
     assert "no space left" in machines.site.refusal(STOP)
+
+
+def test_ctrl_c_does_not_leave_a_machine_half_stopped(machines: Machines) -> None:
+    def interrupt(_: object) -> None:
+        os.kill(os.getpid(), signal.SIGINT)
+        time.sleep(0.2)  # until the main thread has handled the signal
+
+    machines.site["hv2"].answer("osd set", interrupt)
+    with pytest.raises(Interrupted):
+        machines.site.run(STOP)
+    assert machines.steps[-1] == "hv2: switch off"
 
 
 def test_only_a_machine_of_a_redundant_cloud_is_switched_off(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
