@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import shlex
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -48,6 +47,9 @@ def command(args: Namespace) -> int:
         chain = build_chain(entry, values, args.limit, nr)
         limit = parse_selection(args.limit, nr.inventory) if args.limit is not None else None
         print_line("\n".join(explain(entry, args.words, chain, nr.inventory, limit)))
+    if chain.decides:
+        check = args.command_line.replace(" explain ", " check ", 1)  # with the same inventory and limit
+        print_line(f"\nThe decisions depend on the hosts. To see their stages: {check}")
     return 0
 
 
@@ -67,8 +69,6 @@ def explain(entry: Entry, words: list[str], chain: Chain, inventory: Inventory, 
         )
     yield "\nSteps"
     yield from _parts(chain, inventory, limit, "  ")
-    if chain.decides:
-        yield f"\nThe decisions depend on the hosts. To see their stages: {shlex.join(['nornir-stack', 'check', entry.name, *words])}"
 
 
 def _parts(chain: Chain, inventory: Inventory, limit: Selector | None, indent: str) -> Iterator[str]:

@@ -23,7 +23,7 @@ def test_explain_contacts_no_host(place: Path, monkeypatch: pytest.MonkeyPatch, 
         "  1. prepare: on db1\n     look: Look.\n     touch: Write /etc/a.conf.\n"
         "  2. elect: read db1, db2, then decide on the next steps\n"
         "  3. verify: on db1, lb1\n     look: Look.\n     check after: read db1, db2, lb1\n"
-        f"\nThe decisions depend on the hosts. To see their stages: nornir-stack check {FORM} bad=db2\n"
+        f"\nThe decisions depend on the hosts. To see their stages: nornir-stack check {FORM} bad=db2 --limit db1,lb1\n"
     )
     assert not (place / "state").exists()
 
