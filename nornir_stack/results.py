@@ -551,7 +551,7 @@ class Survey(Mapping[str, T]):
         hosts: All hosts that were selected. `host in survey` is true if the host answered.
         skipped: The missing hosts that the inventory skips (`skip: REASON`), so the library did not ask them.
         connect_reasons: Host to the reason why its connection failed. Only missing hosts with such a failure have an entry.
-        failed: The missing hosts that were reached, but whose task failed or refused.
+        failed: The missing hosts that were reached, but whose task failed, refused or timed out.
     """
 
     answers: Mapping[str, T] = field(default_factory=dict)

@@ -47,6 +47,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 MAX_WORKERS = 50  # unless Nornir's configuration has `num_workers`
 OBSERVE_TIMEOUT = 60.0
+# A read that times out has met a busy host. The connection to a dead one fails sooner, at the login or by its keepalive.
+_REACHED = (Status.FAILED, Status.TIMED_OUT)
 _CLEANUP_TIMEOUT = 30.0
 
 
@@ -108,7 +110,7 @@ class HostRunner:
             else:
                 missing[name] = _why_no_answer(reports[name])
         connect_reasons = {name: log.connect_reason for name, log in logs.items() if log.connect_reason}
-        failed = frozenset(name for name in missing if reports[name].status is Status.FAILED and name not in connect_reasons)
+        failed = frozenset(name for name in missing if reports[name].status in _REACHED and name not in connect_reasons)
         answers = Survey(values, missing, names, frozenset(skipped), connect_reasons, failed)
         return answers, tuple(reports[name] for name in names)
 

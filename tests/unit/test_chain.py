@@ -31,6 +31,7 @@ from nornir_stack.errors import (
     LockedError,
     NornirStackError,
     RefusedError,
+    TimedOutError,
     UsageError,
 )
 from nornir_stack.execution import locks
@@ -146,6 +147,20 @@ def test_a_survey_has_the_reason_of_a_failed_connection(nr: Nornir) -> None:
         raise AuthenticationError("no key", ConnectReason.NO_KEY) if task.host.name == "db1" else RefusedError("no")
 
     assert survey(nr, log_in, DB).connect_reasons == {"db1": ConnectReason.NO_KEY}
+
+
+def test_a_survey_tells_a_busy_host_from_a_dead_one(nr: Nornir) -> None:
+    """Commands continue without a dead host, or advise to give it up. They must not do so for one that answers too late."""
+
+    def read(task: Task) -> Result[None]:
+        if task.host.name == "db1":
+            raise TimedOutError("The read did not end within 60 s.")
+        raise ConnectError("no answer", ConnectReason.TIMEOUT)
+
+    found = survey(nr, read, DB)
+    assert found.failed == {"db1"}
+    assert found.describe_missing("db1", "Give it up.") == "db1: The read did not end within 60 s."
+    assert found.describe_missing("db2", "Give it up.").endswith("Give it up.")
 
 
 def test_stages_in_order_hosts_at_their_own_pace(nr: Nornir) -> None:
