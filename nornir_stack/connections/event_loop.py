@@ -52,6 +52,8 @@ def _stop_loop() -> None:
     with _lock:
         loop, thread = _loops.pop(os.getpid(), (None, None))
     if loop and thread:
+        # A keepalive may still wait for its answer. asyncio would report that task on stderr, and cron would mail it.
+        loop.set_exception_handler(lambda _loop, _context: None)
         loop.call_soon_threadsafe(loop.stop)
         thread.join(_STOP_SECONDS)
 

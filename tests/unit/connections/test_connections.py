@@ -196,6 +196,20 @@ get_loop()
     assert ran.stdout == "['MainThread']\n"
 
 
+def test_a_task_that_still_waits_at_the_end_prints_nothing() -> None:
+    program = """
+import asyncio
+from nornir_stack.connections.event_loop import run_in_loop
+
+async def wait_in_the_background():
+    asyncio.ensure_future(asyncio.sleep(60))
+
+run_in_loop(wait_in_the_background())
+"""
+    ran = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True)
+    assert ran.stderr == ""
+
+
 def test_freeing_the_event_loop_prints_nothing() -> None:
     """At its end, Python frees objects in any order: the loop's sockets may be closed before the loop."""
     program = """
