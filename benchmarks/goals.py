@@ -160,6 +160,7 @@ def main() -> None:
                 for number in range(1, args.rounds + 1):
                     print(f"== {part}, round {number} of {args.rounds}")
                     for goal, seconds in PARTS[part]().items():
+                        print(f"{goal.work}: {seconds.ours:.3g} s, against {seconds.peer:.3g} s for {goal.peer}")
                         measured[goal].append(seconds)
     finally:
         print(table(measured))  # a late failure must not cost the earlier figures
