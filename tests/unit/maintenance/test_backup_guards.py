@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import io
-import os
 import random
-import signal
 import tarfile
 from typing import TYPE_CHECKING
 
@@ -17,6 +15,7 @@ from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.maintenance.archives.run import _PACK, STATE, STORE
 from nornir_stack.tasks.maintenance.backup import backup
 from nornir_stack.tasks.system.firewall import firewall
+from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import Systemd, operands, run_script, stand_in
 from tests.unit.scripted import Reply, reasons
@@ -184,9 +183,10 @@ def test_the_receiver_stops_after_a_failed_transfer(archives: Archives) -> None:
 def test_the_receiver_stops_after_ctrl_c(archives: Archives) -> None:
     """No archive is deleted."""
     archives.site["keep"].answer("find unfinished archives", "left")
-    archives.site["ctl"].answer(" to keep", lambda _: os.kill(os.getpid(), signal.SIGINT))
+    ctrl_c = CtrlC()
+    archives.site["ctl"].answer(" to keep", ctrl_c.press)
     with pytest.raises(Interrupted):
-        archives.site.run(backup())
+        archives.site.run(backup(), listeners=[ctrl_c.listen])
     assert (archives.site.changes[-1], archives.deleted()) == (CLEAN_UP, [])
 
 

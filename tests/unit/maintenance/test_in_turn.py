@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import inspect
 import json
-import os
-import signal
-import time
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
@@ -35,6 +32,7 @@ from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import drain_node
+from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, note_step, note_task, stand_in, with_drained
@@ -262,15 +260,15 @@ def test_what_is_unknown_forbids_the_reboot(machines: Machines) -> None:
 
 def test_ctrl_c_lets_the_machine_return(machines: Machines) -> None:
     """The next one does not leave."""
+    ctrl_c = CtrlC()
 
     def interrupt(_: object) -> None:
         machines.flags.add("noout")
-        os.kill(os.getpid(), signal.SIGINT)
-        time.sleep(0.2)
+        ctrl_c.press()
 
     machines.site["hv1"].answer("osd set", interrupt)
     with pytest.raises(Interrupted):
-        machines.site.run(patch())
+        machines.site.run(patch(), listeners=[ctrl_c.listen])
     assert machines.steps == turn(1)
 
 
@@ -322,13 +320,10 @@ def test_no_machine_is_switched_off_while_the_state_of_a_host_is_unknown(
 
 
 def test_ctrl_c_does_not_leave_a_machine_half_stopped(machines: Machines) -> None:
-    def interrupt(_: object) -> None:
-        os.kill(os.getpid(), signal.SIGINT)
-        time.sleep(0.2)  # until the main thread has handled the signal
-
-    machines.site["hv2"].answer("osd set", interrupt)
+    ctrl_c = CtrlC()
+    machines.site["hv2"].answer("osd set", ctrl_c.press)
     with pytest.raises(Interrupted):
-        machines.site.run(STOP)
+        machines.site.run(STOP, listeners=[ctrl_c.listen])
     assert machines.steps[-1] == "hv2: switch off"
 
 

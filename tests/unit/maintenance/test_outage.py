@@ -5,8 +5,6 @@ from __future__ import annotations
 import inspect
 import json
 import os
-import signal
-import time
 from dataclasses import replace
 from importlib import import_module
 from types import SimpleNamespace
@@ -26,6 +24,7 @@ from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, note_task, run_script, stand_in
@@ -357,16 +356,16 @@ def test_a_machine_that_is_lost_before_the_question(machine: Machine) -> None:
 
 
 def test_ctrl_c_does_not_leave_the_cloud_stopped(machine: Machine) -> None:
-    machine.site["hv1"].answer("osd set", lambda _: _interrupt(machine))
+    ctrl_c = CtrlC()
+
+    def interrupt(_: object) -> None:
+        machine.flags.add("noout")
+        ctrl_c.press()
+
+    machine.site["hv1"].answer("osd set", interrupt)
     with pytest.raises(Interrupted):
-        machine.site.run(patch(reboot=True))
+        machine.site.run(patch(reboot=True), listeners=[ctrl_c.listen])
     assert machine.steps == DOWN + UP
-
-
-def _interrupt(machine: Machine) -> None:
-    machine.flags.add("noout")
-    os.kill(os.getpid(), signal.SIGINT)
-    time.sleep(0.5)  # the main thread handles it
 
 
 def test_a_vm_that_started_meanwhile_prevents_the_reboot(machine: Machine) -> None:
