@@ -121,10 +121,12 @@ class Cluster:
             seed = new.pop(0)
             run.explain([f"No host has data. Bootstrapping a new cluster on {seed}."])
             run.stage(f"bootstrap {seed}", [self.bootstrap], hosts(seed), after=self._barrier(seed))
-        for host in new:
-            others_agree = self._barrier(seed, joining=host)
-            if self.forget and healthy:  # a new cluster has no earlier members
+        if self.forget and healthy:  # a new cluster has no earlier members
+            others_agree = self._barrier(seed, joining=new)
+            for host in new:  # all before the first join, whose barrier does not accept another lost member
                 run.stage(f"forget earlier {host}", [bind(self.forget, member=host)], hosts(seed), before=others_agree)
+        for host in new:
+            others_agree = self._barrier(seed, joining=[host])
             run.stage(f"join {host}", [bind(self.join, seed=seed)], hosts(host), before=others_agree, after=self._barrier(host))
 
     def _roll(self, run: Run, *, tasks: Sequence[Callable[..., Result[Any]] | BoundTask]) -> None:
@@ -138,7 +140,7 @@ class Cluster:
             raise UsageError(f"{self.name}: the task `observe` must return node.result(MemberState(...)).")
         return states
 
-    def _barrier(self, member: str, *, joining: str = "") -> Check[MemberState]:
+    def _barrier(self, member: str, *, joining: Collection[str] = ()) -> Check[MemberState]:
         find_problems = partial(barrier_problems, required=(member,), joining=joining)
         return Check(self.observe, find_problems, self.hosts, timeout=self.timeout)
 
@@ -153,13 +155,13 @@ def forming_blockers(states: Survey[MemberState], cluster: str) -> list[str]:
     return []
 
 
-def barrier_problems(states: Survey[MemberState], *, required: Collection[str], joining: str = "") -> list[str]:
+def barrier_problems(states: Survey[MemberState], *, required: Collection[str], joining: Collection[str] = ()) -> list[str]:
     """Check that all started members are healthy and see exactly each other.
 
     Args:
         states: Of all hosts.
         required: Hosts that must have started.
-        joining: The host that joins next. The members may list it already, after an interrupted attempt.
+        joining: Empty hosts that the members may list already, after an interrupted join or the loss of a disk.
     """
     problems = states.missing_problems()
     started = [host for host, state in states.items() if state.has_started]
@@ -168,7 +170,7 @@ def barrier_problems(states: Survey[MemberState], *, required: Collection[str], 
         state = states[host]
         if not state.healthy:
             problems.append(f"{host} is not healthy.")
-        elif {*state.members, joining} != {*started, joining}:
+        elif {*state.members, *joining} != {*started, *joining}:
             seen = join_words(sorted(state.members)) or "no member"
             problems.append(f"{host} sees {seen}, but should see {join_words(started)}.")
     return problems

@@ -288,3 +288,16 @@ def test_a_member_that_lost_its_data_is_forgotten_first(kv: Model, is_healthy: b
     kv.site.changes.clear()
     assert kv.site.run(cluster.form()).ok == is_healthy
     assert kv.site.changes == (["kv2: forget kv1", "kv1: kv join kv2"] if is_healthy else [])
+
+
+def test_two_members_that_lost_their_data_join_again(scripted: Script) -> None:
+    """The others list both, until they are told to forget them."""
+    names = [f"kv{number}" for number in range(1, 6)]
+    model = Model(scripted(fleet({"kv": names})))
+    for name in names:
+        model.site[name].answer("kv ", partial(model.answer, name))
+    model.site["kv1"].answer("forget", lambda command: model.views["kv1"].remove(command.argv[1]))
+    model.form(*names)
+    del model.views["kv3"], model.views["kv4"]
+    assert model.site.run(replace(KV, forget=forget).form()).ok
+    assert model.site.changes == ["kv1: forget kv3", "kv1: forget kv4", "kv3: kv join kv1", "kv4: kv join kv1"]
