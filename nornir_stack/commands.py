@@ -10,7 +10,7 @@ from pathlib import Path
 
 from nornir_stack.errors import CommandError, SecretError, UsageError
 from nornir_stack.redaction import MASK, redact, redacted_end
-from nornir_stack.secret import Secret
+from nornir_stack.secret import Secret, require_no_placeholder
 
 _MAX_LINE = 2000  # of a command in an error. The cause follows it
 _MAX_SUMMARY = 2000
@@ -42,6 +42,7 @@ class Command:
                 raise ValueError("argv cannot contain a NUL byte")
         if not self.argv:
             raise ValueError("a command needs at least one word")
+        require_no_placeholder(*self.argv, self.stdin)
 
     @cached_property
     def line(self) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import subprocess
 import threading
@@ -15,6 +16,7 @@ from nornir_stack.errors import SecretError
 from nornir_stack.redaction import MASK, MIN_LENGTH, remember_secret
 
 _COMMAND_SECONDS = 30
+_PLACEHOLDER = re.compile(rb"<unrevealed secret (?:env:|file:|cmd:|\*)")  # of Secret.__str__
 _pipe_lock = threading.Lock()
 _pipes: dict[Path, str] = {}
 _command_lock = threading.Lock()
@@ -63,7 +65,8 @@ class Secret:
     def __repr__(self) -> str:
         return f"Secret({self.reference or MASK!r})"
 
-    __str__ = __repr__
+    def __str__(self) -> str:
+        return f"<unrevealed secret {self.reference or MASK}>"
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Secret) and (self.reference, self._literal) == (other.reference, other._literal)
@@ -177,3 +180,13 @@ def reveal(value: str | bytes | Secret | None) -> bytes:
     if value is None:
         return b""
     return value.encode("utf-8", "surrogateescape") if isinstance(value, str) else value
+
+
+def require_no_placeholder(*values: object) -> None:
+    """Raise SecretError if a text for a host has the placeholder of a Secret, as an f-string or a template inserts it.
+
+    A service would otherwise get the placeholder as its password, and the run would succeed.
+    """
+    for value in values:
+        if isinstance(value, (str, bytes)) and _PLACEHOLDER.search(reveal(value)):
+            raise SecretError("A secret was put into a text without its value. Write secret.reveal() there.")

@@ -17,7 +17,7 @@ from nornir_stack.connections import get_connection, get_shell
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.errors import ConnectError, ConnectReason, DatabaseError, TimedOutError, UsageError
-from nornir_stack.secret import Secret
+from nornir_stack.secret import Secret, require_no_placeholder
 
 if TYPE_CHECKING:
     import socket as sockets
@@ -295,6 +295,7 @@ class MySqlClient(Client["MySqlConnection"]):
             diff: The diff for reports. By default, the description.
             idempotent: A retry may run the statement again.
         """
+        require_no_placeholder(sql, *map(str, args))  # as PyMySQL converts a Secret
         self._change(
             description or sql,
             lambda server, timeout: server.change(sql, args or None, timeout=timeout),

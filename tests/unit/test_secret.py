@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack import MySqlClient, Node
 from nornir_stack.commands import Output, command
 from nornir_stack.errors import CommandError, RefusedError, SecretError
 from nornir_stack.inventory import load
@@ -22,9 +23,12 @@ from nornir_stack.secret import Secret, reveal
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
 
     from nornir.core.task import Task
+
+    from tests.unit.scripted import Script
 
 VALUE = "correct horse battery"
 NOT_IN_PATH = "No such file or directory. Use its full path, since cron has a short PATH"
@@ -266,3 +270,26 @@ def test_a_pipe_without_a_shell_is_refused() -> None:
         Secret("cmd:echo sesame-open | head -1").reveal()
     assert Secret("cmd:echo open '|' shut").reveal() == "open | shut"
     assert Secret("cmd:sh -c 'echo sesame-open | head -1'").reveal() == "sesame-open"
+
+
+@pytest.mark.parametrize("secret", [Secret(literal=VALUE), Secret("env:TOKEN")])
+@pytest.mark.parametrize(
+    "send",
+    [
+        lambda node, secret: node.write_file("/etc/app.conf", f"token {secret}\n"),
+        lambda node, secret: node.edit_ini("/etc/app.conf", "app", {"token": str(secret)}),
+        lambda node, secret: node.change("app", f"--token={secret}"),
+        lambda node, secret: node.change("chpasswd", stdin=f"app:{secret}"),
+        lambda node, secret: MySqlClient(node).change(f"SET PASSWORD = PASSWORD('{secret}')"),
+        lambda node, secret: MySqlClient(node).change("SET PASSWORD = PASSWORD(%s)", secret),
+    ],
+)
+def test_a_host_never_gets_the_placeholder(scripted: Script, send: Callable[[Node, Secret], object], secret: Secret) -> None:
+    """The run would succeed, and leave a password that anybody can guess. A dry run already says so."""
+
+    def configure(task: Task) -> None:
+        send(Node(task), secret)
+
+    site = scripted(fleet({"db": ["db1"]}))
+    for dry_run in (True, False):
+        assert "Write secret.reveal()" in site.refusal(configure, dry_run=dry_run)
