@@ -100,7 +100,7 @@ def read_script(*names: str) -> str:
 
 @dataclass(frozen=True)
 class Output:
-    """The output of a command. `exit_code` is 128+N after signal N, `duration` is in seconds."""
+    """The output of a command. `exit_code` is 128+N after signal N, `duration` is in seconds. It is true if `ok` is."""
 
     command: Command
     exit_code: int
@@ -129,6 +129,9 @@ class Output:
     @property
     def ok(self) -> bool:
         return self.exit_code == 0
+
+    def __bool__(self) -> bool:
+        return self.ok
 
     def summary(self) -> str:
         """Describe a failure, without secrets: the command, the exit code, and the end of stderr or else of stdout."""

@@ -500,3 +500,13 @@ def test_a_long_command_is_shortened_in_its_error(run: Run) -> None:
 def test_a_word_that_is_not_text_is_named(run: Run, tmp_path: Path) -> None:
     """The error has the type of the word."""
     assert "as str, not PosixPath" in run(lambda task: Node(task).read("ls", tmp_path)).error  # type: ignore[arg-type]
+
+
+def test_a_failed_command_is_false(run: Run) -> None:
+    """A health check that forgets `.ok` would otherwise always pass."""
+
+    def probe(task: Task) -> Result[list[bool]]:
+        node = Node(task)
+        return node.result([bool(node.read(program, exit_codes=None)) for program in ("true", "false")])
+
+    assert run(probe).value == [True, False]
