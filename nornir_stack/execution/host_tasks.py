@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import sysconfig
 import time
 import traceback
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from nornir.core.exceptions import NornirSubTaskError
@@ -311,8 +313,16 @@ def format_error(error: BaseException) -> str:
     if isinstance(error, NornirStackError):
         return str(error)
     frames = traceback.extract_tb(error.__traceback__)
-    where = f" ({frames[-1].filename}:{frames[-1].lineno})" if frames else ""
+    own = [frame for frame in frames if not _is_library(frame.filename)]
+    places = dict.fromkeys(f"{frame.filename}:{frame.lineno}" for frame in (*frames[-1:], *own[-1:]))
+    where = f" ({', called from '.join(places)})" if places else ""
     return redact(f"{type(error).__name__}: {error}{where}")
+
+
+def _is_library(filename: str) -> bool:
+    """Return whether a file belongs to Python, to an installed package or to this library, and so is not the user's code."""
+    folders = (Path(__file__).parents[1], sysconfig.get_path("stdlib"))
+    return "-packages/" in filename or any(Path(filename).is_relative_to(folder) for folder in folders)
 
 
 def remedy_of(error: BaseException) -> str:

@@ -510,3 +510,11 @@ def test_a_failed_command_is_false(run: Run) -> None:
         return node.result([bool(node.read(program, exit_codes=None)) for program in ("true", "false")])
 
     assert run(probe).value == [True, False]
+
+
+@pytest.mark.parametrize("mistake", [lambda node: node.host["lisen"], lambda node: node.read("echo", 8001)])
+def test_an_error_in_a_library_names_the_line_of_the_user(run: Run, mistake: Callable[[Any], object]) -> None:
+    def task_with_bug(task: Task) -> None:
+        mistake(Node(task))
+
+    assert run(task_with_bug).error.endswith(f", called from {__file__}:{mistake.__code__.co_firstlineno})")
