@@ -280,6 +280,7 @@ class Chain:
         self.warnings = tuple(warnings)
         self.needs: set[type[Client[Any]]] = set(needs)
         for part in parts:
+            _require_part(name, part)
             if isinstance(part, Chain):
                 self.needs |= part.needs
         names = [part.name for part in parts]
@@ -356,6 +357,13 @@ class Chain:
         from nornir_stack.reports.notebook import run_in_notebook  # noqa: PLC0415  only notebooks need it
 
         return run_in_notebook(run)
+
+
+def _require_part(name: str, part: object) -> None:
+    if isinstance(part, Check):
+        raise UsageError(f"Chain '{name}': a check is not a part by itself. Give it to a stage, as 'before' or 'after'.")
+    if not isinstance(part, (Stage, Plan, Chain)):
+        raise UsageError(f"Chain '{name}' takes stages and chains, each as one argument, but got a {type(part).__name__}.")
 
 
 class FunctionChain(Chain):

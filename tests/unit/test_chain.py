@@ -1024,3 +1024,12 @@ def test_the_serial_runner_of_nornir_holds_for_a_chain(nr: Nornir) -> None:
 
     Chain("c", Stage("a", [work], hosts("db1", "db2"))).run(nr.with_runner(SerialRunner()))
     assert steps == ["start", "end"] * 2
+
+
+def test_a_chain_refuses_what_is_not_a_part() -> None:
+    check: Any = Check(look, lambda _: [], DB)
+    with pytest.raises(UsageError, match="Give it to a stage, as 'before' or 'after'"):
+        Chain("c", check)
+    stages: Any = [Stage("a", [look], DB)]
+    with pytest.raises(UsageError, match="each as one argument, but got a list"):
+        Chain("c", stages)
