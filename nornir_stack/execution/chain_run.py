@@ -141,6 +141,9 @@ class _StageOutcome:
         statuses = [host.status for host in self.hosts.values()]
         if self.problems:
             failures = [status for status in statuses if status.is_failure]
+            has_begun = not set(statuses) <= {Status.NOT_REACHED, Status.SKIPPED}
+            if has_begun and not is_stopping:  # the hosts that a failed check has spared do not hide the failure
+                failures = [status for status in failures if status is not Status.NOT_REACHED]
             return worst_status(failures or [Status.FAILED])
         if is_stopping and Status.NOT_REACHED in statuses:
             return Status.NOT_REACHED

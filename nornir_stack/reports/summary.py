@@ -15,7 +15,7 @@ from nornir_stack.results import Status, unreached_hosts
 from nornir_stack.text import advised_chain, shorten_list
 
 if TYPE_CHECKING:
-    from nornir_stack.results import Report
+    from nornir_stack.results import Report, StageReport
 
 _MOST_CAUSES = 4
 _ADDRESS = re.compile(r"^\S+:\d+: ")  # with which the error of a connection begins
@@ -114,7 +114,8 @@ def _causes(report: Report) -> list[str]:
 def _cause(report: Report, failures: list[Failure]) -> list[str]:
     failure = failures[0]
     if not failure.host:
-        return "\n".join(report.stage(failure.stage).problems).splitlines()
+        stage = report.stage(failure.stage)
+        return [*"\n".join(stage.problems).splitlines(), *_position(stage)]
     first, *rest = failure.reason.splitlines() or ["no error message"]
     if len(rest) > _MOST_ERROR_LINES and "confirm=" not in failure.reason:  # a token confirms all that was shown
         rest = [f"... {len(rest) - _MOST_ERROR_LINES} more lines. -v shows them.", *rest[-_MOST_ERROR_LINES:]]
@@ -124,6 +125,16 @@ def _cause(report: Report, failures: list[Failure]) -> list[str]:
     if len(report.stages) > 1:
         where += f" in '{failure.stage.replace('/', ' > ')}'"
     return [f"{where}: {first}", *rest]
+
+
+def _position(stage: StageReport) -> list[str]:
+    """Say where a check has stopped a stage between two batches. The last host before it may have caused the problem."""
+    done = [host.host for host in stage.hosts if host.status in {Status.OK, Status.CHANGED}]
+    left = [host.host for host in stage.hosts if host.status is Status.NOT_REACHED]
+    if stage.kind != "stage" or not done or not left:
+        return []
+    name = stage.name.replace("/", " > ")
+    return [f"'{name}' ran on {format_hosts(done)}, and stopped before {format_hosts(left)}."]
 
 
 def _skipped_steps(report: Report) -> str:

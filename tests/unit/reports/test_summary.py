@@ -12,6 +12,7 @@ from rich.console import Console
 
 from nornir_stack import (
     Chain,
+    Check,
     ConnectError,
     Node,
     RefusedError,
@@ -19,6 +20,7 @@ from nornir_stack import (
     Result,
     Run,
     Stage,
+    Status,
     Survey,
     all_hosts,
     bind,
@@ -254,6 +256,24 @@ def test_a_failure_has_its_cause_once_then_the_skipped_steps_then_the_command(si
         "Made 3 changes on a1, a2, a3.",
         "When this is solved, continue with:",
         "  nornir-stack run c",
+    ]
+
+
+def test_a_check_between_two_batches_fails_its_stage_and_says_where(site: Site) -> None:
+    """The stage is not one of the skipped steps."""
+
+    def is_sick(task: Task) -> Result[bool]:
+        return Node(task).result(task.host.name == "a2" and "a2: deploy app" in site.changes)
+
+    healthy = Check(is_sick, lambda found: [f"{host} is sick." for host in found if found[host]], all_hosts)
+    roll = Stage("roll", [bind(send, line="deploy app")], all_hosts, serial=1, after=healthy)
+    report = site.run(Chain("c", roll, Stage("later", [nothing], all_hosts)))
+    assert report.stage("roll").status is Status.FAILED
+    assert summary(report) == [
+        "c failed: a2 is sick.",
+        "  'roll' ran on a1, a2, and stopped before a3.",
+        "Skipped 1 later step.",
+        "Made 2 changes on a1, a2.",
     ]
 
 
