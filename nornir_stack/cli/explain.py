@@ -83,7 +83,8 @@ def _parts(chain: Chain, inventory: Inventory, limit: Selector | None, indent: s
             yield f"{start}{part.name}: read {_hosts(part.hosts, inventory)}, then decide on the next steps"
             yield from _described(inner, "decision", part.decide)
         else:
-            yield f"{start}{part.name}: on {_hosts(part.hosts, inventory, limit)}{_batches(part)}"
+            always = ", even after a failure" if part.always else ""
+            yield f"{start}{part.name}: on {_hosts(part.hosts, inventory, limit)}{_batches(part)}{always}"
             yield from _check(inner, "before", part.before, inventory)
             for task in part.bound:
                 yield f"{inner}{task.name}: {summary(task.function)}".rstrip(": ")

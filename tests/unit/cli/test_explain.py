@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
+
+from nornir_stack import Chain, Stage, all_hosts
 from nornir_stack.cli.main import main
 from tests.unit.cli.test_cli import FORM
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-    import pytest
 
 
 def test_explain_contacts_no_host(place: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
@@ -34,3 +35,15 @@ def test_explain_asks_for_required_parameters(capsys: pytest.CaptureFixture[str]
     out = capsys.readouterr().out
     assert "password=secret (required)" in out
     assert out.endswith("To see the stages, add password=...\n")
+
+
+def with_repair() -> Chain:
+    return Chain("c", Stage("work", [], all_hosts), Stage("repair", [], all_hosts, always=True))
+
+
+@pytest.mark.usefixtures("place")
+def test_explain_marks_a_stage_that_always_runs(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["explain", f"{__name__}:with_repair"]) == 0
+    assert capsys.readouterr().out.endswith(
+        "  1. work: on db1, db2, lb1\n  2. repair: on db1, db2, lb1, even after a failure\n"
+    )
