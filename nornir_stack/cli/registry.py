@@ -108,7 +108,10 @@ def find(name: str) -> Entry:
     for entry in known:
         if entry.name == name:
             return entry
-    if "." not in name and (
+    module, _, function = name.partition(".")
+    if function and Path(f"{module}.py").is_file():
+        hint = f". For a function of your own file, write {module}:{function}."
+    elif "." not in name and (
         groups := get_close_matches(name, {entry.name.partition(".")[0] for entry in known}, n=1, cutoff=_SAME_GROUP)
     ):
         hint = f". `nornir-stack list {groups[0]}` shows the names in this group."

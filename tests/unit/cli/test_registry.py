@@ -103,3 +103,10 @@ def test_a_broken_module_is_a_usage_error(tmp_path: Path, monkeypatch: pytest.Mo
     monkeypatch.delitem(sys.modules, "catalogue_faulty", raising=False)
     with pytest.raises(UsageError, match=f"Cannot import 'catalogue_faulty:f': {said}"):
         catalogue.find("catalogue_faulty:f")
+
+
+def test_a_dot_in_place_of_the_colon(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "mytasks.py").touch()
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(UsageError, match="write mytasks:timezone"):
+        catalogue.find("mytasks.timezone")
