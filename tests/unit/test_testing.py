@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Node, Result, bind
+from nornir_stack import Node, Result, Secret, bind
 from nornir_stack.testing import SshHost, assert_idempotent, ssh_host
 from tests import ROOT
 
@@ -40,3 +40,15 @@ def test_a_task_that_changes_something_again(ssh_host: SshHost, tmp_path: Path) 
     """`assert_idempotent` fails and shows the report."""
     with pytest.raises(pytest.fail.Exception, match=r"The second run changed something:(.|\n)*/file"):
         assert_idempotent(ssh_host.nr, bind(append, path=str(tmp_path / "file")))
+
+
+def test_the_task_with_data_and_a_secret(ssh_host: SshHost, tmp_path: Path) -> None:
+    page = ROOT / "docs/write-your-own/task.md"
+    example = page.read_text().partition("runs this -->\n```python\n")[2].partition("```")[0]
+    names: dict[str, Any] = {"__name__": "example"}
+    exec(compile(example, str(page), "exec", dont_inherit=True), names)  # noqa: S102  the point of the test
+    ssh_host.nr.inventory.hosts["host1"]["myapp"] = {"port": 8001, "token": Secret(literal="open sesame")}
+    file = tmp_path / "myapp.conf"
+    report = assert_idempotent(ssh_host.nr, bind(names["configure"], path=str(file)))
+    assert (file.read_text(), file.stat().st_mode & 0o777) == ("listen 8001\ntoken open sesame\n", 0o600)
+    assert "open sesame" not in report.to_json()
