@@ -10,7 +10,7 @@ from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventor
 
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.loader import load
-from nornir_stack.redaction import redact
+from nornir_stack.redaction import MASK, redact
 from nornir_stack.secret import Secret
 from nornir_stack.tasks.openstack.packstack.answers import format_answer_file, format_redacted, get_answers
 from nornir_stack.tasks.openstack.packstack.parameters import answer_problem, parameters
@@ -49,7 +49,7 @@ def inventory(roles: dict[str, list[str]] | None = None, packstack: dict[str, An
 
 def plain(found: Inventory) -> dict[str, str]:
     """Return the answers without secrets."""
-    return dict(line.split("=", 1) for line in format_redacted(get_answers(found)) if "Secret(" not in line)
+    return dict(line.split("=", 1) for line in format_redacted(get_answers(found)) if MASK not in line)
 
 
 def test_the_cloud_of_the_operators_notebook() -> None:
