@@ -38,6 +38,7 @@ def test_cloud_init_does_what_the_seed_says(boot: Callable[..., Lab], tmp_path: 
     (node.root / "etc/systemd/network/10-host0.network").unlink()  # the lab's file with the address
     lab.stop("n1")
     lab.start("n1")
+    lab.enter("n1", "systemctl", "is-system-running", "--wait")  # cloud-init restarts sshd after its first answer
     (tmp_path / "known").write_text(f"{node.address} {public}\n")
     options = ["BatchMode=yes", "StrictHostKeyChecking=yes", f"UserKnownHostsFile={tmp_path}/known"]
     ssh = ["ssh", "-F", "none", "-i", f"{tmp_path}/id", *(word for each in options for word in ("-o", each))]
