@@ -358,7 +358,7 @@ class Node:
 
         A file with a secret is never readable by all users. A new one gets the mode 0600, or 0640 if `owner` has a group. An old one
         loses the rights of others. If that would leave only root, the write is refused unless `mode` or `owner` is given.
-        A secret of less than 12 characters may be an ordinary word, and counts only in a line such as `password = ...`. Give `mode` for it.
+        A weak secret, such as `admin` or `node1`, counts only after a word such as `password`. Give `mode` for it.
 
         Args:
             path: Absolute.

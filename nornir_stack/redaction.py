@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 MASK = "********"
 MIN_LENGTH = 4  # shorter values would hide half of every text
 _UNIQUE_LENGTH = 12  # a secret of this length is not in a file by chance
+_ORDINARY_WORD = re.compile(r"([A-Z]?[a-z_.-]*|[A-Z_]*)[\d.]*")  # such as admin, Debian, db-node1, ROOT or 3306
+_LEADING_KEYWORD = r"(?i:pass(word|wd|phrase)?|secret|token)[ \t=:'\"]+"  # as in Redis's `requirepass WORD`
 _CONTEXT = 3
 _revealed: set[str] = set()
 # A host's output could otherwise rewrite a terminal (ECMA-48), or show a line in another order than programs read it (Unicode's
@@ -48,12 +50,14 @@ def remember_secret(value: str) -> None:
 def contains_secret(text: str) -> bool:
     """Tell whether the content of a file has a private key, or a secret that this process has revealed.
 
-    A short secret, such as `admin`, can also be an ordinary word. So it counts only where a password is expected.
+    A weak secret, such as `admin` or `node1`, can also be an ordinary word. So it counts only where a password is expected.
     """
     if PRIVATE_KEY_MARKER.search(text):
         return True
     for value in [value for value in frozenset(_revealed) if value in text]:
-        if len(value) >= _UNIQUE_LENGTH:
+        if len(value) >= _UNIQUE_LENGTH or not _ORDINARY_WORD.fullmatch(value):
+            return True
+        if re.search(rf"{_LEADING_KEYWORD}{re.escape(value)}(?![\w.-])", text):
             return True
         if any(value not in redact_line(line) for line in text.splitlines() if value in line):
             return True

@@ -66,6 +66,21 @@ def test_others_cannot_read_a_secret(
     assert outcome in write(site, WRITERS[writer], **options)
 
 
-def test_a_short_secret_may_also_be_an_ordinary_word(site: Site) -> None:
-    """A host can have the name of somebody's weak password."""
-    assert write(site, lambda node: node.write_file(PATH, f"10.0.0.1 {SHORT.reveal()}\n")) == ""
+@pytest.mark.parametrize(
+    ("line", "value", "mode"),
+    [
+        ("login {}", "kq3Zp8Lw", "0600"),
+        ("mariadb -p{}", "s3cret!", "0600"),
+        ("requirepass {}", "hunter2", "0600"),
+        ("password = {}", "12345678", "0600"),
+        ('{{"user": "app", "token": "{}"}}', "qwerz", "0600"),
+        ("10.0.0.1 {}", "db-node1", ""),
+        ("Origin: {}", "Debian", ""),
+        ("port = {}", "3306", ""),
+        ("rotate --secret {}.conf", "nova", ""),
+    ],
+)
+def test_a_short_secret_may_also_be_an_ordinary_word(site: Site, line: str, value: str, mode: str) -> None:
+    """A host can have the name of somebody's weak password, and all users must still read /etc/hosts."""
+    content = line.format(Secret(literal=value).reveal())
+    assert write(site, lambda node: node.write_file(PATH, content)) == mode
