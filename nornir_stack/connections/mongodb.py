@@ -20,7 +20,7 @@ from nornir_stack.errors import (
     TimedOutError,
     UsageError,
 )
-from nornir_stack.secret import Secret
+from nornir_stack.secret import Secret, require_no_placeholder
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -238,6 +238,7 @@ class MongoClient(Client["MongoConnection"]):
         self, command: Mapping[str, Any], *, description: str, diff: str = "", idempotent: bool = False
     ) -> dict[str, Any] | None:
         """Send a command that changes something. In a dry run, only record the change and return None."""
+        require_no_placeholder(str(command))
         return self._change(
             description,
             lambda server, timeout: server.change(self.database, command, timeout=timeout),

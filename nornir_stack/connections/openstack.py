@@ -25,7 +25,7 @@ from nornir_stack.errors import (
     TimedOutError,
     UsageError,
 )
-from nornir_stack.secret import Secret
+from nornir_stack.secret import Secret, require_no_placeholder
 
 if TYPE_CHECKING:
     import socket
@@ -121,6 +121,7 @@ class OpenStackConnection:
 
     def _check_request(self, method: str, url: str, body: object) -> float:
         """Return the seconds that are left for a request. Raise RefusedError or TimedOutError if it may not be sent."""
+        require_no_placeholder(str(body))
         # a login is a POST request that changes nothing
         reads = method.upper() in _READ_METHODS or url.rstrip("/").endswith("/auth/tokens")
         reads = reads or (url.endswith("/action") and isinstance(body, dict) and bool(body) and set(body) <= _READ_ACTIONS)

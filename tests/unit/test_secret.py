@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import MySqlClient, Node
+from nornir_stack import DeviceClient, MongoClient, MySqlClient, Node
 from nornir_stack.commands import Output, command
 from nornir_stack.errors import CommandError, RefusedError, SecretError
 from nornir_stack.inventory import load
@@ -282,6 +282,8 @@ def test_a_pipe_without_a_shell_is_refused() -> None:
         lambda node, secret: node.change("chpasswd", stdin=f"app:{secret}"),
         lambda node, secret: MySqlClient(node).change(f"SET PASSWORD = PASSWORD('{secret}')"),
         lambda node, secret: MySqlClient(node).change("SET PASSWORD = PASSWORD(%s)", secret),
+        lambda node, secret: MongoClient(node, "app").change({"updateUser": "app", "pwd": f"{secret}"}, description="update"),
+        lambda node, secret: DeviceClient(node).change([f"enable secret {secret}"], description="set the password"),
     ],
 )
 def test_a_host_never_gets_the_placeholder(scripted: Script, send: Callable[[Node, Secret], object], secret: Secret) -> None:

@@ -16,7 +16,7 @@ import pytest
 
 from nornir_stack.chain import Chain, Stage
 from nornir_stack.connections.openstack import OpenStackClient, OpenStackConnection
-from nornir_stack.errors import ApiError, ConnectError, RefusedError, TimedOutError, UsageError
+from nornir_stack.errors import ApiError, ConnectError, RefusedError, SecretError, TimedOutError, UsageError
 from nornir_stack.node import Node
 from nornir_stack.results import Result, Status
 from nornir_stack.secret import Secret
@@ -130,6 +130,16 @@ def test_a_read_sends_only_get_and_the_login(clouds: tuple[Path, str]) -> None:
     api.close()
     sent = [(method, path) for method, path in Server.asked if method != "GET"]
     assert sent == [("POST", "/v3/auth/tokens"), ("DELETE", "/x")]
+
+
+def test_a_user_does_not_get_the_placeholder_of_a_secret_as_password(clouds: tuple[Path, str]) -> None:
+    path, url = clouds
+    secret = Secret(literal="a-password")
+    api = OpenStackConnection("one", str(path), secret)
+    with pytest.raises(SecretError, match="without its value"):
+        api.change(lambda c: c.session.post(f"{url}/users", json={"user": {"password": f"{secret}"}}))
+    api.close()
+    assert ("POST", "/users") not in Server.asked
 
 
 def test_a_cloud_behind_a_jump_host(clouds: tuple[Path, str]) -> None:
