@@ -29,11 +29,13 @@ class MemberState:
         has_data: The host has been a member, even if its service is stopped now. If in doubt, say True.
         healthy: A client can work with this member.
         members: The inventory names of the members that it sees, including itself.
+        problem: Why the member is not healthy, such as the error of its client. A refusal quotes it.
     """
 
     has_data: bool
     healthy: bool
     members: Collection[str] = ()
+    problem: str = ""
 
     @property
     def has_started(self) -> bool:
@@ -151,7 +153,11 @@ def forming_blockers(states: Survey[MemberState], cluster: str) -> list[str]:
         return [*states.missing_problems(), f"A host without an answer may have data of {cluster}. Repair it first."]
     started = [host for host, state in states.items() if state.has_started]
     if started and not any(state.healthy for state in states.values()):
-        return [f"{cluster} has data on {join_words(started)}, but no member is healthy. Start or recover these members first."]
+        refusal = (
+            f"{cluster} has data on {join_words(started)}, but no member is healthy. Start or recover these members first."
+        )
+        causes = [_describe_unhealthy(host, states[host]) for host in started if states[host].problem]
+        return [refusal, *causes]
     return []
 
 
@@ -169,7 +175,7 @@ def barrier_problems(states: Survey[MemberState], *, required: Collection[str], 
     for host in started:
         state = states[host]
         if not state.healthy:
-            problems.append(f"{host} is not healthy.")
+            problems.append(_describe_unhealthy(host, state))
         elif {*state.members, *joining} != {*started, *joining}:
             seen = join_words(sorted(state.members)) or "no member"
             problems.append(f"{host} sees {seen}, but should see {join_words(started)}.")
@@ -179,3 +185,8 @@ def barrier_problems(states: Survey[MemberState], *, required: Collection[str], 
 def completion_problems(states: Survey[MemberState]) -> list[str]:
     """Check that all hosts are healthy members and see exactly each other."""
     return barrier_problems(states, required=states.hosts)
+
+
+def _describe_unhealthy(host: str, state: MemberState) -> str:
+    cause = state.problem.strip().removesuffix(".")
+    return f"{host} is not healthy: {cause}." if cause else f"{host} is not healthy."

@@ -161,6 +161,14 @@ def test_no_bootstrap_next_to_a_silent_host(kv: Model, is_skipped: bool) -> None
     assert "may have data of kv" in kv.site.refusal(KV.form())
 
 
+@pytest.mark.parametrize("members", [("kv2",), NAMES])
+def test_a_refusal_says_why_a_member_is_not_healthy(kv: Model, members: tuple[str, ...]) -> None:
+    kv.form(*members)
+    kv.site["kv2"].answer("kv ", json.dumps({"has_data": True, "healthy": False, "problem": "the disk is full\n"}))
+    for chain in (KV.form(), KV.rolling(restart)):
+        assert "kv2 is not healthy: the disk is full." in kv.site.refusal(chain)
+
+
 def test_no_join_while_a_member_is_down(kv: Model) -> None:
     """One more member would raise the quorum."""
     kv.form("kv1", "kv2")
