@@ -13,7 +13,7 @@ from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.registry import find, summary
-from nornir_stack.cli.run import build_chain, help_text
+from nornir_stack.cli.run import build_chain, check_limit, help_text
 from nornir_stack.errors import UsageError
 from nornir_stack.selection import parse_selection
 
@@ -45,6 +45,7 @@ def command(args: Namespace) -> int:
     values = arguments(entry.load(), args.words, name=entry.name)
     with open_inventory(args.inventory) as nr:
         chain = build_chain(entry, values, args.limit, nr)
+        check_limit(chain, args.limit, nr)
         limit = parse_selection(args.limit, nr.inventory) if args.limit is not None else None
         print_line("\n".join(explain(entry, args.words, chain, nr.inventory, limit)))
     if chain.decides:

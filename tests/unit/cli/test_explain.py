@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Chain, Stage, all_hosts
+from nornir_stack import Chain, Stage, all_hosts, hosts
 from nornir_stack.cli.main import main
 from tests.unit.cli.test_cli import FORM
 
@@ -47,3 +47,13 @@ def test_explain_marks_a_stage_that_always_runs(capsys: pytest.CaptureFixture[st
     assert capsys.readouterr().out.endswith(
         "  1. work: on db1, db2, lb1\n  2. repair: on db1, db2, lb1, even after a failure\n"
     )
+
+
+def on_databases() -> Chain:
+    return Chain("c", Stage("work", [], hosts("db1", "db2")))
+
+
+@pytest.mark.usefixtures("place")
+def test_explain_refuses_a_limit_that_a_run_would_refuse(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["explain", f"{__name__}:on_databases", "--limit", "lb1"]) == 2
+    assert "--limit lb1 leaves no host. c runs on db1, db2" in capsys.readouterr().err
