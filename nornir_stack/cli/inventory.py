@@ -16,7 +16,7 @@ from nornir_stack.inventory import host_rows, load
 from nornir_stack.inventory.address_drift import address_problems
 from nornir_stack.inventory.address_plan import Uplink, address_plan
 from nornir_stack.inventory.diagram import mermaid
-from nornir_stack.inventory.show import address_owners
+from nornir_stack.inventory.show import address_owners, own_data
 from nornir_stack.selection import Selector
 from nornir_stack.text import did_you_mean
 
@@ -49,7 +49,7 @@ def command(args: Namespace) -> int:
     elif args.network or args.diagram or args.observe:
         _show_networks(loaded, rows, args)
     elif args.host:
-        print_line(_host(args.host, rows).rstrip())
+        print_line(_host(args.host, rows, loaded).rstrip())
     else:
         print_line(_table(rows))
     return 0
@@ -128,7 +128,7 @@ def _table(rows: list[HostRow]) -> str:
     return "\n".join(line.rstrip() for line in captured.get().rstrip().splitlines())
 
 
-def _host(name: str, rows: list[HostRow]) -> str:
+def _host(name: str, rows: list[HostRow], loaded: LoadedInventory) -> str:
     from ruamel.yaml import YAML  # noqa: PLC0415  slow
 
     known = {row.host: row for row in rows}
@@ -138,6 +138,8 @@ def _host(name: str, rows: list[HostRow]) -> str:
     about: dict[str, Any] = {"roles": list(row.roles), "connection": row.connection}
     if row.skip:
         about["skip"] = row.skip
+    if data := own_data(loaded.inventory.hosts[name], loaded):
+        about["own data"] = data
     stream = io.StringIO()
     yaml = YAML()
     yaml.width = 4096

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import ip_address
@@ -11,8 +12,9 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack.connections import login_parameters
 from nornir_stack.connections.routes import find_jump_host
 from nornir_stack.inventory.address_plan import AddressOwner
+from nornir_stack.inventory.common_keys import data_keys
 from nornir_stack.inventory.roles import classes_of
-from nornir_stack.redaction import MASK
+from nornir_stack.redaction import MASK, redact_lines
 from nornir_stack.secret import Secret
 from nornir_stack.settings import join_path, settings_of
 
@@ -20,6 +22,9 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host
 
     from nornir_stack.inventory.loader import LoadedInventory
+
+# Wider than the rule of `inventory check`, because a needless mask does no harm.
+_SECRET_KEY = re.compile(r"pass|pwd?$|secret|token|keys?$|psk|credential|community", re.IGNORECASE)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -42,6 +47,26 @@ def host_rows(loaded: LoadedInventory) -> list[HostRow]:
     """
     loaded.require()
     return [_row(host, loaded) for host in loaded.inventory.hosts.values()]
+
+
+def own_data(host: Host, loaded: LoadedInventory) -> dict[str, Any]:
+    """Return the keys under `data:` that the library does not read, as a task gets them from the host. Secrets are masked."""
+    known = data_keys(loaded.roles)
+    data = {key: value for key, value in host.extended_data().items() if key not in known}
+    return dict(_to_plain_data(_mask_plain_secrets(data)))
+
+
+def _mask_plain_secrets(value: Any, key: str = "") -> Any:
+    """Mask what looks like a secret without `!secret`. Everything below a key such as `tokens` counts."""
+    if isinstance(value, Secret):
+        return value
+    if _SECRET_KEY.search(key):
+        return MASK
+    if isinstance(value, Mapping):
+        return {name: _mask_plain_secrets(inner, str(name)) for name, inner in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [_mask_plain_secrets(inner) for inner in value]
+    return "\n".join(redact_lines(value)) if isinstance(value, str) else value
 
 
 def address_owners(loaded: LoadedInventory) -> list[AddressOwner]:

@@ -19,6 +19,7 @@ from nornir.core.task import Result, Task
 from ruamel.yaml import YAML
 
 import nornir_stack
+from nornir_stack.cli.main import main
 from nornir_stack.errors import InventoryError
 from nornir_stack.inventory import host_rows, load, networks_of, yaml_source
 from nornir_stack.inventory.roles import EVERYONE
@@ -221,6 +222,21 @@ def test_show_redacts_secrets(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -
     assert rows[0].settings["galera"]["root_password"] == "******** (env:ROOT_PASSWORD)"
     assert "correct horse" not in text
     assert (rows[0].host, rows[0].roles, rows[0].address) == ("db1", ("db",), "10.77.0.11")
+
+
+def test_show_has_the_users_own_keys_without_their_secrets(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """It also masks a secret that is not marked as one."""
+    files = {
+        "hosts": "a: {hostname: 10.77.0.1, groups: [shop], data: {motd: hello, token: !secret env:TOKEN}}\n",
+        "groups": "shop: {data: {motd: hidden, app: {port: 80, passwords: [hidden], urls: ['db://app:hidden@b']}}}\n",
+    }
+    assert main(["inventory", "show", "a", "-i", str(write(tmp_path, files))]) == 0
+    shown = YAML(typ="safe").load(capsys.readouterr().out)
+    assert shown["a"]["own data"] == {
+        "motd": "hello",
+        "token": "******** (env:TOKEN)",
+        "app": {"port": 80, "passwords": "********", "urls": ["db://app:********@b"]},
+    }
 
 
 def test_show_has_the_connection(tmp_path: Path) -> None:
