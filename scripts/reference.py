@@ -22,7 +22,7 @@ from docstring_parser import DocstringStyle, parse
 from ruamel.yaml import YAML
 
 import nornir_stack
-from nornir_stack import Secret, settings
+from nornir_stack import Secret, settings, testing
 from nornir_stack.cli.arguments import parameters
 from nornir_stack.cli.list_command import GROUPS
 from nornir_stack.cli.registry import entries, python_lines, summary
@@ -306,6 +306,10 @@ def api() -> Iterator[str]:
         yield f"## {_TOPICS[topic]}\n"
         for name in names:
             yield from _public(name, getattr(nornir_stack, name))
+    yield "## Test your tasks\n"
+    yield "Import these names from `nornir_stack.testing`. The fixture `ssh_host` gives a test an `SshHost`.\n"
+    yield from _public("SshHost", testing.SshHost)
+    yield from _public("assert_idempotent", testing.assert_idempotent)
 
 
 def _public(name: str, value: Any) -> Iterator[str]:
