@@ -9,6 +9,7 @@ import threading
 import time
 from contextlib import closing, contextmanager, suppress
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -82,7 +83,8 @@ class OpenStackConnection:
     def read(self, function: Callable[[Any], T], *, timeout: float | None = None) -> T:
         """Return what `function` returns. Raise RefusedError before it sends a request that changes something.
 
-        If the connection breaks, call `function` once more, because a service may have been restarted.
+        If the connection breaks, call `function` once more, because a service may have been restarted. Do the same after HTTP 500,
+        which a service can answer once when its connections to the database were lost in a failover.
 
         Args:
             function: The function.
@@ -94,6 +96,10 @@ class OpenStackConnection:
             except AuthenticationError:
                 raise
             except ConnectError:
+                return self._call(function)
+            except ApiError as error:
+                if error.status != HTTPStatus.INTERNAL_SERVER_ERROR:
+                    raise
                 return self._call(function)
 
     def change(self, function: Callable[[Any], T], *, timeout: float | None = None) -> T:

@@ -11,6 +11,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from socket import MSG_PEEK, create_connection
 from threading import Event, Thread
 from typing import TYPE_CHECKING, Any, ClassVar
+from unittest.mock import Mock
 
 import pytest
 
@@ -140,6 +141,17 @@ def test_a_user_does_not_get_the_placeholder_of_a_secret_as_password(clouds: tup
         api.change(lambda c: c.session.post(f"{url}/users", json={"user": {"password": f"{secret}"}}))
     api.close()
     assert ("POST", "/users") not in Server.asked
+
+
+@pytest.mark.parametrize(("method", "status", "attempts"), [("read", 500, 2), ("read", 404, 1), ("change", 500, 1)])
+def test_only_a_read_is_repeated_after_an_internal_error(
+    clouds: tuple[Path, str], method: str, status: int, attempts: int
+) -> None:
+    """Otherwise `site.status` would call the cloud down, minutes after a failover."""
+    request = Mock(side_effect=ApiError("one", status, "an error"))
+    with closing(OpenStackConnection("one", str(clouds[0]), "a-password")) as api, pytest.raises(ApiError):
+        getattr(api, method)(request)
+    assert request.call_count == attempts
 
 
 def test_a_cloud_behind_a_jump_host(clouds: tuple[Path, str]) -> None:
