@@ -173,6 +173,7 @@ class Route:
 
     network: IPv4Network | IPv6Network
     jump_host: str
+    is_shared: bool = False  # other hosts with this route lead to the same network, not to one with equal addresses
 
 
 def settings_of(host: Host, cls: type[S]) -> S:

@@ -13,17 +13,19 @@ from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.changes import SLOT
 from nornir_stack.connections.passwords import hide_passwords
-from nornir_stack.connections.routes import find_jump_host, learned_keys_file
+from nornir_stack.connections.routes import find_jump_hosts, learned_keys_file
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError
 from nornir_stack.selection import has_shell
 from nornir_stack.watching import WatchedConnections, watched
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Mapping
 
     from nornir.core.configuration import Config
     from nornir.core.inventory import Defaults, Host
 
+    from nornir_stack.connections.routes import Jump
     from nornir_stack.connections.shell.connection import ShellConnection
 
 # If it took longer than _SLOW_SECONDS to find out that a host is unreachable, the error is repeated for _REPEAT_SECONDS
@@ -124,7 +126,7 @@ def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], l
     return plugin.connection
 
 
-def open_jump_shell(address: str | None, host: Host, config: Config) -> ShellConnection | None:
+def open_jump_shell(address: str | None, host: Host, config: Config) -> Jump | None:
     """Return the shell of the jump host for an address, or None if this machine reaches the address without one.
 
     It is not the shell for the jump host's own tasks. A network change closes that one, and must not cut off the hosts behind it.
@@ -137,13 +139,42 @@ def open_jump_shell(address: str | None, host: Host, config: Config) -> ShellCon
     Raises:
         ConnectError: The jump host is unreachable.
     """
-    jump_host = find_jump_host(address, host.defaults)
-    if jump_host is None:
+    jump_hosts = find_jump_hosts(address, host.defaults)
+    if not jump_hosts:
         return None
+    if len(jump_hosts) > 1:
+        return _AnyJumpHost(jump_hosts, config)
+    (jump_host,) = jump_hosts
     try:
         return cast("ShellConnection", get_connection(jump_host, _JUMP, config))
     except ConnectError as error:
         raise type(error)(f"{error} This machine reaches {address} only through {jump_host.name}.", error.reason) from None
+
+
+@dataclass(frozen=True)
+class _AnyJumpHost:
+    """The jump hosts of a shared network. One may be dead, or answer without being in that network, as after a new installation."""
+
+    hosts: list[Host]
+    config: Config
+
+    def open_socket(self, target: tuple[str, int]) -> socket.socket:
+        """Connect through the first host that can. Those that have failed before come last, because they cost a timeout."""
+        errors = []
+        for host in sorted(self.hosts, key=lambda host: _state(host, _JUMP).failed_at):
+            try:
+                shell: ShellConnection = get_connection(host, _JUMP, self.config)
+            except ConnectError as error:
+                errors.append(error)
+                continue
+            try:
+                return shell.open_socket(target)
+            except ConnectError as error:
+                errors.append(error)
+                _state(host, _JUMP).failed_at = time.monotonic()
+        causes = " ".join(f"{str(error).removesuffix('.')}." for error in errors)
+        names = " or ".join(host.name for host in self.hosts)
+        raise ConnectError(f"{causes} This machine reaches {target[0]} only through {names}.", errors[0].reason)
 
 
 def acquire_lock(host: Host, config: Config, path: str, owner: str) -> None:

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from openstack.connection import Connection
     from urllib3 import HTTPConnectionPool, PoolManager
 
-    from nornir_stack.connections.shell.connection import ShellConnection
+    from nornir_stack.connections.routes import Jump
 
 T = TypeVar("T")
 _ANSWER_SECONDS = 60
@@ -71,7 +71,7 @@ class OpenStackConnection:
         cloud: str = "openstack",
         clouds_file: str = "",
         password: str | Secret | None = None,
-        open_shell: Callable[[str], ShellConnection | None] | None = None,
+        open_shell: Callable[[str], Jump | None] | None = None,
         names: Mapping[str, str] | None = None,
     ) -> None:
         self.name = cloud
@@ -226,9 +226,7 @@ def _connect(
         raise UsageError(f"Cloud '{cloud}': {_first_line(error)}") from None
 
 
-def use_routes(
-    manager: PoolManager, open_shell: Callable[[str], ShellConnection | None] | None, names: Mapping[str, str]
-) -> None:
+def use_routes(manager: PoolManager, open_shell: Callable[[str], Jump | None] | None, names: Mapping[str, str]) -> None:
     """Let urllib3 resolve the names of the inventory, and connect through the jump host of an address if it has one.
 
     Args:
@@ -282,7 +280,7 @@ class OpenStackPlugin(Plugin[OpenStackConnection]):
         cloud: str = "openstack",
         clouds_file: str = "",
         password: str | Secret | None = None,
-        open_shell: Callable[[str], ShellConnection | None] | None = None,
+        open_shell: Callable[[str], Jump | None] | None = None,
         names: Mapping[str, str] | None = None,
     ) -> OpenStackConnection:
         """Read clouds.yaml. The first request logs in.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from nornir.core.inventory import Defaults
 
@@ -20,6 +20,12 @@ if TYPE_CHECKING:
     from nornir_stack.settings import Route
 
 _IPV4 = 4
+
+
+class Jump(Protocol):
+    """Connects to an address and a port that this machine does not reach itself."""
+
+    def open_socket(self, target: tuple[str, int]) -> socket.socket: ...
 
 
 class RoutedDefaults(Defaults):
@@ -38,26 +44,31 @@ def learned_keys_file(defaults: Defaults) -> Path:
 
 
 def find_jump_host(address: str | None, defaults: Defaults) -> Host | None:
-    """Return the host through which this machine reaches an address, or None if it needs none.
+    """Return the first of `find_jump_hosts`, or None if this machine needs none."""
+    return next(iter(find_jump_hosts(address, defaults)), None)
+
+
+def find_jump_hosts(address: str | None, defaults: Defaults) -> list[Host]:
+    """List the hosts of which any leads from this machine to an address. The list is empty if it needs none.
 
     Args:
         address: The address, or a name. Names are not resolved, and need no jump host.
         defaults: The defaults of the inventory. Only an inventory that was loaded from a folder has routes.
     """
     if not isinstance(defaults, RoutedDefaults) or not defaults.routes:
-        return None
+        return []
     try:
         target = ip_address(address or "")
     except ValueError:
-        return None
-    name = choose_jump_host(target, defaults.routes, _own_address(target))
-    return defaults.hosts[name] if name else None
+        return []
+    hosts = [defaults.hosts[name] for name in choose_jump_hosts(target, defaults.routes, _own_address(target))]
+    return [host for host in hosts if not host.get("skip")] or hosts
 
 
-def choose_jump_host(
+def choose_jump_hosts(
     target: IPv4Address | IPv6Address, routes: Iterable[Route], own_address: IPv4Address | IPv6Address | None
-) -> str:
-    """Return the name of the jump host for an address, or ''. The smallest network wins, then the first.
+) -> list[str]:
+    """Name the jump hosts for an address. The smallest network wins, then the first. Only a shared network has several.
 
     Args:
         target: The address.
@@ -66,8 +77,11 @@ def choose_jump_host(
     """
     found = [route for route in routes if target in route.network]
     if not found or any(own_address in route.network for route in found if own_address):
-        return ""
-    return max(found, key=lambda route: route.network.prefixlen).jump_host
+        return []
+    best = max(found, key=lambda route: route.network.prefixlen)
+    if not best.is_shared:
+        return [best.jump_host]
+    return [route.jump_host for route in found if route.is_shared and route.network == best.network]
 
 
 def _own_address(target: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address | None:

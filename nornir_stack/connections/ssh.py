@@ -27,6 +27,8 @@ from nornir_stack.secret import Secret
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from nornir_stack.connections.routes import Jump
+
 CONNECT_SECONDS = 10.0
 _SILENT_SECONDS = 0.5  # a host that is up accepts a TCP connection sooner, also from another continent
 _CHANNEL_SECONDS = 30.0  # PAM may start a systemd for the user first
@@ -58,7 +60,7 @@ class SshPlugin(Plugin[ShellConnection]):
         sudo: bool | None = None,
         sudo_password: str | Secret | None = None,
         connect_timeout: float | None = None,
-        open_shell: Callable[[], ShellConnection | None] | None = None,
+        open_shell: Callable[[], Jump | None] | None = None,
         learned_keys: Path | None = None,
     ) -> ShellConnection:
         """Log in, check the host key, and start a shell as root.

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from nornir_stack.connections import login_parameters
-from nornir_stack.connections.routes import RoutedDefaults, choose_jump_host
+from nornir_stack.connections.routes import RoutedDefaults, choose_jump_hosts
 from nornir_stack.inventory.roles import declared_names
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ def add_routes(problems: ProblemList, settings: SettingsByHost) -> None:
     # `connection: local`: this machine is the jump host, and reaches the network itself
     routes = tuple(route for route in dict.fromkeys(declared) if inventory.hosts[route.jump_host].get("connection") != "local")
     try:
-        TopologicalSorter({name: [jump_host] for name, jump_host in _jumps(inventory, routes)}).prepare()
+        TopologicalSorter(dict(_jumps(inventory, routes))).prepare()
     except CycleError as error:
         first, *others = error.args[1]
         text = f"can only be reached through itself: {' <- '.join([first, *others])}"
@@ -41,12 +41,12 @@ def add_routes(problems: ProblemList, settings: SettingsByHost) -> None:
     inventory.defaults.names = declared_names(inventory)
 
 
-def _jumps(inventory: Inventory, routes: Sequence[Route]) -> Iterator[tuple[str, str]]:
-    """Yield each host that needs a jump host, and that jump host."""
+def _jumps(inventory: Inventory, routes: Sequence[Route]) -> Iterator[tuple[str, list[str]]]:
+    """Yield each host that needs a jump host, with all that it may use."""
     for name, host in inventory.hosts.items() if routes else ():
         try:
             address = ip_address(login_parameters(host, "ssh")["hostname"] or "")
         except ValueError:
             continue
-        if jump_host := choose_jump_host(address, routes, None):
-            yield name, jump_host
+        if jump_hosts := choose_jump_hosts(address, routes, None):
+            yield name, jump_hosts

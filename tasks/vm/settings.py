@@ -21,6 +21,7 @@ from nornir_stack.settings import (
     Text,
     matching,
 )
+from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.system.settings import PublicKey
 from nornir_stack.tasks.vm.naming import DISK_NAME, RESERVED_DISKS, is_nova_name, mac_of, volume_of
@@ -127,10 +128,12 @@ class HypervisorSettings:
 
     @staticmethod
     def jump_routes(mine: Mapping[str, "HypervisorSettings"], inventory: Inventory) -> Iterator[Route]:
-        """Yield the networks that only their hypervisor reaches."""
+        """Yield the networks that only hypervisors reach."""
         for name in mine:
             for cidr in hidden_networks(inventory.hosts[name]).values():
                 yield Route(cidr, name)
+            for cidr in _unrouted_bridges(inventory.hosts[name]):
+                yield Route(cidr, name, is_shared=True)
 
     def __post_init__(self) -> None:
         if self.images:
@@ -224,6 +227,18 @@ def hidden_networks(hypervisor: Host) -> dict[str, IPv4Network | IPv6Network]:
         if network and each.address and is_closed and not contains(network.cidr, hypervisor.hostname):
             found[name] = network.cidr
     return found
+
+
+def _unrouted_bridges(hypervisor: Host) -> Iterator[IPv4Network | IPv6Network]:
+    """Yield the bridged networks without a gateway in which a hypervisor has an address, such as that between three machines."""
+    declared = networks_of(hypervisor.defaults)
+    addresses = settings_of(hypervisor, NetworkSettings).declared_addresses
+    for name, virtual in settings_of(hypervisor, HypervisorSettings).networks.items():
+        network = declared.get(virtual.network or name)
+        if virtual.mode != "bridge" or network is None or network.gateway:
+            continue
+        if any(address in network.cidr for address in addresses) and not contains(network.cidr, hypervisor.hostname):
+            yield network.cidr
 
 
 def contains(cidr: IPv4Network | IPv6Network, hostname: str | None) -> bool:

@@ -21,6 +21,7 @@ from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
 from nornir_stack import Chain, CommandError, Interrupted, Node, Result, Secret, Stage, Status, bind, hosts, sh, survey
 from nornir_stack.connections import open_jump_shell
+from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.execution import locks
 from nornir_stack.execution.dask import tokens
 from nornir_stack.execution.dask.messages import Parcel
@@ -153,7 +154,7 @@ def test_a_worker_uses_jump_hosts(nr: Nornir) -> None:
 
     def jump(task: Task) -> Result[bool]:
         shell = open_jump_shell("198.51.100.7", task.host, task.nornir.config)
-        assert shell
+        assert isinstance(shell, ShellConnection)
         was_open = "used" in shell.facts
         shell.facts["used"] = True
         return Result(task.host, was_open)

@@ -11,7 +11,7 @@ from ruamel.yaml import YAML
 
 from nornir_stack.connections import routes
 from nornir_stack.connections.libvirt import jump_config
-from nornir_stack.connections.routes import choose_jump_host, find_jump_host
+from nornir_stack.connections.routes import choose_jump_hosts, find_jump_host
 from nornir_stack.errors import InventoryError
 from nornir_stack.inventory import load
 from nornir_stack.settings import Route
@@ -91,7 +91,7 @@ def test_no_jump_within_a_network(own: str, expected: str) -> None:
     """A machine with an address in the network connects directly. The smallest network decides about the others."""
     declared = [Route(CONTROL, "hv1"), Route(IPv4Network("192.168.10.11/32"), "hv2"), Route(DATA, "hv3")]
     address = IPv4Address(own) if own else None
-    assert choose_jump_host(IPv4Address("192.168.10.11"), declared, address) == expected
+    assert choose_jump_hosts(IPv4Address("192.168.10.11"), declared, address) == expected.split()
 
 
 def test_hypervisors_behind_each_other(tmp_path: Path) -> None:
