@@ -33,7 +33,8 @@ class PublicNetwork:
 
     `ranges` are its own addresses. `gateway` is the host's address in it, or ''. `guest_networks` are those in which
     proxy ARP also serves the guests of others. The host's own addresses do not depend on them.
-    `translated` leads from each address outside to its address in the network.
+    `translated` leads from each address outside to its address in the network. `is_shared` says that other hypervisors have guests
+    with addresses of the same ranges.
     """
 
     mode: UplinkMode
@@ -43,6 +44,7 @@ class PublicNetwork:
     gateway: str = ""
     guest_networks: tuple[str, ...] = ()
     translated: Mapping[str, str] = field(default_factory=dict)
+    is_shared: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -219,7 +221,9 @@ def _bridge(networks: Sequence[PublicNetwork]) -> Iterator[str]:
         lines.append(f'oifname "{interface}" arp saddr ip != {format_set([*own, _ARP_PROBE])} drop')
         lines.append(f'oifname "{interface}" ip saddr != {format_set(own)} drop')
         lines.append(f'iifname "{interface}" arp operation request arp daddr ip != {format_set(own)} drop')
-        lines.append(f'iifname "{interface}" arp saddr ip {format_set(own)} drop')
+        # The guests of the other hypervisors come through the uplink too.
+        if only_here := [address for network in mine if not network.is_shared for address in network.ranges]:
+            lines.append(f'iifname "{interface}" arp saddr ip {format_set(only_here)} drop')
     yield from format_chain("forward", lines)
 
 

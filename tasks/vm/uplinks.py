@@ -128,7 +128,7 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
     ]
     refuse(problems)
     state = read_network(node)
-    networks = {name: _public_network(plan[name], settings, name, state) for name in settings.networks}
+    networks = {name: _public_network(task, name, state) for name in settings.networks}
     blocked = [route for network in networks.values() for route in check_routes(network, state, node.name)]
     refuse(_foreign_proxy_blockers(node, networks.values(), state))
     was_router = state.forwarding and NO_ROUTER not in (node.read_file(RULES) or "")
@@ -254,8 +254,11 @@ def routed_vm_networks(host: Host, plan: Mapping[str, PlannedNetwork]) -> list[s
     return [str(plan[name].cidr) for name in sorted(routed & set(plan)) if plan[name].cidr.version == IPV4]
 
 
-def _public_network(network: PlannedNetwork, settings: UplinkSettings, name: str, state: NetworkState) -> PublicNetwork:
-    uplink = settings.networks[name]
+def _public_network(task: Task, name: str, state: NetworkState) -> PublicNetwork:
+    network = networks_of(task.host.defaults)[name]
+    uplink = settings_of(task.host, UplinkSettings).networks[name]
+    inventory = task.nornir.inventory
+    others = [inventory.hosts[other] for other in role("hypervisor").resolve(inventory) if other != task.host.name]
     link = state.links.get(uplink.interface)
     addresses = [*link.addresses, *dhcp_addresses(link)] if link else []
     return PublicNetwork(
@@ -266,6 +269,7 @@ def _public_network(network: PlannedNetwork, settings: UplinkSettings, name: str
         gateway="" if uplink.mode == "bridged" else str(network.gateway),
         guest_networks=tuple(str(address.network) for address in addresses if address.version == IPV4),
         translated={str(outside): str(inside) for outside, inside in uplink.addresses.items()},
+        is_shared=any(name in settings_of(other, UplinkSettings).networks for other in others),
     )
 
 

@@ -102,6 +102,19 @@ def test_rules_are_loaded_with_a_rollback_of_all_that_changes(site: Site) -> Non
         assert text in restore
 
 
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_guests_on_different_machines_find_each_other(site: Site, is_shared: bool) -> None:
+    """Their ARP comes through the uplink. If there is no other machine, such a sender has stolen its address."""
+    bridged = {"uplinks": {"networks": {"external": {"mode": "bridged", "interface": "eth0", "bridge": "virbr2"}}}}
+    site.nr.inventory.hosts["hv1"].data = bridged
+    site.nr.inventory.hosts["hv2"].data = bridged if is_shared else {}
+    Kernel(site["hv1"])
+    site.run(uplink_rules, on=HV1)
+    rules = str(site["hv1"].commands("compare the rules")[0].stdin)
+    assert f'oifname "eth0" ip saddr != {{ {_RANGE} }} drop' in rules
+    assert (f'iifname "eth0" arp saddr ip {{ {_RANGE} }} drop' in rules) != is_shared
+
+
 def test_proxy_arp_works_with_dhcp(site: Site) -> None:
     Kernel(site["hv1"], dynamic=True)
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
