@@ -169,8 +169,10 @@ def service_addresses(host: Host) -> set[Address]:
 
 
 def own_addresses(host: Host) -> set[Address]:
-    """Return all addresses that the inventory gives to a host."""
+    """Return all addresses that the inventory gives to a host, except the public virtual IP."""
     static = {network.static.get(host.name) for network in networks_of(host.defaults).values()}
+    if CLOUD_BALANCERS.matches(host) and (public := settings_of(host, LoadBalancer).public):
+        static.discard(public.address)  # a bridged uplink lists it there. It must be neither hidden nor trusted
     return addresses_of(host) | service_addresses(host) | {address for address in static if address}
 
 
