@@ -45,6 +45,7 @@ from nornir_stack.tasks.site.common_networks import common_network_problems, mis
 from nornir_stack.tasks.site.growth import growth_blockers
 from nornir_stack.tasks.site.lost_controller import refuse_lost_controllers
 from nornir_stack.tasks.site.machines import check_kvm_again, check_machines
+from nornir_stack.tasks.site.public_address import public_address_problems, reaches_public_address, select_neighbours
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import require_strong
 from nornir_stack.tasks.system.packages import packages
@@ -162,6 +163,10 @@ def deploy_services(run: Run) -> None:
         run.include(deploy_networks())
     if neutron.projects:
         run.include(deploy_projects())
+    neighbours = select_neighbours(run.inventory)
+    if neighbours.resolve(run.inventory):
+        answers = Check(reaches_public_address, public_address_problems, neighbours, timeout=_PORT_SECONDS)
+        run.stage("public address", [], neighbours, after=answers)
 
 
 def suite_blockers(inventory: Inventory) -> list[str]:

@@ -25,6 +25,7 @@ from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
+from nornir_stack.tasks.site.public_address import public_address_problems, reaches_public_address, select_neighbours
 from nornir_stack.tasks.system.textfile import write_textfile
 from nornir_stack.text import shorten_list
 
@@ -78,6 +79,11 @@ def status(run: Run, *, textfile: str = "") -> None:
     if not is_outage and (silent := [host for host in COMPUTE.resolve(inventory) if host in found.missing]):
         compute = run.read(list_compute_nodes, CLOUD, name="instances")
         problems += [line for nodes in compute.values() for line in describe_silent_nodes(nodes, silent)]
+    neighbours = select_neighbours(inventory) & hosts(*found)
+    if not is_outage and neighbours.resolve(inventory):
+        is_reached = run.read(reaches_public_address, neighbours, name="public address")
+        problems += public_address_problems(is_reached)
+        is_outage = not all(is_reached.values())
     off = list(found.connect_reasons)
     unknown = sorted(found.unreachable.keys() - off)  # a busy host accepts the login, but may answer too late
     answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=unknown)

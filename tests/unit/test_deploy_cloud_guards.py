@@ -12,6 +12,7 @@ from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
 from nornir_stack.tasks.site import cloud as parts
 from nornir_stack.tasks.site.cloud import deploy_cloud
+from nornir_stack.tasks.site.public_address import reaches_public_address
 from nornir_stack.tasks.vm.install import libvirt
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
@@ -96,6 +97,17 @@ def test_a_cloud_of_another_shape_prevents_all_changes(scripted: Script, monkeyp
     site = new_site(scripted, monkeypatch, {})
     site["ctl"].files[GLANCE_CONF] = "[DEFAULT]\nenabled_backends = ceph:rbd\n"
     assert "has its data in Ceph" in site.refusal(deploy_cloud())
+
+
+@pytest.mark.parametrize("is_reached", [True, False])
+def test_a_cloud_is_ready_only_if_its_users_reach_it(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, is_reached: bool
+) -> None:
+    site = new_site(scripted, monkeypatch, {})
+    monkeypatch.setattr(parts, "select_neighbours", lambda _: hosts("ctl"))
+    stand_in(monkeypatch, reaches_public_address, lambda task: Node(task).result(is_reached))
+    report = site.run(deploy_cloud())
+    assert (report.ok, "does not answer ctl" in reasons(report)) == (is_reached, not is_reached)
 
 
 def test_existing_hosts_get_only_the_declared_parts(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
