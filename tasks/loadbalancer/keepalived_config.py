@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from nornir.core.inventory import Inventory
 
 from nornir_stack import RefusedError, UsageError
+from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.settings import Keepalived, LoadBalancer, PublicAddress, load_balancers
 from nornir_stack.text import parse_lists
@@ -19,6 +20,7 @@ LOADED = "/run/nornir-stack-keepalived.loaded"
 ALIVE_SCRIPT = "/usr/local/sbin/haproxy-alive"
 RELEASE_SCRIPT = "/usr/local/sbin/haproxy-release-sessions"
 HEADER = "# Written by nornir_stack"
+PUBLIC_TABLE = 4443  # any routing table that others are unlikely to use
 _SECRET = re.compile(r"[A-Za-z0-9._-]{4,8}", re.ASCII)
 # VRRP has the priorities 1 to 254. With steps of 50 each later load balancer waits 0.2 seconds longer. So two that start
 # together do not both take the address.
@@ -36,6 +38,7 @@ class VrrpPair:
     priority: int
     vrrp: Keepalived
     public: PublicAddress | None = None
+    routes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -76,7 +79,29 @@ def find_pair(name: str, inventory: Inventory) -> VrrpPair:
     addresses = {other: str(one.address) for other, one in group.items()}
     peers = {other: address for other, address in addresses.items() if other != name}
     priority = _FIRST - list(addresses).index(name) * min(_STEP, (_FIRST - 1) // len(addresses))
-    return VrrpPair(name, addresses[name], str(mine.virtual_address), peers, priority, mine.keepalived, mine.public)
+    return VrrpPair(
+        name=name,
+        own=addresses[name],
+        virtual=str(mine.virtual_address),
+        peers=peers,
+        priority=priority,
+        vrrp=mine.keepalived,
+        public=mine.public,
+        routes=list_public_routes(mine.public, inventory),
+    )
+
+
+def list_public_routes(public: PublicAddress | None, inventory: Inventory) -> tuple[str, ...]:
+    """List the routes for answers from the public virtual IP, in the words of ip-route(8).
+
+    Neighbours get their answers directly. A router with a firewall would see only half of each connection, and drop it.
+    """
+    if public is None or public.gateway is None:
+        return ()
+    way = f"dev {public.interface} table {PUBLIC_TABLE}"
+    declared = [network.cidr for network in networks_of(inventory.defaults).values()]
+    neighbours = [f"{cidr} {way} scope link" for cidr in declared if public.address in cidr]
+    return (*neighbours, f"0.0.0.0/0 via {public.gateway} {way} onlink")
 
 
 def require_vrrp_secrets(inventory: Inventory) -> None:
@@ -113,6 +138,7 @@ def render_keepalived(pair: VrrpPair, interface: str, public_interface: str = ""
         "virtual": pair.virtual,
         "public": pair.public.address if pair.public else "",
         "public_interface": public_interface,
+        "routes": pair.routes,
     }
     return render_template("keepalived.conf", values)
 

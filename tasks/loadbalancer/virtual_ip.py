@@ -7,7 +7,15 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
-from nornir_stack.tasks.loadbalancer.keepalived_config import ALIVE_SCRIPT, CONFIG, DROP_IN, HEADER, RELEASE_SCRIPT
+from nornir_stack.tasks.loadbalancer.keepalived_config import (
+    ALIVE_SCRIPT,
+    CONFIG,
+    DROP_IN,
+    HEADER,
+    PUBLIC_TABLE,
+    RELEASE_SCRIPT,
+    list_public_routes,
+)
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import service
@@ -16,7 +24,6 @@ from nornir_stack.tasks.system.sysctl import sysctl
 UNIT = "nornir-stack-virtual-address.service"
 _UNITS = "/etc/systemd/system"
 PUBLIC_UNIT = "nornir-stack-public-address.service"
-_PUBLIC_TABLE = 4443  # any routing table that others are unlikely to use
 _PROBE = read_script("virtual_ip.sh")
 
 
@@ -60,18 +67,20 @@ def public_address(task: Task) -> Result[None]:
     if mine.public is None:
         remove_address(node, PUBLIC_UNIT)
     elif mine.keepalived is None:
-        _add_address(node, str(mine.public.address), PUBLIC_UNIT, _render_public_unit(mine.public, is_shared=False))
+        _add_address(node, str(mine.public.address), PUBLIC_UNIT, _render_public_unit(node, mine.public, is_shared=False))
     return node.result()
 
 
 def public_route(node: Node, public: PublicAddress) -> None:
     """Set up the way to the users for a public virtual IP that keepalived adds."""
-    _write_unit(node, PUBLIC_UNIT, _render_public_unit(public, is_shared=True))
+    _write_unit(node, PUBLIC_UNIT, _render_public_unit(node, public, is_shared=True))
     node.run_task(service, unit=PUBLIC_UNIT, state="started", enabled=True)
 
 
-def _render_public_unit(public: PublicAddress, *, is_shared: bool) -> str:
-    return render_template("public-address.service", {**vars(public), "table": _PUBLIC_TABLE, "is_shared": is_shared})
+def _render_public_unit(node: Node, public: PublicAddress, *, is_shared: bool) -> str:
+    routes = () if is_shared else list_public_routes(public, node.task.nornir.inventory)
+    values = {**vars(public), "routes": routes, "table": PUBLIC_TABLE, "is_shared": is_shared}
+    return render_template("public-address.service", values)
 
 
 def _add_address(node: Node, address: str, unit: str, text: str) -> None:
