@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_network
 
-from nornir.core.inventory import Inventory
+from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, find_open_ports, settings_of
@@ -15,8 +15,10 @@ from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.maintenance.health.check import HealthProblem
 from nornir_stack.tasks.maintenance.security.listeners import HostListeners
+from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
+from nornir_stack.tasks.system.firewall_backends.rules import Network
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
@@ -149,7 +151,14 @@ def judge(
 def _is_hidden(inventory: Inventory, target: Target) -> bool:
     """Tell whether instances must not reach an address at all. They may reach the public address of a machine, as everybody may."""
     host = inventory.hosts[target.host]
-    allowed = settings_of(host, HypervisorSettings).open_to_instances if HYPERVISORS.matches(host) else ()
+    allowed = _open_to_instances(host) if HYPERVISORS.matches(host) else []
     if any(target.address in network for network in allowed):
         return False
     return str(target.address) != host.hostname or any(target.address in ip_network(cidr) for cidr in PRIVATE_RANGES)
+
+
+def _open_to_instances(hypervisor: Host) -> list[Network]:
+    """List the networks that the inventory opens, and those of bridged uplinks: there, an instance is a neighbour like any other."""
+    plan, uplinks = networks_of(hypervisor.defaults), settings_of(hypervisor, UplinkSettings).networks
+    bridged = [plan[name].cidr for name, uplink in uplinks.items() if uplink.mode == "bridged"]
+    return [*settings_of(hypervisor, HypervisorSettings).open_to_instances, *bridged]
