@@ -186,6 +186,7 @@ class ChainRun:
     def __post_init__(self) -> None:
         self.processors = isolate_errors(self.nr.processors, self.emit.warnings.append)
         self._placement = placement_of(self.nr)
+        self._stages_with_turns: set[str] = set()  # a host of an earlier batch may still recover from its turn
         self._limited = None if self.limit is None else frozenset(self.limit.resolve(self.nr.inventory))
 
     @property
@@ -524,6 +525,8 @@ class ChainRun:
             answers = self.runner.run(work.run, batch, start_deadline, BatchProcessors(self.processors, path, batch))
         finally:
             self.state.turns = None
+        if turns.admitted:
+            self._stages_with_turns.add(path)
         reasons += explain_turns([name for name in batch if name in turns.asked], self.nr.inventory)
         reports = {}
         for name in batch:
@@ -562,7 +565,7 @@ class ChainRun:
             turns.refuse_all(_INTERRUPTED, CancelledError)
         elif failed:
             turns.refuse_all(f"{failed[0]} failed in its turn")
-        elif problems := self._ask_guards(path, batch, is_first=not turns.admitted):
+        elif problems := self._ask_guards(path, batch, is_first=not turns.admitted and path not in self._stages_with_turns):
             turns.refuse_all(problems[0])
         else:
             turns.admit(batch)

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack.entry_points import entry_points
 from nornir_stack.peers import HYPERVISOR
+from nornir_stack.settings import data_layers
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from nornir.core.inventory import Inventory
+    from nornir.core.inventory import Host, Inventory
 
     from nornir_stack.chain import Check
 
@@ -30,9 +31,19 @@ def guard_checks(batch: Sequence[str], inventory: Inventory, *, is_first: bool) 
         inventory: The whole inventory.
         is_first: The run has not interrupted any host yet. Then nothing can recover, and the checks do not wait.
     """
-    has_hypervisor = any(inventory.hosts[name].has_parent_group(HYPERVISOR) for name in batch)
+    hypervisors = [name for name in batch if inventory.hosts[name].has_parent_group(HYPERVISOR)]
     for entry in sorted(entry_points(group=GROUP)):
-        members = [name for name, host in inventory.hosts.items() if host.has_parent_group(entry.name)]
-        if names := [name for name in members if name in batch or has_hypervisor]:
+        members = [host for host in inventory.hosts.values() if host.has_parent_group(entry.name)]
+        if names := [host.name for host in members if host.name in batch or _may_run_on(host, hypervisors, inventory)]:
             check: Check[Any] = entry.load()(names)
             yield replace(check, timeout=0.0) if is_first else check
+
+
+def _may_run_on(host: Host, hypervisors: Sequence[str], inventory: Inventory) -> bool:
+    """Tell whether a host may be a guest of one of these. It may, unless the inventory puts it elsewhere or calls it a machine."""
+    if not hypervisors:
+        return False
+    for layer in data_layers(host) if host.has_parent_group("vm") else ():
+        if declared := (layer.get("vm") or {}).get("hypervisor"):
+            return declared in hypervisors or inventory.hosts[declared].has_parent_group("vm")  # nested
+    return not host.has_parent_group(HYPERVISOR)

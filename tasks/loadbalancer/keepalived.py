@@ -228,7 +228,8 @@ def guard(names: Sequence[str]) -> Check[VirtualIpStatus]:
     """Check that another load balancer would take the virtual IP from these. The engine asks this (`interrupts_host`)."""
 
     def problems(survey: Survey[VirtualIpStatus]) -> list[str]:
-        owners = [name for name in names if name in survey and survey[name].has_address]
+        # An owner without keepalived has been alone so far. Its peers cannot take the address until it is deployed again.
+        owners = [name for name in names if name in survey and survey[name].has_address and survey[name].keepalived]
         return [why for name in owners for why in failover_blockers(survey, name)]
 
     return Check(virtual_ip_status, problems, LOADBALANCER, timeout=_GUARD_SECONDS, allow_missing=True)

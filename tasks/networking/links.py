@@ -79,6 +79,15 @@ def links(task: Task, *, timeout: float = TIMEOUT) -> Result[NetworkState]:
         RefusedError: The settings have errors, a device does not exist, several network managers are running, or the host
             would lose a virtual IP, or its management address in a way that neither a rollback nor a reboot repairs.
     """
+    return configure_links(task, timeout=timeout)
+
+
+def configure_links(task: Task, *, timeout: float = TIMEOUT) -> Result[NetworkState]:
+    """Configure the declared network, and wait for the host's turn only if something differs.
+
+    A deployment must pass the hosts that are as declared, even while a cluster is incomplete. Otherwise it could not repair that
+    cluster. Use this with `serial=1`, so that the turns of other hosts do not outdate what it has read.
+    """
     node = Node(task)
     now = read_network(node)
     applied = parse_applied_state(node.read_file(APPLIED_STATE_FILE))
@@ -137,6 +146,7 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
         touched = touched_links(backend, settings, now, written)
         _refuse(list(virtual_ip_blockers(touched, settings, applied.settings, now)), node)
         steps += change_commands(backend, settings, now, applied, written=written, has_steps=bool(steps))
+        node.wait_for_turn()
         apply_with_rollback(
             node,
             steps,

@@ -24,7 +24,7 @@ from nornir_stack.tasks.ceph.parts.osd_plan import list_disks_to_wipe
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
-from nornir_stack.tasks.networking.links import links
+from nornir_stack.tasks.networking.links import configure_links
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings, skipped_cloud_blockers
@@ -53,7 +53,7 @@ from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
-from nornir_stack.tasks.vm.uplinks import deploy_uplinks, has_public_network, release_bridges, uplink_rules
+from nornir_stack.tasks.vm.uplinks import deploy_uplinks, has_public_network, load_uplink_rules, release_bridges
 
 SITE_HOSTS = ((HYPERVISORS | OPENSTACK_HOSTS | CLOUD_CEPH) - VMS) | CLOUD  # the VMs may not exist yet
 _PORT_SECONDS = 60.0  # a switch with STP blocks a new port for up to 50 s (IEEE 802.1D)
@@ -127,7 +127,7 @@ def deploy_machines(run: Run, untried_kvm: list[str]) -> None:
         if has_uplinks:
             run.include(deploy_uplinks())
         else:
-            run.stage("isolation", [uplink_rules], hosts(*exposed), serial=1)
+            run.stage("isolation", [load_uplink_rules], hosts(*exposed), serial=1)
 
 
 def connect_machines(run: Run) -> None:
@@ -135,7 +135,7 @@ def connect_machines(run: Run) -> None:
     hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
     bridged = [host.name for host in hypervisors if settings_of(host, UplinkSettings).is_bridged]
     if bridged:
-        run.stage("bridges", [release_bridges, links], hosts(*bridged), serial=1)
+        run.stage("bridges", [release_bridges, configure_links], hosts(*bridged), serial=1)
     if len(bridged) > 1:
         reach_each_other = Check(missing_neighbours, common_network_problems, hosts(*bridged), timeout=_PORT_SECONDS)
         run.stage("common networks", [], hosts(*bridged), before=reach_each_other)

@@ -32,7 +32,7 @@ from nornir_stack import (
 from nornir_stack.inventory import Network as PlannedNetwork
 from nornir_stack.inventory import networks_of
 from nornir_stack.settings import join_path
-from nornir_stack.tasks.networking.links import check_settings, links
+from nornir_stack.tasks.networking.links import check_settings, configure_links
 from nornir_stack.tasks.networking.observe import NetworkState, read_network
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.static_routes import static_routes
@@ -94,8 +94,8 @@ def deploy_uplinks() -> Chain:
     """
     return Chain(
         "vm.deploy_uplinks",
-        Stage("network nodes", [links], role("network") - role("hypervisor"), serial=1),
-        Stage("hypervisors", [release_bridges, links, uplink_rules], role("hypervisor"), serial=1),
+        Stage("network nodes", [configure_links], role("network") - role("hypervisor"), serial=1),
+        Stage("hypervisors", [release_bridges, configure_links, load_uplink_rules], role("hypervisor"), serial=1),
         Stage("upstream routers", [static_routes], role("router"), serial=1),
         needs=[DeviceClient],
     )
@@ -115,6 +115,14 @@ def uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
 
     Raises:
         RefusedError: If the route to a network does not lead to its bridge, or if nftables is not installed.
+    """
+    return load_uplink_rules(task, timeout=timeout)
+
+
+def load_uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges]:
+    """Load the rules for public networks, and wait for the host's turn only if something differs.
+
+    `configure_links` has the reason.
     """
     node = Node(task)
     settings = settings_of(task.host, UplinkSettings)
@@ -384,6 +392,7 @@ def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: f
     if desired.forward and not state.forwarding:
         restore.append(sh('echo 0 >"$1"', _FORWARD))
     links_to_unit = [f"/etc/systemd/system/{target}.wants/{UNIT}" for target in _TARGETS]
+    node.wait_for_turn()
     apply_with_rollback(
         node,
         steps,

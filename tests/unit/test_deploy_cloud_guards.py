@@ -183,7 +183,7 @@ def test_ceph_comes_before_the_services(scripted: Script, monkeypatch: pytest.Mo
     assert site.changes == [SERVICES[0], "cloud1: deploy_ceph token", SERVICES[1]]
 
 
-@pytest.mark.parametrize(("mode", "first"), [("routed", []), ("bridged", ["ctl: links"])])
+@pytest.mark.parametrize(("mode", "first"), [("routed", []), ("bridged", ["ctl: configure_links"])])
 def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch, mode: str, first: list[str]) -> None:
     """Wrong settings of the uplinks prevent the VMs too. The bridge to a LAN comes before its VMs."""
     site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"]})
@@ -197,7 +197,7 @@ def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatc
     site["ctl"].answer("list the wireless NICs", "")
     site["ctl"].answer("ask who has addresses", "")
     site["ctl"].answer("find the firewall", "ufw")
-    monkeypatch.setattr(parts, "links", note_task("links"))
+    monkeypatch.setattr(parts, "configure_links", note_task("configure_links"))
     site["ctl"].answer("read the state of packages", "ii \tnftables\t1\n")
     report = site.run(deploy_cloud())
     assert (report.ok, "ctl has a firewall of ufw" in report.to_json()) == (True, True)
@@ -277,17 +277,21 @@ def two_machines(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
     site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl", "st1"]})
     stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ())))
     monkeypatch.setattr(parts, "has_public_network", lambda _: True)
-    for name in ("packages", "uplink_rules", "links"):
+    for name in ("packages", "load_uplink_rules", "configure_links"):
         monkeypatch.setattr(parts, name, note_task(name))
     return site
 
 
 def test_a_public_network_without_an_uplink_is_isolated_too(two_machines: Site) -> None:
     assert reasons(two_machines.run(deploy_machines())) == ""
-    assert [change.split()[1] for change in two_machines.changes] == ["deploy_vms", *["packages"] * 2, *["uplink_rules"] * 2]
+    assert [change.split()[1] for change in two_machines.changes] == [
+        "deploy_vms",
+        *["packages"] * 2,
+        *["load_uplink_rules"] * 2,
+    ]
 
 
-@pytest.mark.parametrize("task", ["links", "uplink_rules"])
+@pytest.mark.parametrize("task", ["configure_links", "load_uplink_rules"])
 def test_a_network_change_that_fails_reaches_no_second_machine(
     two_machines: Site, monkeypatch: pytest.MonkeyPatch, task: str
 ) -> None:
@@ -298,7 +302,7 @@ def test_a_network_change_that_fails_reaches_no_second_machine(
         raise RefusedError("the change was rolled back")
 
     monkeypatch.setattr(parts, task, fail)
-    if task == "links":
+    if task == "configure_links":
         uplinks = {"networks": {"public": {"mode": "bridged", "interface": "eth0", "bridge": "br-ex"}}}
         for name in ("ctl", "st1"):
             two_machines.nr.inventory.hosts[name].data["uplinks"] = uplinks

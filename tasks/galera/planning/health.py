@@ -165,9 +165,19 @@ def stop_problems(seen: Survey[Member], *, lost: Sequence[str] = ()) -> list[str
 def interruption_problems(seen: Survey[Member], *, names: Sequence[str]) -> list[str]:
     """Say why members may not be cut off now: another one does not serve, so the cluster could lose its quorum.
 
-    A member that does not run can be cut off at any time.
+    A member that does not run can be cut off at any time. If the inventory adds members to a cluster of one, they count only when
+    that member's configuration names them. Until then they may not even exist.
     """
-    return stop_problems(seen) if any(name in seen and seen[name].running for name in names) else []
+    running = {host: member for host, member in seen.items() if member.running}
+    if not running.keys() & names:
+        return []
+    if len(running) == 1 and all(map(_is_configured_alone, running.values())):
+        return stop_problems(Survey(running))
+    return stop_problems(seen)
+
+
+def _is_configured_alone(member: Member) -> bool:
+    return member.cluster_size == 1 and member.cluster_address == f"gcomm://{member.node_address}"
 
 
 def client_problems(seen: Survey[Member]) -> list[str]:

@@ -9,8 +9,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import Check, Node, all_hosts, bind
+from nornir_stack import Chain, Check, Node, Stage, all_hosts, bind
 from nornir_stack.errors import CancelledError
+from nornir_stack.execution.guards import guard_checks
 from nornir_stack.execution.turns import Turns
 from nornir_stack.tasks.system.services import restart_service, service
 from tests.unit.fleets import fleet
@@ -94,6 +95,25 @@ def test_the_guard_of_a_role_can_refuse(
     site.run(RESTART, limit=host)
     assert questions == asked
     assert site.changes == changes
+
+
+def test_a_hypervisor_does_not_interrupt_the_guests_of_another(guards: list[SimpleNamespace]) -> None:
+    """Otherwise a new machine could not get its network while the cluster waits for its VM."""
+    places = {"own": "hv1", "other": "hv2", "inner": "hv1", "nested": "inner"}
+    roles = {"hypervisor": ["hv1", "hv2", "inner"], "vm": list(places), "db": ["own", "other", "nested", "unknown", "hv2"]}
+    nr = fleet(roles, {name: {"vm": {"hypervisor": place}} for name, place in places.items()})
+    guard = Mock()
+    guards.append(SimpleNamespace(name="db", load=lambda: guard))
+    list(guard_checks(["hv1"], nr.inventory, is_first=False))
+    guard.assert_called_once_with(["own", "nested", "unknown"])
+
+
+def test_the_guard_waits_for_the_host_of_the_last_batch(scripted: Script, guards: list[SimpleNamespace]) -> None:
+    answers = iter([[], ["db1 is not Synced."], []])
+    check = Check(lambda task: Node(task).result(), lambda _: next(answers), all_hosts, timeout=60)
+    guards.append(SimpleNamespace(name="db", load=lambda: lambda _: check))
+    site = running_site(scripted, {"db": ["db1", "db2"]})
+    assert site.run(Chain("c", Stage("stop", [STOP], all_hosts, serial=1))).ok
 
 
 def test_an_interruption_ends_the_wait_for_a_turn() -> None:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 DB = ["db1", "db2", "db3"]
 # Functions that stop or restart a service themselves, and why they need no turn.
 NO_TURN = {
-    "networking.links.apply_commands": "The restart of networkd is a step of `apply_with_rollback`, which waits for the turn.",
+    "networking.links.apply_commands": "The restart of networkd is a step of `_apply`, which waits for the turn.",
     "ceph.replace.stop_osd": "Ceph does not need the OSD, and its guard would refuse while that is down.",
     "openstack.firewall.deploy._load": "The unit only loads rules, in one transaction.",
     "galera.arbitrator._restart_garbd": "garbd has no clients, and the members keep the quorum.",
@@ -49,12 +49,11 @@ NO_TURN = {
     "maintenance.power.power_off": "maintenance.shutdown has stopped all services before",
     "maintenance.upgrade_host.reboot_host": "maintenance.patch reboots one host at a time, between its own checks",
     "monitoring.exporters.install_program": "Prometheus repeats its requests.",
-    "networking.links._removal_steps": "The task has the decorator interrupts_host.",
-    "networking.services.commands_for": "As above.",
+    "networking.links._removal_steps": "These are steps of `_apply`, which waits for the turn.",
+    "networking.services.commands_for": "The task has the decorator interrupts_host.",
     "networking.services.restore_commands": "As above.",
     "openstack.ceilometer.mongodb_compact.stop_writers": "All writers must stop before the database is compacted.",
     "openstack.deployment.ovn_sync.forget_old_databases": "The controller is lost, so the agent cannot answer anyway.",
-    "vm.uplinks._apply": "The task has the decorator interrupts_host.",
 }
 
 

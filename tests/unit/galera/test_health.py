@@ -248,6 +248,24 @@ def test_members_that_may_be_cut_off(names: list[str], *, is_safe: bool) -> None
     assert (interruption_problems(seen, names=names) == []) == is_safe
 
 
+@pytest.mark.parametrize(
+    ("configured", "first", "second", "is_safe"),
+    [
+        ("10.0.0.1", "size=1 lists=db1", "gone", True),
+        ("10.0.0.1,10.0.0.2,10.0.0.3", "size=1 lists=db1", "gone", False),
+        ("10.0.0.1", "size=2 lists=db1,db2", "gone", False),
+        ("10.0.0.1", "size=1 lists=db1", "synced B 9 size=1 lists=db2", False),
+    ],
+)
+def test_the_only_member_may_be_cut_off_before_it_gets_peers(
+    configured: str, first: str, second: str, *, is_safe: bool
+) -> None:
+    """Its machine needs another network before their VMs can exist. The last survivor of a cluster must not be cut off."""
+    seen = cluster({"db1": f"synced A 9 {first}", "db2": second, "db3": "gone"})
+    member = replace(seen["db1"], node_address="10.0.0.1", cluster_address=f"gcomm://{configured}")
+    assert (interruption_problems(replace(seen, answers={**seen, "db1": member}), names=["db1"]) == []) == is_safe
+
+
 def test_a_member_that_refuses_clients() -> None:
     """This is a problem only while the member is in service."""
     blocked = {

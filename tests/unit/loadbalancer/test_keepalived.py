@@ -20,6 +20,7 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
     change_order,
     failover_blockers,
     failover_problems,
+    guard,
     shared_ip_problems,
     virtual_ip_problems,
 )
@@ -284,3 +285,10 @@ def test_a_folder_that_makes_the_scripts_unsafe() -> None:
     probe = parse_probe("interface eth0\nwritable /usr/local\nwritable /usr/local/sbin\n")
     with pytest.raises(RefusedError, match="chown root:root /usr/local /usr/local/sbin"):
         check_conflicts(find_pair("lb1", inventory(balancer(), balancer())), probe)
+
+
+@pytest.mark.parametrize("has_keepalived", [False, True])
+def test_an_owner_waits_for_its_peers_only_if_they_could_take_over(has_keepalived: bool) -> None:
+    """While a cloud grows, the inventory has the peers before they exist."""
+    owner = replace(HELD, has_address=True, keepalived=has_keepalived, peers=("lb2",))
+    assert bool(guard(["lb1"]).judge(Survey({"lb1": owner}))) == has_keepalived

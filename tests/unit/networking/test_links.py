@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack import Check, Node, all_hosts
 from nornir_stack.tasks.networking.applied_state import APPLIED_STATE_FILE
 from nornir_stack.tasks.networking.deploy import deploy
 from nornir_stack.tasks.networking.devices import offload
-from nornir_stack.tasks.networking.links import links
+from nornir_stack.tasks.networking.links import configure_links, links
 from tests.unit.fleets import fleet
 from tests.unit.networking.model import IFUPDOWN, NETWORKMANAGER, device, observation
 from tests.unit.rollback.model import NetworkChanges
@@ -88,6 +89,13 @@ def test_the_management_address_is_not_removed(
     refusal = site.refusal(links)
     assert "br0 has the management address 10.0.0.11" in refusal
     assert reason in refusal
+
+
+def test_a_deployment_asks_the_guards_before_a_change(hosts: Hosts, monkeypatch: pytest.MonkeyPatch) -> None:
+    check = Check(lambda task: Node(task).result(), lambda _: ["db2 is down."], all_hosts)
+    monkeypatch.setattr("nornir_stack.execution.chain_run.guard_checks", lambda *_, **__: [check])
+    site, _ = hosts.create(ETH1_DECLARED, observation(ETH0, ETH1))
+    assert "db2 is down" in site.refusal(configure_links)
 
 
 def test_the_management_address_survives_a_reboot(hosts: Hosts) -> None:

@@ -37,7 +37,7 @@ def test_each_machine_must_answer_the_others(
     files = render(THREE_MACHINES, folder=str(tmp_path), secrets=str(secrets), image="/i", public_key=create_secrets(secrets))
     for name, text in files.items():
         (tmp_path / name).write_text(text)
-    monkeypatch.setattr(cloud, "links", note_task("links"))
+    monkeypatch.setattr(cloud, "configure_links", note_task("links"))
     site = scripted(nornir_stack.open(tmp_path))
     for name in ("host1", "host2", "host3"):
         site[name].answer("read the network", "")

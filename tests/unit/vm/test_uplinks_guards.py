@@ -11,7 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import RefusedError, hosts
+from nornir_stack import Check, Node, RefusedError, hosts
 from nornir_stack.tasks.system.nft_tables import _COMPARE, reload_drop_in
 from nornir_stack.tasks.vm.proxy_arp import MARK
 from nornir_stack.tasks.vm.uplink_rules import NO_ROUTER
@@ -118,6 +118,23 @@ def test_guests_on_different_machines_find_each_other(site: Site, is_shared: boo
 def test_proxy_arp_works_with_dhcp(site: Site) -> None:
     Kernel(site["hv1"], dynamic=True)
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
+
+
+def test_the_guards_stop_only_a_change(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A deployment must pass the hosts that are as declared, to repair the cluster behind them."""
+    problems = ["db2 is down."]
+    check = Check(lambda task: Node(task).result(), lambda _: problems, HV1)
+    monkeypatch.setattr("nornir_stack.execution.chain_run.guard_checks", lambda *_, **__: [check])
+    host = site["hv1"]
+    Kernel(host)
+    assert "db2 is down" in site.refusal(deploy_uplinks(), limit="hv1")
+    problems.clear()
+    assert reasons(site.run(deploy_uplinks(), limit="hv1")) == ""
+    host.files[RULES] = str(host.commands("compare the rules")[0].stdin)
+    host.files[UNIT_FILE] = unit_file(["eth0"], forward=True)
+    host.files |= dict([reload_drop_in(RULES)])
+    problems.append("db2 is down.")
+    assert reasons(site.run(deploy_uplinks(), limit="hv1")) == ""
 
 
 def test_host_as_declared_stays(site: Site) -> None:
