@@ -68,6 +68,11 @@ def list_hypervisors(machines: Mapping[str, Machine], public: Sequence[IPv4Netwo
             raise UsageError(
                 f"--address: several machines are called {machine.name}. Give each its own name: hostnamectl set-hostname NAME"
             )
+        if {"br-control", "br-public"} <= set(machine.links):
+            raise UsageError(
+                f"--address: {machine.name} already has a cloud. Add the other machines to its inventory, as"
+                " docs/how-to/three-machines.md shows."
+            )
         nic = interface or machine.interface
         has_dhcp = _choose_bridge(public, machine, nic, address).has_dhcp_bridge
         hypervisors.append(Hypervisor(host=machine.name, address=address, interface=nic, has_dhcp_bridge=has_dhcp))

@@ -108,6 +108,7 @@ def test_machines_that_differ(tmp_path: Path, machines: dict[str, Machine], caps
         (f"{THREE} --data-interface eno1", {}, "host1 already uses eno1"),
         (f"{THREE} --data-interface eno2", {"wired_links": ("eno1",)}, "host2 has no wired eno2"),
         (f"{THREE} --data-interface eno2", {"name": "host1"}, "several machines are called host1"),
+        (f"{THREE} --data-interface eno2", {"links": ("eno1", "br-control", "br-public")}, "host2 already has a cloud"),
         (f"{THREE} --data-interface eno2", {"name": "control2"}, "is the name of a part of the cloud"),
         (f"{THREE} --data-interface eno2", {"addresses": {}}, "eno1 of host2 is in no network"),
         (f"{THREE} --data-interface eno2 --uplink routed", {}, "would depend on one machine"),
