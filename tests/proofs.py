@@ -215,6 +215,13 @@ PROOFS = (
         data=TENANT_CLOUD,
     ),
     Proof(
+        "cloud-with-vms",
+        (*CLOUD, *CLUSTER, "ceph", "maintenance", "vm", "networking"),
+        on_hosts("site_deploy_cloud_with_vms"),
+        labs=1,
+        data=TENANT_CLOUD,
+    ),
+    Proof(
         "cloud-faults",
         (*CLOUD, *CLUSTER, "ceph", "maintenance"),
         on_hosts("site_deploy_cloud_faults"),

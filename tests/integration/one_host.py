@@ -214,12 +214,12 @@ def prepare_machine(lab: Lab) -> None:
     enter(lab, "host1", _INSTALL)
 
 
-def replace_vm(lab: Lab, name: str, networks: Sequence[str]) -> None:
+def replace_vm(lab: Lab, name: str, networks: Sequence[str], machine: str = "host1") -> None:
     """Unplug a VM from its networks, and give its container its identity."""
-    enter(lab, "host1", "apt-get install -y --no-install-recommends openvswitch-switch ethtool")
+    enter(lab, machine, "apt-get install -y --no-install-recommends openvswitch-switch ethtool")
     for mac in (mac_of(name, network) for network in networks):
-        enter(lab, "host1", 'virsh domif-setlink "$1" "$2" down && virsh domif-setlink "$1" "$2" down --config', name, mac)
-    (seed,) = (lab.container("host1").root / "var/lib/libvirt/images").glob(f"{name}-seed*")
+        enter(lab, machine, 'virsh domif-setlink "$1" "$2" down && virsh domif-setlink "$1" "$2" down --config', name, mac)
+    (seed,) = (lab.container(machine).root / "var/lib/libvirt/images").glob(f"{name}-seed*")
     run("mcopy", "-i", str(seed), "::files.tar", str(lab.container(name).root / "root"))
     enter(lab, name, _TAKE_OVER, str(len(networks) - 1))
 
