@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from nornir.core.inventory import Inventory
 
-from nornir_stack import Chain, DeviceClient, LibvirtClient, OpenStackClient, Run, UsageError, bind, chain, hosts
+from nornir_stack import Chain, Check, DeviceClient, LibvirtClient, OpenStackClient, Run, UsageError, bind, chain, hosts
 from nornir_stack.tasks.ceph.replace import replace_host
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
 from nornir_stack.tasks.maintenance.outage.ceph_flag import has_noout
+from nornir_stack.tasks.maintenance.outage.instances import instance_problems, reboot_failed_instances
 from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of, redundant_machines, require_machine
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restore_identity, was_reinstalled
 from nornir_stack.tasks.openstack.nova.node_rules import enable_blockers, require_compute_nodes
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, join_names, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import add_node
 from nornir_stack.tasks.openstack.systems import read_system
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
@@ -54,6 +57,8 @@ def replace_machine(run: Run, *, machine: str, fenced: str = "", confirm: str = 
     deploy_services(run)
     _return_to_service(run, known)
     _end_maintenance(run, machine)
+    if known:
+        _start_instances(run, known)
     run.stage("redundancy", [], hosts(machine), after=full_redundancy(run.inventory))
     run.conclude(f"{machine} is complete. The cloud would survive the loss of any machine.")
 
@@ -91,6 +96,15 @@ def _return_to_service(run: Run, known: ComputeNode | None) -> None:
         run.warn([*reasons, f"Then run nova.add_node node={known.host}."])
     else:
         run.include(add_node(node=known.host))
+
+
+def _start_instances(run: Run, known: ComputeNode) -> None:
+    """Start the instances that ran before, and name those that had failed already. An earlier run may have left them so."""
+    if failed := [instance for instance in known.instances if instance.status == "ERROR"]:
+        run.warn([f"These instances have an error: {join_names(failed)}. Try: openstack server reboot --hard NAME"])
+    if ids := [instance.id for instance in known.instances if instance.status == "ACTIVE"]:
+        are_running = Check(list_compute_nodes, partial(instance_problems, ids=ids), CLOUD)
+        run.stage("instances", [bind(reboot_failed_instances, ids=ids)], CLOUD, after=are_running)
 
 
 def _end_maintenance(run: Run, machine: str) -> None:

@@ -46,6 +46,23 @@ def start_instances(task: Task, *, ids: Collection[str]) -> Result[None]:
     return node.result()
 
 
+def reboot_failed_instances(task: Task, *, ids: Collection[str]) -> Result[None]:
+    """Give a hard reboot to those of these instances that nova-compute could not start by itself.
+
+    At its own start it has no token, so it cannot fetch what a new disk lacks, such as a kernel (`_hard_reboot` of Nova's libvirt driver).
+    """
+    node = Node(task)
+    for instance in _wait_until_settled(node, ids):
+        if instance.status == "ERROR":
+            _reboot_hard(node, instance)
+    _wait_until_settled(node, ids)
+    return node.result()
+
+
+def _reboot_hard(node: Node, instance: NodeInstance) -> None:
+    OpenStackClient(node).change(f"start {instance.name}", lambda cloud: cloud.compute.reboot_server(instance.id, "HARD"))
+
+
 def _set_power(node: Node, instance: NodeInstance, *, running: bool) -> None:
     client = OpenStackClient(node)
     if running:

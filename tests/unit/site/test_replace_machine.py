@@ -13,6 +13,7 @@ import pytest
 from nornir_stack import Check, Node, UsageError, hosts
 from nornir_stack.tasks.ceph.replace import replace_host
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
+from nornir_stack.tasks.maintenance.outage import instances
 from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import add_node
@@ -110,6 +111,21 @@ def test_a_machine_that_never_returned_from_its_repair(cloud: Cloud, monkeypatch
     cloud.site["host2"].answer("osd dump", '{"flags": "noout"}')
     assert "ceph osd unset noout" in cloud.site.run(REPLACE).to_json()
     assert cloud.site.changes[-1] == "control2: undrain"
+
+
+@pytest.mark.parametrize("after_reboot", ["ACTIVE", "ERROR"])
+def test_success_needs_running_instances(cloud: Cloud, monkeypatch: pytest.MonkeyPatch, after_reboot: str) -> None:
+    """nova-compute fails to start an instance whose kernel was on the lost disk. A later run still names it."""
+
+    def set_status(status: str, *_: object) -> None:
+        cloud.known = replace(cloud.known, instances=(replace(WEB, status=status),))
+
+    monkeypatch.setattr(import_module(replace_machine.__module__), "deploy_services", partial(set_status, "ERROR"))
+    monkeypatch.setattr(instances, "_reboot_hard", partial(set_status, after_reboot))
+    has_failed = after_reboot == "ERROR"
+    assert ("web is ERROR" in reasons(cloud.site.run(REPLACE))) == has_failed
+    cloud.known = replace(cloud.known, up=True)
+    assert ("have an error: web" in cloud.site.run(REPLACE).to_json()) == has_failed
 
 
 def test_success_needs_full_redundancy(cloud: Cloud) -> None:
