@@ -43,10 +43,8 @@ def reaches_public_address(task: Task) -> Result[bool]:
 
 def public_address_problems(machines: Survey[bool]) -> list[str]:
     """Check that the public virtual IP answers each machine."""
-    problems = machines.missing_problems()
-    if denied := [name for name, is_reached in machines.items() if not is_reached]:
-        problems.append(
-            f"The public virtual IP does not answer {join_words(denied)}, so users do not reach the cloud."
-            " Check the uplink of the machine that has it, and that its switch allows several MAC addresses at a port."
-        )
-    return problems
+    denied = [name for name, is_reached in machines.items() if not is_reached]
+    if not denied:
+        return []
+    remedy = "Check the uplink of the machine that has it, and that its switch allows several MAC addresses at a port."
+    return [f"The public virtual IP does not answer {join_words(denied)}, so users do not reach the cloud. {remedy}"]

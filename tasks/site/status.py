@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, Result, Run, Survey, UsageError, bind, chain, hosts
+from nornir_stack import Node, OpenStackClient, Result, Run, Selector, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.maintenance.cloud_parts import describe_cloud, format_parts
 from nornir_stack.tasks.maintenance.outage.note import read_note
 from nornir_stack.tasks.maintenance.redundancy import (
@@ -71,19 +71,15 @@ def status(run: Run, *, textfile: str = "") -> None:
     remedy = _choose_remedy(found, resting) if problems else ""
     is_outage = not all(part.works for part in parts)
     if not is_outage:  # otherwise the question would only wait for its timeout
+        public_problems = _ask_neighbours(run, hosts(*found))
         expected = tuple((host, binary) for host, binary in expected_agents(inventory) if host in found)
         clouds = run.read(bind(check_apis, expected=expected), CLOUD, name="APIs")
-        is_outage = bool(clouds.missing)
-        problems += clouds.missing_problems()
+        is_outage = bool(clouds.missing or public_problems)
+        problems += [*clouds.missing_problems(), *public_problems]
         problems += [problem for cloud in clouds.values() for problem in cloud.problems]
     if not is_outage and (silent := [host for host in COMPUTE.resolve(inventory) if host in found.missing]):
         compute = run.read(list_compute_nodes, CLOUD, name="instances")
         problems += [line for nodes in compute.values() for line in describe_silent_nodes(nodes, silent)]
-    neighbours = select_neighbours(inventory) & hosts(*found)
-    if not is_outage and neighbours.resolve(inventory):
-        is_reached = run.read(reaches_public_address, neighbours, name="public address")
-        problems += public_address_problems(is_reached)
-        is_outage = not all(is_reached.values())
     off = list(found.connect_reasons)
     unknown = sorted(found.unreachable.keys() - off)  # a busy host accepts the login, but may answer too late
     answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=unknown)
@@ -96,6 +92,14 @@ def status(run: Run, *, textfile: str = "") -> None:
         write = bind(write_metrics, folder=textfile, works=not is_outage, is_complete=not problems)
         run.stage("metrics", [write], MONITORING)
     run.refuse(problems, run=remedy)
+
+
+def _ask_neighbours(run: Run, answering: Selector) -> list[str]:
+    """Say if the machines do not reach the public virtual IP."""
+    neighbours = select_neighbours(run.inventory) & answering
+    if not neighbours.resolve(run.inventory):
+        return []
+    return public_address_problems(run.read(reaches_public_address, neighbours, name="public address"))
 
 
 def _choose_remedy(found: Survey[HostParts], resting: Sequence[str]) -> str:
