@@ -23,7 +23,6 @@ from nornir_stack import all_hosts, chain, survey
 from nornir_stack.cli.main import main
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.importers.machine import _read as read_machine
-from nornir_stack.lab.container import Container
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import vm
 from nornir_stack.tasks.vm.deploy import HYPERVISORS
@@ -74,15 +73,19 @@ printf '[Match]\nName=eth2 br-ex\n[Link]\nARP=no\n[Network]\nLinkLocalAddressing
 networkctl reload
 networkctl reconfigure host0 eth2
 """
-# With the demo's file, networkd would take br-ex out of its bridge. The lab's own mirror does not have these packages.
-_MACHINE = """
+# For packages that the lab's own mirror does not have. $1: the lab's gateway, which forwards to Debian's mirror.
+USE_DEBIAN = """
+echo "$1 deb.debian.org" >>/etc/hosts
+echo 'deb http://deb.debian.org/debian trixie main' >/etc/apt/sources.list.d/debian.list
+apt-get update
+"""
+# With the demo's file, networkd would take br-ex out of its bridge.
+_MACHINE = f"""
 set -e
 rm /etc/systemd/network/20-provider.network
 networkctl reload
 echo 'remember_owner = 0' >>/etc/libvirt/qemu.conf
-echo "$1 deb.debian.org" >>/etc/hosts
-echo 'deb http://deb.debian.org/debian trixie main' >/etc/apt/sources.list.d/debian.list
-apt-get update
+{USE_DEBIAN}
 apt-get install -y --no-install-recommends mmdebstrap acl dnsmasq-base ethtool
 rm /etc/apt/sources.list.d/debian.list
 apt-get update
@@ -288,7 +291,8 @@ def powered_on(cloud: Cloud, number: int) -> Iterator[None]:
 
 def _start_controller(lab: Lab, number: int) -> None:
     name = f"control{number}"
-    with patch.object(Container, "wait_ready"):  # it does not answer in the LAN
-        lab.start(name)
+    with lab._locked():
+        lab._boot([lab.container(name)])  # `start` would wait for an answer in the LAN
+    wait_for(lambda: bool(lab.container(name).init), 60, f"the start of {name}")
     wait_for(lambda: lab.enter(name, "ovs-ofctl", "show", "br-tunnel").returncode == 0, 300, f"Open vSwitch on {name}")
     enter(lab, name, _TUNNEL_END, "eth1", f"172.16.99.1{number}")

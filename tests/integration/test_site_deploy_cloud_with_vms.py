@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks import maintenance, openstack, site
+from nornir_stack.tasks import maintenance, monitoring, openstack, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import enter, well
 from tests.integration.cloud_load import keeping_blocks
 from tests.integration.cluster_lab import measured
 from tests.integration.machines_with_vms import (
     NUMBERS,
+    USE_DEBIAN,
     Cloud,
     add_machines,
     boot_lab,
@@ -134,11 +136,37 @@ def test_it_is_replaced(cloud: Cloud) -> None:
 def test_a_machine_reboots_with_its_control_vm(cloud: Cloud) -> None:
     """Its instance migrates, and runs on."""
     boot_id = read_boot_id(cloud)
-    machine = cloud.call(lambda api: api.compute.find_server("hello").compute_host)
+    (number,) = [number for number in NUMBERS if "instance-" in enter(cloud.lab, f"host{number}", "virsh list --name")]
+    machine = f"host{number}"
     enter(cloud.lab, machine, ASKS_FOR_A_BOOT)
-    with powered_on(cloud, int(machine[-1])):
+    with powered_on(cloud, number):
         measured(f"maintenance.patch with one reboot: {well(cloud.run(maintenance.patch())).duration:.0f} s")
     enter(cloud.lab, machine, "test ! -e /run/reboot-required")
     assert cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES)
     assert read_boot_id(cloud) == boot_id
     assert_nothing_is_lost(cloud)
+
+
+def test_all_machines_lose_their_power(cloud: Cloud) -> None:
+    controllers = [f"control{number}" for number in NUMBERS]
+    with keeping_blocks(cloud.floating_ip):
+        cloud.lab.kill(*controllers, "host1", "host2", "host3")
+        began = time.monotonic()
+        with powered_on(cloud, 1), powered_on(cloud, 2), powered_on(cloud, 3):
+            wait_for(lambda: all(cloud.lab.container(name).running for name in controllers), 300, "the control VMs")
+        for name in controllers:
+            cloud.lab.enter(name, "systemctl", "start", "ssh")  # returns when the boot has come so far
+        well(cloud.run(maintenance.startup()))
+        wait_for_status(cloud, SURVIVES)
+    measured(f"from the start of all machines to the data of the instance: {time.monotonic() - began:.0f} s")
+    assert_nothing_is_lost(cloud)
+
+
+def test_prometheus_reads_all_hosts(cloud: Cloud) -> None:
+    """The chain fails if a target does not answer."""
+    for host in cloud.lab.spec.hosts:
+        enter(cloud.lab, host.name, USE_DEBIAN, str(cloud.lab.spec.gateway))
+    with cloud.editing("hosts") as hosts, cloud.editing("groups") as groups:
+        groups["monitoring"] = {}
+        hosts["host2"]["groups"].append("monitoring")
+    well(cloud.run(monitoring.deploy()))
