@@ -43,7 +43,10 @@ def _may_run_on(host: Host, hypervisors: Sequence[str], inventory: Inventory) ->
     """Tell whether a host may be a guest of one of these. It may, unless the inventory puts it elsewhere or calls it a machine."""
     if not hypervisors:
         return False
-    for layer in data_layers(host) if host.has_parent_group("vm") else ():
+    if not host.has_parent_group("vm"):
+        return not host.has_parent_group(HYPERVISOR)
+    for layer in data_layers(host):
         if declared := (layer.get("vm") or {}).get("hypervisor"):
-            return declared in hypervisors or inventory.hosts[declared].has_parent_group("vm")  # nested
-    return not host.has_parent_group(HYPERVISOR)
+            is_machine = declared in inventory.hosts and not inventory.hosts[declared].has_parent_group("vm")
+            return declared in hypervisors or not is_machine
+    return True

@@ -99,13 +99,13 @@ def test_the_guard_of_a_role_can_refuse(
 
 def test_a_hypervisor_does_not_interrupt_the_guests_of_another(guards: list[SimpleNamespace]) -> None:
     """Otherwise a new machine could not get its network while the cluster waits for its VM."""
-    places = {"own": "hv1", "other": "hv2", "inner": "hv1", "nested": "inner"}
-    roles = {"hypervisor": ["hv1", "hv2", "inner"], "vm": list(places), "db": ["own", "other", "nested", "unknown", "hv2"]}
+    places = {"own": "hv1", "other": "hv2", "inner": "hv1", "nested": "inner", "typo": "hv9"}
+    roles = {"hypervisor": ["hv1", "hv2", "inner"], "vm": [*places, "vague"], "db": [*places, "vague", "unknown", "hv2"]}
     nr = fleet(roles, {name: {"vm": {"hypervisor": place}} for name, place in places.items()})
     guard = Mock()
     guards.append(SimpleNamespace(name="db", load=lambda: guard))
     list(guard_checks(["hv1"], nr.inventory, is_first=False))
-    guard.assert_called_once_with(["own", "nested", "unknown"])
+    assert set(guard.call_args.args[0]) == {"own", "inner", "nested", "typo", "vague", "unknown"}
 
 
 def test_the_guard_waits_for_the_host_of_the_last_batch(scripted: Script, guards: list[SimpleNamespace]) -> None:
