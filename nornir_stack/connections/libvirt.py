@@ -64,9 +64,14 @@ def libvirt_uri(login: Mapping[str, Any], *, local: bool, program: str = "") -> 
         login: The login parameters of the host's ssh connection.
         local: The hypervisor is this machine.
         program: A program to run instead of ssh.
+
+    Raises:
+        UsageError: The host is not this machine, and has no hostname.
     """
     if local:
         return "qemu:///system"
+    if not login.get("hostname"):
+        raise UsageError("The connection 'libvirt' needs a hostname.")
     extras = login.get("extras") or {}
     query = {"no_tty": "1", **({"command": program} if program else {})}
     if extras.get("client_keys"):

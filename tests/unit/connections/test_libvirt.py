@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import pytest
+
+from nornir_stack import UsageError
 from nornir_stack.connections.libvirt import libvirt_uri
 
 
@@ -15,3 +18,9 @@ def test_uri_has_the_ssh_login() -> None:
     assert libvirt_uri({}, local=True) == "qemu:///system"
     blank = {"hostname": "hv1", "username": "a/b", "extras": {"client_keys": ["/my keys/k"]}}
     assert libvirt_uri(blank, local=False) == "qemu+ssh://a%2Fb@hv1/system?no_tty=1&keyfile=%2Fmy%20keys%2Fk"
+
+
+def test_a_host_without_a_hostname_is_refused() -> None:
+    """Otherwise ssh would look for a host with the name None."""
+    with pytest.raises(UsageError, match="needs a hostname"):
+        libvirt_uri({"hostname": None}, local=False)
