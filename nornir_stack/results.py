@@ -621,6 +621,8 @@ class Survey(Mapping[str, T]):
         why = self.missing[host]
         if host in self.failed:
             return f"{host}: {why.removeprefix(f'{host}: ')}"
+        if advice and host in self.skipped:  # the advice alone would not help, because the host is not asked
+            advice = f"If it runs again, remove its 'skip' from the inventory. {advice}"
         if advice:
             why = f"{why.removesuffix('.')}. {advice}"
         return f"No answer from {host}: {why}"

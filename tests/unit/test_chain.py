@@ -40,7 +40,7 @@ from nornir_stack.execution.locks import inventory_lock
 from nornir_stack.execution.threads import HostRunner, survey
 from nornir_stack.node import Node
 from nornir_stack.peers import separate_peers
-from nornir_stack.results import Report, Result, Status
+from nornir_stack.results import Report, Result, Status, Survey
 from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts, hosts, role
 from nornir_stack.settings import Size
@@ -57,7 +57,6 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host
 
     from nornir_stack.execution.events import Event
-    from nornir_stack.results import Survey
 
 DB = role("db")
 
@@ -161,6 +160,12 @@ def test_a_survey_tells_a_busy_host_from_a_dead_one(nr: Nornir) -> None:
     assert found.failed == {"db1"}
     assert found.describe_missing("db1", "Give it up.") == "db1: The read did not end within 60 s."
     assert found.describe_missing("db2", "Give it up.").endswith("Give it up.")
+
+
+def test_the_advice_for_a_skipped_host_begins_with_the_inventory() -> None:
+    found: Survey[None] = Survey(missing={"db1": "skipped: dead", "db2": "no route"}, skipped=frozenset({"db1"}))
+    assert "remove its 'skip' from the inventory. Start it." in found.describe_missing("db1", "Start it.")
+    assert found.describe_missing("db2", "Start it.") == "No answer from db2: no route. Start it."
 
 
 def test_stages_in_order_hosts_at_their_own_pace(nr: Nornir) -> None:
