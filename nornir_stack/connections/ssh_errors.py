@@ -94,6 +94,8 @@ def _explain_network(error: Exception, timeout: float) -> str:
         return f"no answer within {timeout:g} s. Check that the host is up and that its address is right."
     if isinstance(error, OSError) and error.errno == errno.EHOSTUNREACH:  # in the same network, a host that is down
         return "not reachable. Check that the host is up and that its address is right."
+    if isinstance(error, OSError) and error.errno == errno.ENETUNREACH:
+        return "this machine has no route to it, so the host may be up. Check the network of this machine first."
     if isinstance(error, socket.gaierror):
         return f"unknown host name ({error.strerror}). Set 'hostname' in the inventory."
     if isinstance(error, ConnectionRefusedError):

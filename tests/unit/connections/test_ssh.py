@@ -286,6 +286,12 @@ def test_a_closed_port_is_a_connect_error() -> None:
         SshPlugin().open("127.0.0.1", USER, None, port, None, {"client_keys": []})
 
 
+def test_a_missing_route_does_not_blame_the_host() -> None:
+    """Linux answers a TCP connection to a multicast address as it does without a route, and sends nothing."""
+    with pytest.raises(ConnectError, match="Check the network of this machine first"):
+        SshPlugin().open("224.0.0.1", USER, None, 22, None, {"client_keys": []})
+
+
 def test_a_silent_port_times_out(tmp_path: Path) -> None:
     """The server accepts the connection but does not answer."""
     with socket.create_server(("127.0.0.1", 0)) as silent:
