@@ -36,7 +36,6 @@ run_by:
   # These tasks are a step of the chain in the test.
   tests/integration/test_horizon_tune.py::tune: [nornir-stack run horizon.check_login]
   tests/integration/test_vm_create_on_lvm.py::volume_groups: [nornir-stack run storage.volume_group]
-  tests/integration/test_vm_deploy.py::test_migration_keeps_the_old_vm_until_confirmed: [nornir-stack run vm.delete]
 
 # No test runs these commands. The key is the reason.
 not_run:
