@@ -15,7 +15,7 @@ from nornir_stack.results import Status
 from nornir_stack.selection import role
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
 from nornir_stack.tasks.networking.links import links
-from nornir_stack.tasks.vm.uplinks import PublicRanges, deploy_uplinks, uplink_rules
+from nornir_stack.tasks.vm.uplinks import PublicRanges, deploy_uplinks, load_uplink_rules, uplink_rules
 from tests.integration.cloud_lab import enter
 from tests.integration.conftest import nornir
 from tests.integration.docker import start_docker
@@ -168,7 +168,7 @@ def asked_for(lab: Lab, address: str) -> str:
 def test_routed(lab: Lab) -> None:
     """The upstream router routes the public network to the host. The host forwards only packets of this network."""
     report = bring(lab, "routed")
-    assert report.value(uplink_rules, "host1") == PublicRanges({"external": ("111.0.0.0/28",)})
+    assert report.value(load_uplink_rules, "host1") == PublicRanges({"external": ("111.0.0.0/28",)})
     reached(lab, instance("routed"))
     assert "via 203.0.113.10" in inside(lab, "up1", "ip route show 111.0.0.0/28")
     # instances get no answer from the gateway
@@ -190,7 +190,7 @@ def test_routed(lab: Lab) -> None:
 def test_proxy_arp(lab: Lab) -> None:
     """The host answers ARP requests for the public network, and for no other address. Without its firewall rules it would."""
     report = bring(lab, "proxy_arp")
-    answers = report.value(uplink_rules, "host1")
+    answers = report.value(load_uplink_rules, "host1")
     assert f"{lab.spec.network} by host0" in answers.blocked_proxy_arp_routes
     assert "via" not in inside(lab, "up1", "ip route show 111.0.0.0/28")  # the static route of the mode `routed` was removed
     inside(lab, "up1", "ip route replace 111.0.0.0/28 dev out1")
