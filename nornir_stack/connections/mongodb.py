@@ -8,7 +8,7 @@ from __future__ import annotations
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, cast
 
-from nornir_stack.connections import get_connection
+from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.errors import (
@@ -50,6 +50,10 @@ _LOGIN_CODES = frozenset({18, 13})  # AuthenticationFailed, Unauthorized
 
 def get_mongodb(host: Host, config: Config, **options: Any) -> MongoConnection:
     """Return the connection to the host's MongoDB server. `options` override the host's connection options."""
+    login = login_parameters(host, "mongodb")
+    has_address = login["hostname"] or (login["extras"] or {}).get("server")
+    if host.get("connection") == "local" and not has_address:
+        options = {"server": "localhost", **options}
     return cast("MongoConnection", get_connection(host, "mongodb", config, **options))
 
 
@@ -189,9 +193,15 @@ class MongoPlugin(Plugin[MongoConnection]):
             password: The user's password.
             auth_source: The database that has the user.
             connect_timeout: The time limit in seconds.
+
+        Raises:
+            UsageError: There is neither a `server` nor a hostname.
         """
+        address = server or login.hostname
+        if not address:
+            raise UsageError("The connection 'mongodb' needs a hostname, or the option 'server'.")
         connection = MongoConnection(
-            server or login.hostname or "localhost",
+            address,
             port,
             username=username,
             password=password,
