@@ -12,6 +12,7 @@ from nornir.core.exceptions import PluginNotRegistered
 from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.device_answers import change_error, read_error
+from nornir_stack.connections.ssh_errors import explain_network, reason_of
 from nornir_stack.errors import (
     AuthenticationError,
     ConnectError,
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from nornir.core.configuration import Config
     from nornir.core.inventory import Host
 
+_CONNECT_SECONDS = 10  # netmiko's default of conn_timeout
 _ANSWER_SECONDS = 60.0
 _QUIET_SECONDS = 0.5
 _EXTRA = (
@@ -49,6 +51,10 @@ def get_device(host: Host, config: Config) -> DeviceConnection:
         from paramiko.ssh_exception import BadHostKeyException, SSHException  # type: ignore[import-untyped]  # noqa: PLC0415
     except ImportError:
         raise UsageError(_EXTRA) from None
+    login = login_parameters(host, "netmiko")
+    extras = login["extras"] or {}
+    if not (login["hostname"] or extras.get("host") or extras.get("ip")):
+        raise UsageError("The connection 'netmiko' needs a hostname.")
     try:
         return DeviceConnection(host.name, _wait_for_prompt(get_connection(host, "netmiko", config, **_strict_options(host))))
     except PluginNotRegistered:
@@ -58,7 +64,18 @@ def get_device(host: Host, config: Config) -> DeviceConnection:
     except (SSHException, OSError, EOFError) as error:
         if isinstance(error, BadHostKeyException) or "known_hosts" in str(error):
             raise HostKeyError(f"{host.name}: the host key is not trusted: {_first_line(error)}") from None
+        if cause := _find_network_error(error):
+            text = explain_network(cause, extras.get("conn_timeout", _CONNECT_SECONDS))
+            raise ConnectError(f"{host.name}: {text}", reason_of(cause)) from None
         raise ConnectError(f"{host.name}: {_first_line(error)}") from None
+
+
+def _find_network_error(error: Exception) -> OSError | None:
+    """Return the operating system's error, which netmiko replaces by "TCP connection to device failed"."""
+    cause = error.__context__
+    of_each_address = getattr(cause, "errors", {})  # paramiko's NoValidConnectionsError
+    cause = next(iter(of_each_address.values()), cause)
+    return cause if isinstance(cause, OSError) else None
 
 
 class DeviceConnection:

@@ -80,7 +80,7 @@ def to_connection_error(error: Exception, attempt: LoginAttempt) -> ConnectError
     if isinstance(error, (FileNotFoundError, PermissionError)) and error.filename:
         text = f"cannot read the private key {error.filename} on this machine: {error.strerror}. {_key_remedy(error)}"
         return AuthenticationError(f"{where}: {text}", ConnectReason.NO_KEY)
-    return ConnectError(f"{where}: {_explain_network(error, attempt.timeout)}", reason_of(error))
+    return ConnectError(f"{where}: {explain_network(error, attempt.timeout)}", reason_of(error))
 
 
 def _key_remedy(error: OSError) -> str:
@@ -89,7 +89,8 @@ def _key_remedy(error: OSError) -> str:
     return "Correct 'client_keys'."
 
 
-def _explain_network(error: Exception, timeout: float) -> str:
+def explain_network(error: Exception, timeout: float) -> str:
+    """Say why no TCP connection to an SSH server came about within `timeout` seconds, and what to check."""
     if isinstance(error, (asyncio.TimeoutError, TimeoutError)):
         return f"no answer within {timeout:g} s. Check that the host is up and that its address is right."
     if isinstance(error, OSError) and error.errno == errno.EHOSTUNREACH:  # in the same network, a host that is down

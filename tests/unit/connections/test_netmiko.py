@@ -9,7 +9,7 @@ import pytest
 from nornir_netmiko import netmiko_send_command
 
 import nornir_stack
-from nornir_stack import Chain, DeviceClient, DeviceError, Node, Result, Stage, all_hosts
+from nornir_stack import Chain, ConnectError, DeviceClient, DeviceError, Node, Result, Stage, UsageError, all_hosts
 from nornir_stack.connections.device_answers import change_error, read_error
 from nornir_stack.connections.netmiko import get_device
 from nornir_stack.testing.ssh_server import PASSWORD, USER, serving
@@ -100,6 +100,24 @@ def test_a_rejected_read_or_save(nr: Nornir) -> None:
     assert (caught.value.line, caught.value.answer) == ("show ip rout3", "% Unknown command: show ip rout3")
     with pytest.raises(DeviceError, match="Error opening nvram"):
         device.save("write memory")
+
+
+@pytest.mark.parametrize(
+    ("address", "advice"), [("127.0.0.1", "the port is closed"), ("224.0.0.1", "Check the network of this machine first")]
+)
+def test_a_failed_connection_says_what_to_check(nr: Nornir, address: str, advice: str) -> None:
+    """Linux answers a TCP connection to a multicast address as it does without a route, and sends nothing."""
+    host = nr.inventory.hosts["rt1"]
+    host.hostname, host.port = address, 1
+    with pytest.raises(ConnectError, match=advice):
+        get_device(host, nr.config)
+
+
+def test_a_device_without_a_hostname_is_refused(nr: Nornir) -> None:
+    host = nr.inventory.hosts["rt1"]
+    host.hostname = None
+    with pytest.raises(UsageError, match="needs a hostname"):
+        get_device(host, nr.config)
 
 
 def test_the_echo_of_a_banner_is_not_an_error(nr: Nornir, router: Router) -> None:
