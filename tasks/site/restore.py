@@ -9,6 +9,7 @@ from nornir.core.task import Task
 from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
 from nornir_stack.tasks.galera.restore import restore_cluster
+from nornir_stack.tasks.maintenance.outage.instances import reboot_failed_instances
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_pools, ceph_users
 from nornir_stack.tasks.openstack.deployment.ovn_sync import forget_old_databases
@@ -57,7 +58,7 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     The chain needs the inventory, the secret of the cloud and the store. Users, projects, networks, floating IPs, images, volumes
     and instances come back with their IDs, and the instances that ran start again. Hosts and disks that have survived keep their newer
     data. The chain refuses if the controller or the database still has data. At the end it lists what it could not restore. After a
-    failure, run it again: it continues where it ended.
+    failure, run it again: it continues where it ended. An instance with an error gets a hard reboot, also if it had that error before.
 
     Args:
         backup: The label of a backup, as `site.list_backups` shows it. By default, the newest one.
@@ -82,7 +83,7 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     deploy_storage(run, confirm)
     _restore_data(run, states, chosen, manifest)
     deploy_services(run)
-    _report_losses(run, manifest)
+    _check_resources(run, manifest)
     run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
     run.conclude(f"The cloud is restored from the backup {chosen.label}. Run site.backup when you have checked it.")
 
@@ -127,8 +128,8 @@ def _restore_databases(run: Run, label: str) -> None:
     restore_cluster(run, RestoreRequest(backup=label, backup_first=False))
 
 
-def _report_losses(run: Run, manifest: Manifest) -> None:
-    """Compare the restored databases with Ceph and with the compute nodes."""
+def _check_resources(run: Run, manifest: Manifest) -> None:
+    """Compare the restored databases with Ceph and with the compute nodes, and start what Nova could not."""
     inventory = run.inventory
     contents = read_from(run, get_topology(inventory).controller, cloud_contents, name="resources")
     disks = read_from(run, get_store(inventory).manager, list_disks, name="Ceph")
@@ -137,6 +138,9 @@ def _report_losses(run: Run, manifest: Manifest) -> None:
 
     lost = lost_resources(contents.resources, disks)
     expected = [resource for resource in contents.resources if resource.is_active and resource not in lost]
+    if expected:
+        start = bind(reboot_failed_instances, ids=[instance.id for instance in expected])
+        run.stage("start instances", [start], CLOUD)
     wait = bind(wait_for_instances, expected=expected).with_timeout(_START_SECONDS + _READ_SECONDS)
     states = run.read(wait, COMPUTE, name="instances")
     run.warn(stopped_warnings(expected, states))

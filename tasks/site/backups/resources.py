@@ -20,7 +20,9 @@ _IMAGES = "SELECT id, name, owner FROM images WHERE deleted = 0 AND status IN ('
 _VOLUMES = """SELECT COALESCE(_name_id, id), display_name, project_id FROM volumes
 WHERE deleted = 0 AND host IS NOT NULL AND status <> 'creating'"""
 # An instance that boots from a volume has no image, and a shelved one has no host.
-_INSTANCES = """SELECT uuid, display_name, project_id, host, vm_state = 'active', image_ref <> '' FROM instances
+# nova-compute turns 'active' into 'error' if it cannot start an instance after a restore.
+_INSTANCES = """SELECT uuid, display_name, project_id, host,
+vm_state IN ('active', 'error') AND launched_at IS NOT NULL, image_ref <> '' FROM instances
 WHERE deleted = 0 AND host IS NOT NULL"""
 _COMPUTE_IDS = "SELECT host, uuid FROM compute_nodes WHERE deleted = 0"
 _DELETED_INSTANCES = "SELECT uuid FROM instances WHERE deleted <> 0"
@@ -34,7 +36,7 @@ class Resource:
         prefix: The beginning of the names of its disks, as POOL/NAME.
         needs_disk: False for an instance that boots from a volume.
         host: The compute node of an instance.
-        is_active: The instance should run.
+        is_active: The instance should run. One that has an error counts too, unless it has never run.
     """
 
     kind: Literal["image", "volume", "instance"]

@@ -10,9 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import RefusedError, Survey, hosts
+from nornir_stack import Node, RefusedError, Survey, hosts
 from nornir_stack.tasks import site
+from nornir_stack.tasks.maintenance.outage import instances
 from nornir_stack.tasks.openstack.nova.capacity import ComputeService, capacity_problems
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER, HostState
@@ -59,6 +61,7 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> 
     for name in ("ceph_pools", "ceph_users", "forget_old_databases"):
         stand_in(monkeypatch, getattr(module, name), note_task(name))
     stand_in(monkeypatch, module.service, lambda task, **_: note_task("stop nova")(task))
+    stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes(())))
     cloud.disks = []
     cloud.site["host1"].answer("rbd import", lambda command: cloud.disks.append(command.argv[8]))
     for name in ("host1", "control1"):
@@ -217,6 +220,15 @@ def test_an_instance_that_nova_will_stop_is_named() -> None:
     states = {"host1": HostState(running=("s1", "s2"))}
     (warning,) = running_warnings([INSTANCE, replace(INSTANCE, id="s2", is_active=False), VOLUME], states)
     assert "off in the backup: s2." in warning
+
+
+def test_an_instance_that_nova_could_not_start_is_rebooted(cloud: SavedCloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The backup lacks the kernel of an instance whose machine was dead at that time."""
+    rebooted = []
+    monkeypatch.setattr(instances, "_select", lambda _, ids: [NodeInstance(uuid, "web", "ERROR") for uuid in ids])
+    monkeypatch.setattr(instances, "_reboot_hard", lambda _, instance: rebooted.append(instance.id))
+    assert cloud.site.run(site.restore()).ok
+    assert rebooted == [INSTANCE.id]
 
 
 def test_losses_are_listed(cloud: SavedCloud) -> None:
