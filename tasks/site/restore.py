@@ -58,7 +58,7 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     The chain needs the inventory, the secret of the cloud and the store. Users, projects, networks, floating IPs, images, volumes
     and instances come back with their IDs, and the instances that ran start again. Hosts and disks that have survived keep their newer
     data. The chain refuses if the controller or the database still has data. At the end it lists what it could not restore. After a
-    failure, run it again: it continues where it ended. An instance with an error gets a hard reboot, also if it had that error before.
+    failure, run it again: it continues where it ended. An instance with an error gets a hard reboot, even if it had that error before.
 
     Args:
         backup: The label of a backup, as `site.list_backups` shows it. By default, the newest one.
