@@ -6,6 +6,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, Result, Run, Selector, Survey, UsageError, bind, chain, hosts
@@ -29,6 +30,7 @@ from nornir_stack.tasks.site.public_address import public_address_problems, reac
 from nornir_stack.tasks.system.textfile import write_textfile
 from nornir_stack.text import shorten_list
 
+_NONE_ANSWERS = "Check the network of this computer first, and then the machines. If they are lost for good, see site.restore."
 _ONE_IS_LOST = "If a machine is lost for good, install a new one and run site.replace_machine."
 _TWO_ARE_LOST = "The cloud needs two of its three machines. If two are lost for good, only site.restore helps."
 
@@ -83,15 +85,22 @@ def status(run: Run, *, textfile: str = "") -> None:
     off = list(found.connect_reasons)
     unknown = sorted(found.unreachable.keys() - off)  # a busy host accepts the login, but may answer too late
     answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=unknown)
+    if not (found or unknown):  # the fault may be that of this computer
+        answer = "Cloud may be down: no host answers."
     run.conclude("\n".join([answer, *lines]), is_outage=is_outage, down=list(found.missing))
     if off:
-        problems.append("Start the hosts that do not answer.")
-        if topology.is_redundant:
-            problems.append(_ONE_IS_LOST if is_one_spare_machine(inventory, off) else _TWO_ARE_LOST)
+        problems += _advise_on_silent_hosts(inventory, off) if found or unknown else [_NONE_ANSWERS]
     if textfile:
         write = bind(write_metrics, folder=textfile, works=not is_outage, is_complete=not problems)
         run.stage("metrics", [write], MONITORING)
     run.refuse(problems, run=remedy)
+
+
+def _advise_on_silent_hosts(inventory: Inventory, silent: Sequence[str]) -> list[str]:
+    advice = ["Start the hosts that do not answer."]
+    if get_topology(inventory).is_redundant:
+        advice.append(_ONE_IS_LOST if is_one_spare_machine(inventory, silent) else _TWO_ARE_LOST)
+    return advice
 
 
 def _ask_neighbours(run: Run, answering: Selector) -> list[str]:

@@ -18,6 +18,7 @@ from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE
 from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy, render_config
+from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
@@ -257,6 +258,16 @@ def test_a_busy_host_is_not_taken_for_a_lost_one(tmp_path: Path, scripted: Scrip
     report = scripted(open_cloud(tmp_path)).run(status())
     assert report.answer.startswith("Cloud may be down")
     assert "site.restore" not in reasons(report)
+
+
+def test_a_cloud_out_of_reach_is_not_declared_down(tmp_path: Path, scripted: Script) -> None:
+    site = scripted(open_cloud(tmp_path))
+    for name in CLOUD_HOSTS.resolve(site.nr.inventory):
+        site[name].reachable = False
+    report = site.run(status())
+    assert report.answer.startswith("Cloud may be down: no host answers.")
+    assert "Check the network of this computer" in reasons(report)
+    assert report.exit_code != 0
 
 
 @pytest.mark.parametrize(("silent", "advice"), [(["host3"], "site.replace_machine"), (["host2", "host3"], "site.restore")])
