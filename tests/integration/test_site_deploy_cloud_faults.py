@@ -34,7 +34,7 @@ from tests.integration.three_machines import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
 
     from nornir_stack.lab import Lab
 
@@ -50,11 +50,13 @@ def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) ->
 
 
 @pytest.fixture(scope="module")
-def power_cuts() -> Iterator[list[Load]]:
-    """Collect the load of each power cut, and print the table of faults at the end."""
-    loads: list[Load] = []
-    yield loads
-    for client in loads[0].pauses if loads else ():
+def power_cuts() -> list[Load]:
+    """The load of each power cut so far."""
+    return []
+
+
+def print_table_of_faults(loads: list[Load]) -> None:
+    for client in loads[0].pauses:
         pauses = sorted(load.pauses[client] for load in loads)
         measured(f"{len(pauses)} power cuts: | {client} | {pauses[0]:.1f} | {median(pauses):.1f} | {pauses[-1]:.1f} |")
 
@@ -122,6 +124,8 @@ def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number:
         time.sleep(15)  # now each timeout of a cluster is over
     power_cuts.append(load)
     measured(f"a power cut of machine {number}{', which had the virtual IPs' if has_address else ''}: {load}")
+    if number == 3:
+        print_table_of_faults(power_cuts)
     report = cloud.run(site.status(), dry_run=True)
     assert (report.exit_code, report.answer.startswith("Cloud degraded: it works, but")) == (1, True)
     clients_of(cloud).assert_nothing_is_lost()
