@@ -16,7 +16,9 @@ from tests.integration.cluster_lab import measured
 from tests.integration.tenant_cloud import Cloud, wait_for_answer
 from tests.integration.three_machines import (
     HELLO,
+    SECOND,
     clients_of,
+    create_second_instance,
     deploy_three,
     reinstall,
     wait_for_redundancy,
@@ -89,8 +91,12 @@ def test_it_gets_a_new_secret(cloud: Cloud) -> None:
 
 
 def test_it_is_restored_on_empty_machines(cloud: Cloud) -> None:
-    """The backup is from a night on which the first machine was dead."""
+    """The backup is from a night on which the first machine was dead, with an instance on it."""
     clients = clients_of(cloud)
+    create_second_instance(cloud, "host1")
+    clients.log_in()
+    clients.store_object()
+    clients.write_row()
     cloud.edit("hosts", "    neutron:", "    site_backup: {host: vault}\n    neutron:")
     wait_for_answer(cloud.address(HELLO), "echo saved >/kept && sync && echo written", "written")
     cloud.lab.kill("host1", "control1")
@@ -101,5 +107,6 @@ def test_it_is_restored_on_empty_machines(cloud: Cloud) -> None:
     measured(f"site.restore on three machines: {well(cloud.run(site.restore())).duration:.0f} s")
     wait_for_redundancy(cloud)
     wait_for_answer(cloud.address(HELLO), "cat /kept", "saved")
+    wait_for_answer(cloud.address(SECOND), "hostname", "second")
     clients.log_in()
     clients.assert_nothing_is_lost()
