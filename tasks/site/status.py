@@ -86,7 +86,7 @@ def status(run: Run, *, textfile: str = "") -> None:
     unknown = sorted(found.unreachable.keys() - off)  # a busy host accepts the login, but may answer too late
     answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=unknown)
     if not (found or unknown):  # the fault may be that of this computer
-        answer = "Cloud may be down: no host answers."
+        answer, lines = "Cloud may be down: no host answers.", []
     run.conclude("\n".join([answer, *lines]), is_outage=is_outage, down=list(found.missing))
     if off:
         problems += _advise_on_silent_hosts(inventory, off) if found or unknown else [_NONE_ANSWERS]

@@ -265,7 +265,7 @@ def test_a_cloud_out_of_reach_is_not_declared_down(tmp_path: Path, scripted: Scr
     for name in CLOUD_HOSTS.resolve(site.nr.inventory):
         site[name].reachable = False
     report = site.run(status())
-    assert report.answer.startswith("Cloud may be down: no host answers.")
+    assert report.answer == "Cloud may be down: no host answers."
     assert "Check the network of this computer" in reasons(report)
     assert report.exit_code != 0
 
