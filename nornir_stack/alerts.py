@@ -187,9 +187,12 @@ def describe_change(part: str, before: Incident | None, now: Problems, at: float
 
 
 def _title(part: str, what: str, incident: Incident) -> str:
-    """Return the first line of a message. A phone shows only its beginning."""
+    """Return the first line of a message, and the table if the effect has one. A phone shows only the beginning."""
     title = f"{part}: {what} since {incident.started}"
-    return f"{incident.effect} ({title})" if incident.effect else title
+    if not incident.effect:
+        return title
+    headline, *table = incident.effect.splitlines()
+    return "\n".join([f"{headline} ({title})", *table])
 
 
 def _end_of(part: str, incident: Incident, now: Problems, at: float) -> str:
@@ -197,13 +200,17 @@ def _end_of(part: str, incident: Incident, now: Problems, at: float) -> str:
     duration = format_duration(at - incident.since)
     if not (incident.is_outage or incident.down):
         return "\n".join([f"{part}: solved after {duration}", *_shortened([f"  was: {line}" for line in incident.lines], 3)])
-    lines = [f"was: {incident.effect}"]
+    lines = [f"was: {_headline(incident.effect)}"]
     if incident.held:
         lines.append(f"failed meanwhile, and not repeated yet: {', '.join(incident.held)}")
-    lines += [f"remains: {line}" for line in (now.effect, *now.lines) if line]
+    lines += [f"remains: {line}" for line in (_headline(now.effect), *now.lines) if line]
     if incident.is_outage:
         return _message(f"Outage over after {duration} ({part})", lines, now)
     return _message(f"Back in service after {duration}: {join_words(incident.down)} ({part})", lines, now)
+
+
+def _headline(effect: str) -> str:
+    return effect.partition("\n")[0]
 
 
 def _message(title: str, lines: Sequence[str], now: Problems) -> str:

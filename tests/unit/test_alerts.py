@@ -58,6 +58,15 @@ def test_a_lost_host_is_an_incident_of_its_own() -> None:
     ]
 
 
+def test_a_table_follows_the_title_and_is_not_repeated_at_the_end() -> None:
+    problems = Problems(("host2 is off",), effect="Cloud degraded.\npart  works\ndisks yes", down=("host2",))
+    incident, first = describe_change("site.status", None, problems, 0)
+    assert first.startswith("Cloud degraded. (site.status: problem since")
+    assert first.splitlines()[1:] == ["part  works", "disks yes", "  host2 is off"]
+    _, last = describe_change("site.status", incident, Problems(), 60)
+    assert last.splitlines()[1:] == ["  was: Cloud degraded."]
+
+
 def test_a_change_marks_what_is_new() -> None:
     """The beginning of the problem stays. New lines come first."""
     before = Incident(since=0, lines=("a is down", "b is slow"))
