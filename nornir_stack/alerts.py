@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from nornir_stack.results import StageReport
 
 MAX_LINES = 12
+_NONE_ANSWERS = "None of these hosts answers. If the network of this computer is down, the service may well work."
 # A number that is a measurement, such as `86`, `1.5K` or `12:30`. Not one in a name or an address: db1, 10.0.0.5. How long the
 # library waited for an answer differs, too: a router or the kernel can report earlier that a host is down.
 _NUMBER = re.compile(r" within \d+ s\b|(?<![\w.:-])\d+(?:[.,:]\d+)?(?:[KMGT]|%)?(?![\w.:-]*\w)")
@@ -125,7 +126,11 @@ def deliver(settings: ScheduleData, message: str) -> None:
 def problems_of(report: Report, commands: Sequence[str]) -> Problems:
     """Return what is wrong according to a report. Only after a failure is its answer the effect of the problems."""
     effect = report.answer if report.failed else ""
-    return Problems(report_lines(report), tuple(commands), effect, report.failed and report.is_outage, report.down)
+    is_outage = report.failed and report.is_outage
+    lines = report_lines(report)
+    if is_outage and set(report.hosts.values()) - {Status.SKIPPED} == {Status.UNREACHABLE}:
+        lines = (_NONE_ANSWERS, *lines)
+    return Problems(lines, tuple(commands), effect, is_outage, report.down)
 
 
 def report_lines(report: Report) -> tuple[str, ...]:

@@ -86,6 +86,7 @@ def test_the_schedule_runs(folder: Path, tmp_path: Path) -> None:
         subprocess.run(["sh", "-c", command], env=environment, capture_output=True, text=True, check=True) for _ in range(2)
     )
     assert first.stdout.startswith("Database down: no member is known to serve clients. (my-cloud galera.status: problem since")
+    assert "If the network of this computer is down" in first.stdout.splitlines()[1]
     assert (second.stdout, second.stderr) == ("", "")
 
 
