@@ -84,6 +84,8 @@ def list_down_hosts(states: Survey[CephState]) -> list[str]:
 def describe_effect(states: Survey[CephState]) -> tuple[str, bool]:
     """Say what the problems mean for clients, the severity first. The flag tells whether this is an outage."""
     state, down = answering_state(states), list_down_hosts(states)
+    if not states:  # the fault may be that of this computer
+        return "Storage may be down: no host of Ceph could be read.", True
     if state is None:
         return "Storage down: Ceph does not answer, so instances wait for their disks.", True
     if is_full(state):

@@ -58,6 +58,13 @@ def test_a_stopped_osd_that_the_monitors_have_not_noticed(scripted: Script, name
     assert (report.answer.partition(":")[0], report.down) == (answer, ("c1",))
 
 
+def test_a_ceph_out_of_reach_is_not_declared_down(scripted: Script) -> None:
+    model = deployed(scripted, c1=FILE)
+    model.site["c1"].reachable = False
+    report = model.site.run(ceph.status(), dry_run=True)
+    assert (report.answer, report.is_outage) == ("Storage may be down: no host of Ceph could be read.", True)
+
+
 def test_the_reserve_is_used_in_steps_and_returns_when_there_is_room(scripted: Script) -> None:
     model = deployed(scripted, c1=FILE)
     assert model.site.run(ceph.unfreeze()).answer == "Ceph is not full, and accepts writes."
