@@ -55,6 +55,7 @@ dangerous:
     danger: Stops instances.
     tests:
       - tests/unit/maintenance/test_outage.py
+      - tests/unit/site/test_replace_machine.py
   tasks/maintenance/outage/vms.py:
     danger: Shuts down VMs.
     tests:

@@ -99,6 +99,7 @@ dangerous:
   tasks/openstack/keystone/fernet_keys.py:
     danger: Replaces and deletes the keys of tokens.
     tests:
+      - tests/unit/openstack/keystone/test_fernet_keys.py
       - tests/unit/openstack/keystone/test_rotate_keys.py
   tasks/openstack/keystone/ldap.py:
     danger: Restarts Keystone.

@@ -58,8 +58,6 @@ dangerous:
     survivors:
       "deploy_uplinks: no argument: serial=1":
         The task 'links' interrupts its host, so the engine also takes one network node at a time.
-      "deploy_uplinks: no argument: serial=1 (2)":
-        The same holds for the hypervisors.
   tasks/vm/migrate.py:
     danger: Shuts down a VM, and deletes it on its old hypervisor.
     tests: [tests/unit/vm/test_migrate_guards.py]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import bind, hosts
-from nornir_stack.tasks.galera.member import actions, datadir, position
+from nornir_stack import Node, bind, hosts
+from nornir_stack.tasks.galera.member import actions, datadir, observe, position
 from nornir_stack.tasks.galera.planning.member import Position
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
 from tests.unit.galera.model_server import DATADIR, GRASTATE, GVWSTATE, VIEW
@@ -145,3 +146,12 @@ def test_the_seqno_is_invalid_before_the_view_is_gone(galera: NewCluster) -> Non
     cluster.site.run(datadir.set_aside_gvwstate, on=DB1)
     assert cluster.log == ["db1: write grastate.dat", "db1: rename to gvwstate.dat.set-aside"]
     assert "seqno: -1" in cluster.site["db1"].files[GRASTATE]
+
+
+def test_a_full_server_is_asked_again_after_a_pause(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A health check has the only free connection for a moment. Attempts without a pause would all fail."""
+    node = Mock(Node, gate=Mock())
+    full = (None, None, observe._CROWDED)
+    synced = ({"wsrep_local_state_comment": "Synced"}, {"max_connections": "151"}, "")
+    monkeypatch.setattr(observe, "_ask_server", lambda _: synced if node.gate.wait.called else full)
+    assert observe._read_wsrep(node) == synced

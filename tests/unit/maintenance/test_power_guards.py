@@ -18,8 +18,11 @@ from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, note_task, plain_changes, stand_in
 from tests.unit.scripted import Reply, reasons
+from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from tests.unit.scripted import Script
 
 UNITS = ["nova-api.service", "keystone.service", "apache2.service", "rabbitmq-server.service"]
@@ -273,3 +276,8 @@ def test_the_list_of_stopped_services_is_not_lost(cloud: Cloud) -> None:
     assert "do not run: memcached.service" in cloud.site.refusal(delete_state_file, on=hosts("ctl"))
     cloud.site["ctl"].files[STATE_FILE] = "{"
     assert "is damaged" in cloud.site.refusal(shutdown())
+
+
+def test_one_machine_of_three_is_not_shut_down(scripted: Script, tmp_path: Path) -> None:
+    site = scripted(open_cloud(tmp_path))
+    assert "For one machine, run maintenance.stop_machine" in site.refusal(shutdown(), limit=hosts("host2", "control2"))

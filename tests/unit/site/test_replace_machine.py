@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Check, Node, UsageError, hosts
+from nornir_stack import Check, Node, RefusedError, UsageError, bind, hosts
 from nornir_stack.tasks.ceph.replace import replace_host
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
 from nornir_stack.tasks.maintenance.outage import instances
 from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of
+from nornir_stack.tasks.openstack.nova.identity import has_identity
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import add_node
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
@@ -27,6 +28,8 @@ from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from nornir.core.task import Task
 
     from tests.unit.scripted import Script
 
@@ -91,6 +94,16 @@ def test_a_machine_that_does_not_answer_is_not_replaced(cloud: Cloud) -> None:
     assert "The new machine needs Debian 13" in refusal
 
 
+def test_an_identity_that_cannot_be_read_is_not_replaced(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(_: object) -> None:
+        raise RefusedError("the disk does not answer")
+
+    stand_in(monkeypatch, has_identity, fail)
+    refusal = cloud.site.refusal(REPLACE)
+    assert "the disk does not answer" in refusal
+    assert "KeyError" not in refusal
+
+
 def test_an_evacuated_machine_returns_to_service(cloud: Cloud) -> None:
     """It has no instances, so nothing can run twice."""
     cloud.known = replace(cloud.known, instances=(), enabled=False, forced_down=True, disabled_reason="nornir-stack: evacuated")
@@ -126,6 +139,32 @@ def test_success_needs_running_instances(cloud: Cloud, monkeypatch: pytest.Monke
     assert ("web is ERROR" in reasons(cloud.site.run(REPLACE))) == has_failed
     cloud.known = replace(cloud.known, up=True)
     assert ("have an error: web" in cloud.site.run(REPLACE).to_json()) == has_failed
+
+
+def test_a_hard_reboot_is_awaited(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A restore reads the state of the instances next, and would take one that still reboots for a failed one."""
+    failed = replace(WEB, status="ERROR")
+    states = [failed, replace(failed, task_state="rebooting_hard"), WEB]
+
+    def list_nodes(task: Task) -> object:
+        return Node(task).result(ComputeNodes((replace(cloud.known, instances=(states.pop(0),)),)))
+
+    monkeypatch.setattr(instances, "list_compute_nodes", list_nodes)
+    monkeypatch.setattr(instances, "_reboot_hard", lambda *_: None)
+    assert cloud.site.run(bind(instances.reboot_failed_instances, ids=[WEB.id]), on=hosts("host1")).ok
+    assert states == []
+
+
+def test_an_instance_that_was_off_stays_off(cloud: Cloud) -> None:
+    cloud.known = replace(cloud.known, instances=(replace(WEB, status="SHUTOFF"),))
+    assert cloud.site.run(REPLACE).ok
+    assert cloud.steps == STEPS
+
+
+def test_a_machine_that_nova_has_forgotten_is_new(cloud: Cloud) -> None:
+    cloud.known = replace(cloud.known, host="host3")
+    assert cloud.site.run(REPLACE).ok
+    assert COMPUTE_ID not in cloud.site["host2"].files
 
 
 def test_success_needs_full_redundancy(cloud: Cloud) -> None:
