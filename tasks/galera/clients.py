@@ -68,6 +68,8 @@ class ClientView:
 
 def describe_effect(view: ClientView) -> str:
     """Say what the problems of a cluster mean for its clients, the severity first."""
+    if not view.members:  # the fault may be that of this computer
+        return "Database may be down: no member could be read."
     if not view.available and view.members.missing:
         return "Database down: no member is known to serve clients."
     if view.is_outage:

@@ -85,7 +85,7 @@ def test_the_schedule_runs(folder: Path, tmp_path: Path) -> None:
     first, second = (
         subprocess.run(["sh", "-c", command], env=environment, capture_output=True, text=True, check=True) for _ in range(2)
     )
-    assert first.stdout.startswith("Database down: no member is known to serve clients. (my-cloud galera.status: problem since")
+    assert first.stdout.startswith("Database may be down: no member could be read. (my-cloud galera.status: problem since")
     assert "If the network of this computer is down" in first.stdout.splitlines()[1]
     assert (second.stdout, second.stderr) == ("", "")
 
@@ -123,5 +123,5 @@ def test_an_outage_is_one_message_of_all_jobs(folder: Path, tmp_path: Path) -> N
         )
         messages += [done.stdout] if done.stdout else []
     (message,) = messages
-    assert message.startswith("Database down")
+    assert message.startswith("Database may be down")
     assert message.count("What to do:") == 1

@@ -51,6 +51,12 @@ def test_the_first_line(seen: ClientView, line: str) -> None:
     assert seen.is_outage == line.startswith("Database down")
 
 
+def test_a_cluster_out_of_reach_is_not_declared_down() -> None:
+    silent = dict.fromkeys(WELL, "gone")
+    assert describe_effect(view(silent)) == "Database may be down: no member could be read."
+    assert describe_effect(view({**silent, "db1": "outside A 9"})) == "Database down: no member is known to serve clients."
+
+
 def test_a_limit_of_connections_is_the_cause() -> None:
     at_limit = replace(view({}, BAD), balancers=Survey({"lb1": HaproxyState(True, (), (), reached_limit=4096)}))
     assert describe_effect(at_limit).endswith("because all connections of lb1 are in use.")
