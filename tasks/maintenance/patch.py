@@ -40,7 +40,7 @@ from nornir_stack.tasks.maintenance.patch_plan import (
 )
 from nornir_stack.tasks.maintenance.patch_steps import patch_host
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, redundant_machines
+from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of, redundant_machines
 from nornir_stack.tasks.maintenance.resume import end_outage
 from nornir_stack.tasks.maintenance.upgrade_host import (
     refresh_package_lists,
@@ -51,6 +51,7 @@ from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
+from nornir_stack.tasks.vm.deploy import VMS
 from nornir_stack.text import did_you_mean, shorten_list
 
 
@@ -89,6 +90,7 @@ def patch(
     for cluster in clusters:
         cluster.require_hosts(run.inventory)
     clusters = [*clusters, *cloud_clusters(run.inventory)]
+    accept = [*accept, *(vm for vm in VMS.resolve(run.inventory) if machine_of(run.inventory, vm) in accept)]
     notes = run.read(read_note, shell_hosts, name="interrupted reboots")
     if outages := [outage for outage in notes.values() if outage]:
         run.explain([f"An earlier run has stopped {outage}. These start first." for outage in outages])

@@ -15,6 +15,7 @@ from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, stand_in
 from tests.unit.scripted import reasons
+from tests.unit.vm.hypervisors import KEY
 
 if TYPE_CHECKING:
     from nornir.core.task import Task
@@ -158,6 +159,18 @@ def test_a_silent_host_can_be_accepted(scripted: Script) -> None:
     assert "add accept=web2" in site.refusal(patch(accept=["web1"]))
     assert site.run(patch(accept=["web2"])).ok
     assert site.changes == on("web1", "refresh the package lists", UPGRADE, REBOOT)
+
+
+def test_an_accepted_machine_includes_its_vms(scripted: Script) -> None:
+    vm = {"vm": {"hypervisor": "hv2", "image": "debian", "networks": {"lan": None}, "authorized_keys": [KEY]}}
+    site = scripted(fleet({"web": ["web1"], "hypervisor": ["hv1", "hv2"], "vm": ["guest"]}, {"guest": vm}))
+    Updates(site["web1"])
+    Systemd(site["web1"])
+    for name in ("hv1", "hv2", "guest"):
+        site[name].reachable = False
+    assert "add accept=guest" in site.refusal(patch(accept=["hv1"]))
+    assert site.run(patch(accept=["hv1", "hv2"])).ok
+    assert site.changes == on("web1", UPGRADE, REBOOT)
 
 
 def test_a_failed_unit_can_be_accepted(scripted: Script) -> None:
