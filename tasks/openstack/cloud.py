@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, TypeVar
 
 from nornir.core.inventory import Inventory
 
 from nornir_stack import ConnectError, DryRunUnknownError, Node, OpenStackClient, RefusedError, UsageError, role, settings_of
 from nornir_stack.settings import Settings
+from nornir_stack.text import join_words
 
 CLOUD = role("cloud")
 INSTANCES = role("instance")  # hosts that run in this cloud, so its own services cannot need them
@@ -25,8 +26,16 @@ def cloud_settings(inventory: Inventory, settings: type[S]) -> S:
     """
     names = CLOUD.resolve(inventory)
     if len(names) != 1:
-        raise UsageError(f"The inventory has {len(names)} hosts of the role cloud. Declare exactly one.")
+        raise UsageError(describe_cloud_count(names))
     return settings_of(inventory.hosts[names[0]], settings)
+
+
+def describe_cloud_count(names: Collection[str]) -> str:
+    """Say what to do about an inventory that has no host of the role cloud, or several."""
+    if not names:
+        return "The inventory has no host of the role cloud. Declare exactly one."
+    count = f"The inventory has {len(names)} hosts of the role cloud: {join_words(names)}."
+    return f"{count} Declare exactly one, because all machines share one API."
 
 
 def skipped_cloud_blockers(inventory: Inventory) -> list[str]:

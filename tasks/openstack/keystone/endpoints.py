@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from nornir_stack import OpenStackClient, RefusedError, Run, Survey, UsageError, bind, chain, hosts
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.cloud import CLOUD, describe_cloud_count
 from nornir_stack.tasks.openstack.http_probe import parse_base_url
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, endpoint
 from nornir_stack.tasks.openstack.keystone.catalog import catalog as read_catalog
@@ -106,7 +106,7 @@ def single_cloud(catalogs: Survey[Catalog]) -> tuple[str, Catalog]:
     """
     catalogs.require_all()
     if len(catalogs) != 1:
-        raise RefusedError(f"The inventory has {len(catalogs)} hosts of the role cloud. Declare exactly one.")
+        raise RefusedError(describe_cloud_count(catalogs))
     ((host, found),) = catalogs.items()
     return host, found
 

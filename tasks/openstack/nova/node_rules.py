@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from nornir_stack import RefusedError, Survey
+from nornir_stack.tasks.openstack.cloud import describe_cloud_count
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, join_names
 
 # Nova can migrate instances with these statuses (Nova's API guide, "Server concepts").
@@ -38,7 +39,7 @@ def require_compute_nodes(survey: Survey[ComputeNodes]) -> ComputeNodes:
     """
     survey.require_all()
     if len(survey) != 1:
-        raise RefusedError(f"The inventory has {len(survey)} hosts with the role cloud. Declare exactly one.")
+        raise RefusedError(describe_cloud_count(survey))
     return next(iter(survey.values()))
 
 

@@ -21,7 +21,7 @@ from nornir_stack.settings import (
     matching,
 )
 from nornir_stack.tasks.system.settings import PublicKey as AuthorizedKey
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import did_you_mean, join_words
 
 Sha256 = Annotated[str, matching(r"[0-9a-f]{64}", "a checksum as sha256sum prints it: 64 hexadecimal digits")]
 PublicKey = Annotated[
@@ -143,9 +143,8 @@ class InstanceSettings(Instance):
         clouds = [host for host in inventory.hosts.values() if host.has_parent_group("cloud")]
         for name, instance in mine.items():
             if len(clouds) != 1:
-                yield SettingsProblem(
-                    name, "project", f"the inventory has {len(clouds)} hosts of the role cloud. Declare exactly one"
-                )
+                listed = join_words(cloud.name for cloud in clouds) or "none"
+                yield SettingsProblem(name, "project", f"needs exactly one host of the role cloud. The inventory has {listed}")
                 continue
             try:
                 nova = settings_of(clouds[0], NovaSettings)

@@ -252,7 +252,7 @@ def test_no_compute_node_reboots_without_an_answer_of_nova(scripted: Script, nee
     warnings = site.run(patch()).stage("reboots").warnings
     assert site.changes == on("n1", UPGRADE)
     if needs_reboot:
-        assert warnings[0] == "The inventory has 0 hosts with the role cloud. Declare exactly one."
+        assert warnings[0] == "The inventory has no host of the role cloud. Declare exactly one."
         assert warnings[1].startswith("n1: reboot required (requested by openssl), but its instances are unknown. Run")
     else:
         assert warnings == ()

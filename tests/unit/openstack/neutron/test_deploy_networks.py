@@ -175,7 +175,7 @@ def test_an_incomplete_inventory_is_refused(scripted: Script, chain: Chain, reas
 @pytest.mark.parametrize("clouds", [[], ["cloud1", "cloud2"]])
 def test_the_inventory_must_have_one_cloud(scripted: Script, clouds: list[str]) -> None:
     """The chain does not guess."""
-    with pytest.raises(UsageError, match=f"{len(clouds)} hosts of the role cloud"):
+    with pytest.raises(UsageError, match=r"of the role cloud.*Declare exactly one"):
         scripted(cloud_fleet({"cloud": clouds, "controller": ["c1"]})).run(deploy_networks())
 
 

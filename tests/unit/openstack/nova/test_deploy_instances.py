@@ -256,7 +256,7 @@ def test_the_chain_creates_parts_then_instances_then_checks_ssh(scripted: Script
 @pytest.mark.parametrize(
     ("roles", "settings", "reason"),
     [
-        ({"cloud": ["cloud1", "cloud2"]}, {}, "The inventory has 2 hosts of the role cloud"),
+        ({"cloud": ["cloud1", "cloud2"]}, {}, "The inventory has 2 hosts of the role cloud: cloud1 and cloud2"),
         ({"instance": ["web"]}, {"floating_ip": "203.0.113.101"}, "203.0.113.101 is in no provider network"),
         ({"instance": ["web"]}, {"check_ssh_from": "c9"}, "unknown host 'c9'"),
         ({"instance": ["web"]}, {"virtual_floating_ip": "203.0.113.109"}, "needs a virtual IP"),

@@ -100,7 +100,7 @@ def test_hosts_are_declared_instances(tmp_path: Path) -> None:
         ("db1", {"floating_ip": None, "floating_ip_network": "public"}, "Set floating_ip, too"),
         ("db2", {"address": "10.1.0.11"}, "10.1.0.11 is already used: hostname of db1"),
         ("db2", {"address": None}, "instance.address"),
-        ("cloud1", None, "the inventory has 0 hosts of the role cloud"),
+        ("cloud1", None, "exactly one host of the role cloud. The inventory has none"),
         ("cloud1", {"db1": COMMON}, "nova.instances of cloud1 has an instance of this name, too"),
     ],
 )

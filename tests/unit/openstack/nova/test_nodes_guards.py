@@ -322,7 +322,7 @@ def test_a_controller_that_fails_during_its_probe_proves_nothing(site: Site, clo
         ({}, evacuate_node(node="n9", fenced="n9", instances=["wbe"]), "Nova does not know this compute node"),
         ({}, evacuate_node(node="n1", fenced="n1", instances=["wbe"]), "Unknown instance: wbe"),
         ({"controller": [], "storage": ["c1"]}, EVACUATE, "no host with the role controller"),
-        ({"cloud": ["cloud1", "cloud2"]}, EVACUATE, "2 hosts with the role cloud"),
+        ({"cloud": ["cloud1", "cloud2"]}, EVACUATE, "2 hosts of the role cloud: cloud1 and cloud2"),
     ],
 )
 def test_an_evacuation_needs_a_complete_request(
