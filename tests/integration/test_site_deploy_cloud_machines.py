@@ -6,6 +6,7 @@ A network namespace at the bridge answers in place of each control VM. A VM with
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 from dataclasses import dataclass
 from importlib import import_module
@@ -105,6 +106,20 @@ def machines(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory)
     enter(lab, "host1", STAND_IN, "11")
     enter(lab, "host1", EMPTY_VM)
     return machines
+
+
+def test_machines_that_are_too_small_are_refused(machines: Machines) -> None:
+    """A real run names both causes at once, and changes nothing. The file of Ceph is larger than the disk of a lab host."""
+    shutil.copytree(machines.folder / "three", machines.folder / "large")
+    file = machines.folder / "large/inventory/hosts.yaml"
+    file.write_text(re.sub(r"memory: \d+G", "memory: 4000G", file.read_text()))
+    report = machines.deploy("large", cloud.deploy_cloud)
+    refusal = reasons(report)
+    for host in HOSTS:
+        assert f"{host}: not enough memory. The VMs need" in refusal
+        assert re.search(rf"{host}: the deployment needs .* but only .* are free", refusal)
+    assert report.changed == ()
+    assert "br-data" not in enter(machines.lab, "host2", "ip link")
 
 
 def test_the_dry_run_of_the_whole_cloud(machines: Machines) -> None:
