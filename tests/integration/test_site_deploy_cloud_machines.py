@@ -109,10 +109,10 @@ def machines(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory)
 
 
 def test_machines_that_are_too_small_are_refused(machines: Machines) -> None:
-    """A real run names both causes at once, and changes nothing. The file of Ceph is larger than the disk of a lab host."""
+    """A real run names both causes at once, and changes nothing."""
     shutil.copytree(machines.folder / "three", machines.folder / "large")
     file = machines.folder / "large/inventory/hosts.yaml"
-    file.write_text(re.sub(r"memory: \d+G", "memory: 4000G", file.read_text()))
+    file.write_text(re.sub(r"(memory|file_size): \d+G", r"\1: 40000G", file.read_text()))
     report = machines.deploy("large", cloud.deploy_cloud)
     refusal = reasons(report)
     for host in HOSTS:
