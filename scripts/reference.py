@@ -39,6 +39,7 @@ ROOT = Path(__file__).parent.parent
 PAGES = ROOT / "docs/reference"
 CASES = ROOT / "tests/cases/galera/edge_cases.yaml"
 _NOTE = "<!-- Written by scripts/reference.py. Change the docstrings, and run scripts/docs. -->\n"
+_CODE_COLUMNS = 88  # fit between the two menus of the site
 # The order of the page. The keys are modules of nornir_stack.
 _TOPICS = {
     "": "Open an inventory",
@@ -321,7 +322,7 @@ def _public(name: str, value: Any) -> Iterator[str]:
         yield f"A {type(value).__name__}.\n"
         return
     if not (isinstance(value, type) and issubclass(value, (BaseException, Enum))):
-        yield f"```py\n{_signature(name, value)}\n```\n"
+        yield f"```py\n{_wrapped(_signature(name, value))}\n```\n"
     yield from _description(value)
     yield from _parameters(value)
     if isinstance(value, type) and issubclass(value, Enum):
@@ -351,6 +352,16 @@ def _signature(name: str, function: Callable[..., Any]) -> str:
     text = re.sub(r"(: |-> )(['\"])(.*?)\2", r"\1\3", text)  # annotations are texts
     text = re.sub(r"<factory>|<function [^>]*>|<[^>]* object[^>]*>", "...", text)
     return re.sub(r"\((self|cls)(, )?", "(", text)
+
+
+def _wrapped(signature: str) -> str:
+    """Give each parameter of a long signature its own line."""
+    if len(signature) <= _CODE_COLUMNS:
+        return signature
+    name, parameters, result = re.split(r"\((.*)\)", signature, maxsplit=1)
+    # Types and defaults have commas too, but no colon follows there.
+    lines = re.split(r", (?=\*|/|\w+[:=])", parameters)
+    return "\n".join([f"{name}(", *(f"    {line}," for line in lines), f"){result}"])
 
 
 def _parameters(function: Any) -> Iterator[str]:

@@ -13,6 +13,7 @@ import pytest
 
 from scripts import diagrams
 from tests import ROOT
+from tests.unit.reports.browser import open_browser
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -21,24 +22,44 @@ if TYPE_CHECKING:
 REFERENCE = ROOT / "docs/reference"
 
 
-@pytest.mark.heavy
-def test_the_site_builds(tmp_path: Path) -> None:
-    """The strict build finds no broken link, no page loads anything from elsewhere, and notebooks have their outputs."""
-    shutil.copytree(ROOT / "docs", tmp_path / "docs")
-    shutil.copy(ROOT / "zensical.toml", tmp_path)
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The folder of the built site. The strict build fails for a broken link."""
+    folder = tmp_path_factory.mktemp("docs")
+    shutil.copytree(ROOT / "docs", folder / "docs")
+    shutil.copy(ROOT / "zensical.toml", folder)
     command = [sys.executable, "-m", "zensical", "build", "--strict"]
     environment = {**os.environ, "NO_COLOR": "1", "PYTHONPATH": str(ROOT / "scripts")}
-    done = subprocess.run(command, cwd=tmp_path, env=environment, check=False, capture_output=True, text=True)
+    done = subprocess.run(command, cwd=folder, env=environment, check=False, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
-    pages = list((tmp_path / "build/site").rglob("*.html"))
-    assert len(pages) >= len(list((tmp_path / "docs").rglob("*.md")))
+    return folder / "build/site"
+
+
+@pytest.mark.heavy
+def test_the_site_builds(site: Path) -> None:
+    """No page loads anything from elsewhere, and notebooks have their outputs."""
+    pages = list(site.rglob("*.html"))
+    assert len(pages) >= len(list((ROOT / "docs").rglob("*.md")))
     loaded = re.compile(
         r"<(?:script|img|iframe)[^>]* src=.?https?:[^>]*>|<link[^>]* rel=.?(?:stylesheet|preconnect)[^>]*https?:[^>]*>"
     )
     assert {found for page in pages for found in loaded.findall(page.read_text("utf-8"))} == set()
-    notebooks = list((tmp_path / "docs/notebooks").glob("*.ipynb"))
-    built = {path: (tmp_path / f"build/site/notebooks/{path.stem}.html").read_text("utf-8") for path in notebooks}
+    notebooks = list((ROOT / "docs/notebooks").glob("*.ipynb"))
+    built = {path: (site / f"notebooks/{path.stem}.html").read_text("utf-8") for path in notebooks}
     assert [path.name for path, page in built.items() if "shadowrootmode" not in page] == []  # a report or a survey
+
+
+@pytest.mark.heavy
+def test_code_blocks_fit(site: Path) -> None:
+    """On the screen of a laptop, no code block has to be scrolled."""
+    scrolled = "blocks => blocks.filter(one => one.scrollWidth > one.clientWidth).map(one => one.innerText)"
+    too_wide = []
+    with open_browser() as browser:
+        page = browser.new_page(viewport={"width": 1280, "height": 800})
+        for file in site.rglob("*.html"):
+            page.goto(file.as_uri())
+            too_wide += page.eval_on_selector_all("article pre > code", scrolled)
+    assert too_wide == []
 
 
 def test_the_navigation_has_all_pages() -> None:
