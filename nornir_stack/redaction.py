@@ -20,6 +20,8 @@ _ORDINARY_WORD = re.compile(r"([A-Z]?[a-z_.-]*|[A-Z_]*)[\d.]*")  # such as admin
 _LEADING_KEYWORD = r"(?i:pass(word|wd|phrase)?|secret|token)[ \t=:'\"]+"  # as in Redis's `requirepass WORD`
 _CONTEXT = 3
 _revealed: set[str] = set()
+# Lines of secrets that another process has revealed. A file may have them, because a line can be "-----END CERTIFICATE-----".
+_parts: set[str] = set()
 # A host's output could otherwise rewrite a terminal (ECMA-48), or show a line in another order than programs read it (Unicode's
 # bidirectional controls, CVE-2021-42574). Tabs and line ends stay.
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)")
@@ -64,9 +66,20 @@ def contains_secret(text: str) -> bool:
     return False
 
 
-def find_secrets(data: bytes) -> list[str]:
-    """List the revealed secrets, and lines of them, that occur in pickled data."""
-    return [value for value in _secret_lines(frozenset(_revealed)) if value.encode("utf-8", "surrogatepass") in data]
+def find_secrets(data: bytes) -> tuple[set[str], set[str]]:
+    """Return the revealed secrets that occur in pickled data, and the lines and escaped forms of secrets that do."""
+    found = {value for value in _hidden_values() if value.encode("utf-8", "surrogatepass") in data}
+    return found & _revealed, found - _revealed
+
+
+def remember_found(secrets: set[str], parts: set[str]) -> None:
+    """Hide what `find_secrets` has found in another process."""
+    _revealed.update(secrets)
+    _parts.update(parts)
+
+
+def _hidden_values() -> tuple[str, ...]:
+    return _secret_lines(frozenset(_revealed | _parts))
 
 
 @lru_cache(maxsize=1)
@@ -100,7 +113,7 @@ def redact(text: str) -> str:
 
 def _hide_secrets(text: str) -> str:
     """Hide revealed secrets. Each line of a secret with several lines is hidden."""
-    for value in _secret_lines(frozenset(_revealed)):
+    for value in _hidden_values():
         if value in text:
             text = text.replace(value, MASK)
     return text

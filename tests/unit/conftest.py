@@ -30,6 +30,7 @@ USER_SETTINGS = ("XDG_STATE_HOME", "NORNIR_STACK_INVENTORY", "SSH_AUTH_SOCK", "F
 def _secrets_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
     """Start each test without revealed secrets. A process redacts all secrets that it has revealed."""
     monkeypatch.setattr("nornir_stack.redaction._revealed", set())
+    monkeypatch.setattr("nornir_stack.redaction._parts", set())
 
 
 @pytest.fixture(autouse=True)

@@ -15,7 +15,7 @@ from nornir.core.task import MultiResult, Result, Task
 from tblib.pickling_support import pickle_exception, pickle_traceback
 
 from nornir_stack.connections.routes import RoutedDefaults
-from nornir_stack.redaction import find_secrets, remember_secret
+from nornir_stack.redaction import find_secrets, remember_found
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -84,8 +84,7 @@ class Parcel:
 
     def open(self) -> Any:
         """Return a copy of the value."""
-        for secret in self._secrets:
-            remember_secret(secret)
+        remember_found(*self._secrets)
         return pickle.loads(self._data)  # noqa: S301  Dask itself uses pickle. TLS authenticates both sides
 
 

@@ -27,6 +27,7 @@ from nornir_stack.execution.dask import tokens
 from nornir_stack.execution.dask.messages import Parcel
 from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
+from nornir_stack.redaction import MASK, contains_secret, redact
 from nornir_stack.selection import all_hosts
 from nornir_stack.settings import Route
 from nornir_stack.tasks import system
@@ -210,6 +211,18 @@ def test_what_cannot_travel_fails_its_host(nr: Nornir) -> None:
     assert "cannot send the task" in run(nr, lambda _: lock).error
     assert "cannot send the result" in run(nr, lambda _: threading.Lock()).error
     assert __file__ in run(nr, fail).error
+
+
+def test_a_line_of_a_secret_is_hidden_but_may_be_in_a_public_file(nr: Nornir) -> None:
+    """As on this machine. The secret of a CA has its public certificate, too."""
+
+    def classify(task: Task, *, texts: list[str]) -> Result[list[tuple[bool, str]]]:
+        return Result(task.host, [(contains_secret(text), redact(text)) for text in texts])
+
+    whole = Secret(literal="the private line 1\nthe public line 2").reveal()
+    task = bind(classify, texts=[whole, "the public line 2"])
+    report = Chain("c", Stage("s", [task], FAR)).run(nr)
+    assert report.value(classify, "far1") == [(True, MASK), (False, MASK)]
 
 
 def test_secrets_reach_no_log(
