@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from nornir.core.task import Task
@@ -29,7 +29,6 @@ class HostHealth:
 
     readings: Readings
     problems: tuple[HealthProblem, ...]
-    in_cluster: bool = False  # a Galera member
 
 
 @chain("maintenance.check_health", hosts=shell_hosts)
@@ -48,7 +47,7 @@ def check_health(run: Run, *, lost: Sequence[str] = (), textfile: str = "") -> N
         remaining.resolve(run.inventory)  # an unknown host in `lost` is a usage error
     try:
         survey = run.read(host_health, shell_hosts, name="hosts")
-        warnings = summarize(survey, lost=lost)
+        warnings = summarize(survey, lost=lost, members=DB.resolve(run.inventory))
         run.warn(warnings)
         if warnings:
             run.conclude(f"No severe problem on {shorten_list(list(survey))}, but there are warnings.")
@@ -66,12 +65,16 @@ def host_health(task: Task) -> Result[HostHealth]:
     care = replace(care, backups={**care.backups, **expected_backups(task.nornir.inventory, node.name)})
     readings = read_health(node, care)
     history = append_sample(node.name, readings.machine_id, make_sample(readings))
-    in_cluster = node.name in DB.resolve(task.nornir.inventory)
-    return node.result(HostHealth(readings, find_problems(readings, care, history), in_cluster))
+    is_member = node.name in DB.resolve(task.nornir.inventory)
+    problems = find_problems(readings, care, history, cluster_units=_DATABASE_UNITS if is_member else ())
+    return node.result(HostHealth(readings, problems))
 
 
-def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> list[str]:
+def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = (), members: Collection[str] = ()) -> list[str]:
     """List the warnings of all hosts, as the lines of a table.
+
+    Args:
+        members: The members of the database cluster.
 
     Raises:
         RefusedError: A problem is severe. The message has the whole list.
@@ -80,14 +83,22 @@ def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = ()) -> list[s
     rows += [(one.severity, host, one.subject, one.text) for host, health in survey.items() for one in health.problems]
     lines = format_table(sorted(rows, key=lambda row: row[0] != "severe"))
     if severe := [row for row in rows if row[0] == "severe"]:
-        is_cluster = all(host in survey and survey[host].in_cluster and unit in _DATABASE_UNITS for _, host, unit, _ in severe)
         broken = list(dict.fromkeys(host for _, host, _, _ in severe))
-        advice = [f"The database is down on {shorten_list(broken)}. Run galera.recover."] if is_cluster else []
+        stopped = [host for _, host, unit, _ in severe if host in members and unit in _DATABASE_UNITS]
+        silent = [host for host in broken if host in members and host not in survey]
+        advice = _database_advice(stopped, silent)
         fine = [host for host in survey if host not in broken]
         first = f"Severe problems on {shorten_list(broken)}.{f' No severe problem on {shorten_list(fine)}.' if fine else ''}"
         remedy = next(filter(None, map(advised_chain, [*advice, *(text for *_, text in severe)])), "")
-        raise RefusedError("\n".join([first, *lines, *advice]), run=remedy)
+        raise RefusedError("\n".join([first, *advice, *lines]), run=remedy)
     return [line.removeprefix("warning  ") for line in lines]  # the report calls them warnings
+
+
+def _database_advice(stopped: Sequence[str], silent: Sequence[str]) -> list[str]:
+    """Name the command for members that are down. Members that look healthy here may be waiting for a silent one."""
+    if silent:
+        return [f"Without {shorten_list([*silent, *stopped])}, the whole database may be down. Run galera.status."]
+    return [f"The database is down on {shorten_list(stopped)}. Run galera.recover."] if stopped else []
 
 
 def format_table(rows: Sequence[tuple[str, str, str, str]]) -> list[str]:

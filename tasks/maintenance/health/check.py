@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast
 
@@ -82,11 +82,17 @@ class Readings:
 
 @dataclass(frozen=True)
 class Context:
-    """Further data for a check. `history` has the samples of the host, and the last one is from this run."""
+    """Further data for a check.
+
+    Attributes:
+        history: The samples of the host. The last one is from this run.
+        cluster_units: Units that an operator must not start by hand, because the order of the hosts matters.
+    """
 
     readings: Readings
     care: Care
     history: Sequence[Sample] = ()
+    cluster_units: Collection[str] = ()
 
     @property
     def now(self) -> float:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.maintenance.health.check import Context, HealthProblem, Readings, Sections
@@ -60,9 +60,11 @@ def make_sample(readings: Readings) -> Sample:
     )
 
 
-def find_problems(readings: Readings, care: Care, history: Sequence[Sample]) -> tuple[HealthProblem, ...]:
-    """List the problems of a host, severe ones first."""
-    context = Context(readings, care, history)
+def find_problems(
+    readings: Readings, care: Care, history: Sequence[Sample], *, cluster_units: Collection[str] = ()
+) -> tuple[HealthProblem, ...]:
+    """List the problems of a host, severe ones first. `Context` describes the arguments."""
+    context = Context(readings, care, history, cluster_units)
     found = [problem for check in CHECKS for problem in check.find_problems(readings.get(check), context)]
     found += [HealthProblem("warning", "timeout", f"{program} did not answer in time.") for program in readings.timed_out]
     return tuple(sorted(found, key=lambda problem: problem.severity != "severe"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -199,8 +200,25 @@ def test_a_database_that_is_down(run: str, *, in_cluster: bool) -> None:
     """Only a Galera member can be recovered. A controller can have a server of its own."""
     down = HealthProblem("severe", "mariadb.service", "Stopped.")
     with pytest.raises(RefusedError) as caught:
-        summarize(Survey({"n1": HostHealth(reading(), (down,), in_cluster=in_cluster)}))
-    assert (caught.value.run, "galera.recover" in str(caught.value)) == (run, in_cluster)
+        summarize(Survey({"n1": HostHealth(reading(), (down,))}), members=["n1"] if in_cluster else [])
+    assert (caught.value.run, "galera.recover" in str(caught.value).splitlines()[1]) == (run, in_cluster)
+
+
+def test_a_silent_member_may_be_an_outage() -> None:
+    """After a power cut, the other members wait for it. Their units are starting, which is not a problem of a host."""
+    with pytest.raises(RefusedError, match="Without db2, the whole database may be down") as caught:
+        summarize(Survey({"db1": HostHealth(reading(), ())}, {"db2": "unreachable"}), members=["db1", "db2"])
+    assert caught.value.run == "galera.status"
+
+
+@pytest.mark.parametrize(("group", "is_advised"), [("db", False), ("web", True)])
+def test_a_member_is_not_started_by_hand(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, group: str, *, is_advised: bool
+) -> None:
+    stopped = reading((UNITS, (FailedUnit("mariadb.service", "stopped", "success", 0, 0),)))
+    monkeypatch.setattr(import_module("nornir_stack.tasks.maintenance.check_health"), "read_health", lambda *_: stopped)
+    text = reasons(scripted(fleet({group: ["n1"]})).run(check_health()))
+    assert ("systemctl start" in text, "galera.recover" in text) == (is_advised, not is_advised)
 
 
 def check_host(scripted: Script, monkeypatch: pytest.MonkeyPatch, *problems: HealthProblem) -> Site:

@@ -74,14 +74,15 @@ def is_stopped_service(unit: Mapping[str, str]) -> bool:
     return not (0 < ended <= left and left - entered < _SHORT_RUN)
 
 
-def unit_problems(units: tuple[FailedUnit, ...], _: Context) -> Iterator[HealthProblem]:
+def unit_problems(units: tuple[FailedUnit, ...], context: Context) -> Iterator[HealthProblem]:
     """Report each unit that does not run as it should."""
     for one in units:
         if one.state == "failed":
             yield HealthProblem("severe", one.unit, f"The unit failed ({one.result}) on {format_time(one.since)}.")
         elif one.state == "stopped":
             text = f"The service starts at boot, but has been stopped since {format_time(one.since)}."
-            yield HealthProblem("severe", one.unit, f"{text} Start it: systemctl start {one.unit}.")
+            advice = "" if one.unit in context.cluster_units else f" Start it: systemctl start {one.unit}."
+            yield HealthProblem("severe", one.unit, text + advice)
         else:
             times = f", {one.restarts} restarts" if one.restarts else ""
             yield HealthProblem("severe", one.unit, f"Crash loop{times}. Read its log: journalctl -u {one.unit}.")
