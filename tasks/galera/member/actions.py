@@ -76,13 +76,18 @@ def _require_target(node: Node, target: BootstrapTarget) -> None:
         raise RefusedError(f"{node.name}: the plan bootstraps {target.host}, not this host. Run the command again.")
 
 
-def stop(task: Task) -> Result[None]:
+def stop(task: Task, *, has_waited: bool = False) -> Result[None]:
     """Stop a member that is in no Primary component. Skip a member that has found the cluster meanwhile.
 
     A server in a crash loop looks for moments like one that starts, so its start is waited for.
+
+    Args:
+        has_waited: The step before has given the server its time to find a Primary component.
     """
     node = Node(task)
-    now = wait_for_transition(node, has_primary=False)
+    now = read_member(node)
+    if not (has_waited and now.seeks_component):
+        now = wait_for_transition(node, has_primary=False)
     if now.primary or (now.starting and not now.seeks_component):
         return node.skipped(f"{describe_state(node.name, now)}: it found the cluster by itself.")
     _, product = get_member_settings(node)

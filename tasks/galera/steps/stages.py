@@ -173,7 +173,8 @@ def _step_parts(
     if isinstance(plan, RecoverPositions):
         return [Stage("recover positions", [recover_position], hosts(*plan.members))]
     if isinstance(plan, Stop):
-        return [Stage("stop", [actions.stop], hosts(*plan.members))]
+        stop = bind(actions.stop, has_waited=isinstance(context.last_plan, Wait))
+        return [Stage("stop", [stop], hosts(*plan.members))]
     if isinstance(plan, Resync):
         return [Stage("resync", [actions.resync], hosts(*plan.members))]
     promote = partial(_plan_promotion, plan=plan, lost=context.lost)

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack.tasks.galera.deploy import deploy
+from nornir_stack.tasks.galera.member import actions
+from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.recover import recover
 from tests.unit.galera.model_cluster import HEALTHY
 from tests.unit.galera.model_server import DATADIR, GIB, GRASTATE, GVWSTATE, VIEW
@@ -15,7 +17,8 @@ from tests.unit.scripted import Reply
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from nornir_stack import Chain
+    from nornir_stack import Chain, Node
+    from nornir_stack.tasks.galera.planning.member import Member
     from tests.unit.galera.model_cluster import NewCluster
 
 
@@ -87,6 +90,20 @@ def test_a_recovery_that_could_lose_data(
 ) -> None:
     """The run changes nothing, and leaves the choice to the operator."""
     assert reason in galera(*lines).refuse(recover(**options))
+
+
+def test_a_member_that_seeks_in_vain_is_awaited_once(galera: NewCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each wait is a minute of the outage."""
+    waits: list[str] = []
+
+    def wait(node: Node, **_: bool) -> Member:
+        waits.append(node.name)
+        return read_member(node)
+
+    monkeypatch.setattr(actions, "wait_for_transition", wait)
+    cluster = galera("seeking A 7", "down A 9", "down A 8")
+    assert cluster.site.run(recover()).exit_code == 0
+    assert (waits, cluster.actions[0]) == (["db1"], "db1: kill")
 
 
 def test_states_are_saved_once_before_the_first_change(galera: NewCluster) -> None:
