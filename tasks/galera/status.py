@@ -147,9 +147,16 @@ def explain_problems(view: ClientView, problems: Sequence[str], *, lost: Sequenc
     members = view.members
     advice = _start_advice(members, lost)
     silent = [name for name in members.unreachable if name not in lost]
-    boot = [f"Start {join_words(silent)} or repair the connection first, and then run galera.recover."] if silent else []
+    boot = [_boot_advice(silent)] if silent else []
     service = [] if view.is_outage and view.available else [_describe_service(members)]
     return RefusedError("\n".join([*service, *problems, *boot, *advice]), run=_remedy(view, has_stopped=bool(advice)))
+
+
+def _boot_advice(silent: Sequence[str]) -> str:
+    """Say how silent members return. The others cannot tell whether they were bootstrapped without them."""
+    names = join_words(silent)
+    start = f"Start {names} or repair the connection first, and then run galera.recover."
+    return f"{start} But if you have restarted the cluster without {names}, the old data there must not return."
 
 
 def _remedy(view: ClientView, *, has_stopped: bool) -> str:

@@ -271,7 +271,7 @@ def _bootstrap_losses(seen: Survey[Member], hosts: Sequence[str], first: str) ->
     if excluded:
         losses.append(
             f"Excluded: {join_words(excluded)}. Writes that exist only there are lost."
-            " Make sure that MariaDB cannot start there: it could form a second cluster."
+            " MariaDB must not start there with its old data: it could form a second cluster, or join with other rows."
         )
     losses += [
         f"Prepared XA transactions on {host}: {count}. They will be rolled back, and a joining member takes an SST."

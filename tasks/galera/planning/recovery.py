@@ -177,7 +177,8 @@ def _promotion_blocker(best: str, member: Member) -> str | None:
 
 def _excluded_warning(seen: Survey[Member], hosts: Sequence[str]) -> tuple[str, ...]:
     excluded = [host for host in seen.hosts if host not in hosts]
-    return (f"Excluded: {join_words(excluded)}. If a server still runs there, there will be two clusters.",) if excluded else ()
+    risk = "If a server still runs there, there will be two clusters. It must not return with its old data."
+    return (f"Excluded: {join_words(excluded)}. {risk}",) if excluded else ()
 
 
 def _plan_all_down(seen: Survey[Member], hosts: Sequence[str], keep: str | None) -> Decision:

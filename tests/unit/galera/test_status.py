@@ -429,3 +429,9 @@ def test_an_inventory_without_members(chain: Any) -> None:
     """The message names the missing role. No connection needs a repair."""
     report = chain().run(fleet({"web": ["web1"]}), dry_run=True)
     assert "failed: The inventory has no host with the role 'db'." in headline(report)
+
+
+def test_a_silent_member_may_have_been_left_behind() -> None:
+    """After `galera.recover lost=db3`, the plain advice to start db3 would let it join with commits that the others lack."""
+    error = explain_problems(ClientView(cluster({**WELL, "db3": "gone"})), [], lost=())
+    assert "if you have restarted the cluster without db3, the old data there must not return" in str(error)
