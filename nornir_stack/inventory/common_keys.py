@@ -80,12 +80,13 @@ class GroupData(CommonData):
 
 @dataclass(frozen=True, kw_only=True)
 class LabData:
-    """Settings of the lab: its name on this machine, and the network of its hosts."""
+    """Settings of the lab: its name on this machine, the network of its hosts, and further packages that they can install."""
 
     name: Annotated[
         str, matching(r"[a-z][a-z0-9]{0,7}", "a lab name: a lowercase letter, then up to 7 lowercase letters or digits")
     ]
     network: Text
+    packages: tuple[Text, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -93,7 +94,8 @@ class ScheduleData:
     """Settings of the scheduled jobs (`nornir-stack schedule`).
 
     Attributes:
-        backup_host: The host that stores the backups of the database cluster. By default this is the member that they are from.
+        backup_host: The host that stores the backups of the database cluster, also those of commands that you type. By
+            default this is the member that they are from.
         backup_folder: The folder of these backups.
         keep_backups: The number of full backups to keep.
         mail_to: Who gets the messages by this machine's mail server. A crontab sends them without this.

@@ -176,7 +176,7 @@ def lab_of_inventory(inventory: Inventory) -> LabSpec:
     """Return the lab that the inventory's defaults describe: `data: {lab: {name: demo, network: data}}`.
 
     It has all hosts whose hostname is an address in that network. A host can have more options:
-    `lab: {image: db, disk_mib: 512, suite: bookworm, nics: {ex1: outside}}`. The lab creates
+    `lab: {image: db, disk_mib: 512, suite: bookworm, nics: {ex1: outside}}`. `packages` in the defaults adds to the mirror. The lab creates
     secrets of the inventory that are files in its folder. Raise UsageError if the inventory does not describe a lab.
     """
     described: object = inventory.defaults.data.get("lab")
@@ -193,7 +193,8 @@ def lab_of_inventory(inventory: Inventory) -> LabSpec:
         for name, host in inventory.hosts.items()
         if _is_in_network(host.hostname or "", network.cidr)
     ]
-    lab = LabSpec(str(described["name"]), network.cidr, tuple(hosts))
+    mirror = (*MIRRORED_PACKAGES, *described.get("packages", ()))
+    lab = LabSpec(str(described["name"]), network.cidr, tuple(hosts), mirror=mirror)
     files = {path for path in _secret_files(inventory.dict()) if path.is_relative_to(lab.state)}
     return replace(lab, secrets=tuple(sorted(files)))
 

@@ -137,6 +137,13 @@ def test_the_image_depends_on_the_roles(tmp_path: Path) -> None:
     assert {node.name: node.image for node in nodes} == {"c1": "cloud", "n1": "cloud", "n2": "network", "db1": "base"}
 
 
+def test_the_inventory_adds_packages_to_the_mirror(tmp_path: Path) -> None:
+    (tmp_path / "defaults.yaml").write_text(LAB.replace("network: data", "network: data, packages: [etcd-server]"))
+    (tmp_path / "hosts.yaml").write_text("etcd1: {hostname: 10.99.0.11}")
+    spec = lab_of_inventory(load(tmp_path).require().inventory)
+    assert {"etcd-server", "haproxy"} <= set(spec.mirror_of("trixie"))
+
+
 @pytest.mark.parametrize(
     ("image", "suite", "offered"), [("cloud", "trixie", True), ("cloud", "bookworm", False), ("db", "trixie", False)]
 )
