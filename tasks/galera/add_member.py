@@ -7,7 +7,7 @@ from functools import partial
 from nornir_stack import Check, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, open_ports_if_declared, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
-from nornir_stack.tasks.galera.backups.catalog import FOLDER
+from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.disk_space import join_blockers, read_disk_space
@@ -39,7 +39,7 @@ def add_member(run: Run, *, member: str) -> None:
 
 
 @chain("galera.replace_member", hosts=DB | ARBITRATOR)
-def replace_member(run: Run, *, member: str, backup_first: bool = True, folder: str = FOLDER, storage_host: str = "") -> None:
+def replace_member(run: Run, *, member: str, backup_first: bool = True, folder: str = "", storage_host: str = "") -> None:
     """Return a crashed or reinstalled member to the running cluster.
 
     All other members must be healthy. The member catches up by IST if a donor still has the missing writes, and otherwise by SST. If
@@ -49,9 +49,10 @@ def replace_member(run: Run, *, member: str, backup_first: bool = True, folder: 
     Args:
         member: Host of the member.
         backup_first: False skips the backup.
-        folder: Folder of the backup.
-        storage_host: Host that stores the backup. The default is the member that it is from.
+        folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera.
+        storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
     """
+    folder, storage_host = choose_place(run.inventory, folder, storage_host)
     _check_cluster(run, member)
     if backup_first:
         members = run.read(member_status, DB, name="old data")

@@ -18,7 +18,13 @@ from nornir_stack.tasks.galera.backups.catalog import (
     BackupStore,
     restore_chain,
 )
-from nornir_stack.tasks.galera.backups.observe import OBSERVE_SECONDS, backup_hosts, observe_host, product_blockers
+from nornir_stack.tasks.galera.backups.observe import (
+    OBSERVE_SECONDS,
+    backup_hosts,
+    choose_place,
+    observe_host,
+    product_blockers,
+)
 from nornir_stack.tasks.galera.backups.plan import (
     BackupInputs,
     BackupPlan,
@@ -58,7 +64,7 @@ class Aftercare:
 
 
 def backup(
-    *, incremental: bool = False, folder: str = FOLDER, storage_host: str = "", keep_full: int = 0, keep_days: int = 0
+    *, incremental: bool = False, folder: str = "", storage_host: str = "", keep_full: int = 0, keep_days: int = 0
 ) -> Chain:
     """Back up the cluster from one Synced member.
 
@@ -72,8 +78,8 @@ def backup(
 
     Args:
         incremental: Back up only changes since the last backup. If that is not possible, the backup is full.
-        folder: Folder of the backup. The cluster has a subfolder.
-        storage_host: Host that stores the backup. The default is the member that it is from.
+        folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera. The cluster has a subfolder.
+        storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
         keep_full: Number of full backups to keep with their increments. Older ones are deleted at the end. 0 keeps all.
         keep_days: Keep backups that are younger than this many days. 0 disables the rule.
     """
@@ -82,30 +88,45 @@ def backup(
 
     @chain("galera.backup", hosts=backup_hosts(storage_host))
     def steps(run: Run, *, incremental: bool) -> None:  # as a parameter, the flag cannot be a text such as "no"
-        run.refuse(product_blockers(run.inventory))
-        survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
-        plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
-        after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
-        run.explain([*plan.reasons, *describe_aftercare(plan, after)])
-        if len(DB.resolve(run.inventory)) > 1:
-            run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(plan.member), name="tables")))
-        run.include(backup_chain(survey, plan, folder=folder))
-
-        # A failed upload must not fill the disks, so the hosts delete first.
-        for host, labels in after.expired.items():
-            delete = bind(delete_backups, folder=folder, labels=labels)
-            run.stage(f"delete on {host}", [bind(stop_receiver, folder=folder), delete], hosts(host))
-        storage = hosts(plan.storage_host)
-        if after.uploads:
-            upload = bind(upload_backups, folder=folder, labels=after.uploads)
-            run.stage("copy to the bucket", [install_rclone, upload], storage)
-        if after.stream:
-            start_stream(run, after.stream)
-        if after.expired_copies:
-            run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
-        run.conclude(describe_backup(plan, after))
+        chosen_folder, chosen_host = choose_place(run.inventory, folder, storage_host)
+        back_up_to(
+            run,
+            folder=chosen_folder,
+            storage_host=chosen_host,
+            incremental=incremental,
+            keep_full=keep_full,
+            keep_days=keep_days,
+        )
 
     return steps(incremental=incremental)
+
+
+def back_up_to(
+    run: Run, *, folder: str, storage_host: str, incremental: bool = False, keep_full: int = 0, keep_days: int = 0
+) -> None:
+    """Run the steps of `galera.backup` for exactly this place. Without `storage_host`, the backup stays on its member."""
+    run.refuse(product_blockers(run.inventory))
+    survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
+    plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
+    after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
+    run.explain([*plan.reasons, *describe_aftercare(plan, after)])
+    if len(DB.resolve(run.inventory)) > 1:
+        run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(plan.member), name="tables")))
+    run.include(backup_chain(survey, plan, folder=folder))
+
+    # A failed upload must not fill the disks, so the hosts delete first.
+    for host, labels in after.expired.items():
+        delete = bind(delete_backups, folder=folder, labels=labels)
+        run.stage(f"delete on {host}", [bind(stop_receiver, folder=folder), delete], hosts(host))
+    storage = hosts(plan.storage_host)
+    if after.uploads:
+        upload = bind(upload_backups, folder=folder, labels=after.uploads)
+        run.stage("copy to the bucket", [install_rclone, upload], storage)
+    if after.stream:
+        start_stream(run, after.stream)
+    if after.expired_copies:
+        run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
+    run.conclude(describe_backup(plan, after))
 
 
 def read_backup_hosts(run: Run, name: str, *, folder: str, storage_host: str) -> Survey[BackupInputs]:

@@ -11,7 +11,6 @@ from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
 from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket, provide_rclone
 from nornir_stack.tasks.galera.backups.catalog import (
-    FOLDER,
     Backup,
     BackupStore,
     add_bucket,
@@ -22,7 +21,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
 )
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
-from nornir_stack.tasks.galera.backups.observe import product_blockers, unread_host_warnings
+from nornir_stack.tasks.galera.backups.observe import choose_place, product_blockers
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
@@ -33,7 +32,7 @@ _UNITS = {"m": 60, "h": 3600, "d": 86400}
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs
 
 
-def list_backups(*, folder: str = FOLDER, storage_host: str = "", max_age: str = "") -> Chain:
+def list_backups(*, folder: str = "", storage_host: str = "", max_age: str = "") -> Chain:
     """List the backups with their host, kind, age and size, and the times that can be restored.
 
     With `max_age` this is a check for cron: it fails with exit code 1 if the newest usable backup is older, if the stored binary
@@ -41,14 +40,15 @@ def list_backups(*, folder: str = FOLDER, storage_host: str = "", max_age: str =
     `nornir-stack check galera.list_backups` needs no lock.
 
     Args:
-        folder: Folder of the backups.
-        storage_host: Host that stores the backups. The default is all members.
+        folder: Folder of the backups. The default is `schedule.backup_folder`, or else /var/backups/galera.
+        storage_host: Host that stores the backups. The default is `schedule.backup_host`, or else all members.
         max_age: Maximum age of the newest backup, such as 26h or 2d.
     """
     max_seconds = parse_age(max_age) if max_age else None
 
     @chain("galera.list_backups", hosts=hosts(storage_host) if storage_host else DB)
-    def steps(run: Run) -> None:
+    def steps(run: Run, folder: str, storage_host: str) -> None:
+        folder, storage_host = choose_place(run.inventory, folder, storage_host)
         run.refuse(product_blockers(run.inventory))
         members: Survey[Member] = run.read(member_status, DB, name="members") if max_age else Survey()
         stores = read_stores(run, folder=folder, storage_host=storage_host)
@@ -60,12 +60,11 @@ def list_backups(*, folder: str = FOLDER, storage_host: str = "", max_age: str =
             run.refuse([*problems, *lines])
         run.explain(lines or [f"{', '.join(stores.hosts)}: no backups."])
 
-    return steps()
+    return steps(folder, storage_host)
 
 
 def read_stores(run: Run, *, folder: str, storage_host: str) -> Survey[BackupStore]:
     """Read the backups on the storage host or on the members, and in the bucket."""
-    run.warn(unread_host_warnings(run.inventory, storage_host))
     places = hosts(storage_host) if storage_host else DB
     stores = run.read(bind(list_store, folder=folder), places, name="backups")
     if provide_rclone(run, stores):
@@ -94,13 +93,13 @@ def local_backups(task: Task) -> Result[BackupStore]:
     """Read how far this member has copied its binary logs. List its backups too, unless the inventory declares another place."""
     node = Node(task)
     inventory = task.nornir.inventory
-    schedule = inventory.defaults.data.get("schedule") or {}
+    folder, storage_host = choose_place(inventory, "", "")
     stream = read_stream(node)
     # `site.backup` saves the databases too, and has its own warning about its place.
     has_site_backup = any(inventory.hosts[name].get("site_backup") for name in role("cloud").resolve(inventory))
-    if get_bucket(inventory) or schedule.get("backup_host") or has_site_backup:
+    if get_bucket(inventory) or storage_host or has_site_backup:
         return node.result(stream)
-    store = read_store(node, schedule.get("backup_folder") or FOLDER)
+    store = read_store(node, folder)
     return node.result(replace(store, streamed={**store.streamed, **stream.streamed}))
 
 

@@ -10,7 +10,7 @@ from nornir_stack import Chain, Check, Node, RefusedError, Result, Run, Stage, S
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
-from nornir_stack.tasks.galera.backups.catalog import FOLDER
+from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status, read_member
@@ -27,7 +27,7 @@ from nornir_stack.text import join_words
 
 
 @chain("galera.remove_member", hosts=DB | LOADBALANCER)
-def remove_member(run: Run, *, member: str, backup_first: bool = True, folder: str = FOLDER, storage_host: str = "") -> None:
+def remove_member(run: Run, *, member: str, backup_first: bool = True, folder: str = "", storage_host: str = "") -> None:
     """Remove a member from the running cluster.
 
     The member is drained, stopped and disabled, and the others forget its address. Its data stays on its disk. Afterwards remove the
@@ -36,9 +36,10 @@ def remove_member(run: Run, *, member: str, backup_first: bool = True, folder: s
     Args:
         member: Host of the member.
         backup_first: False skips the backup.
-        folder: Folder of the backup.
-        storage_host: Host that stores the backup. The default is the member that it is from.
+        folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera.
+        storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
     """
+    folder, storage_host = choose_place(run.inventory, folder, storage_host)
     survey = run.read(observe_target, DB | LOADBALANCER, name="members")
     require_removable(survey, member)
     run.explain(describe_removal(survey, member))

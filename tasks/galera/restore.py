@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts, role
-from nornir_stack.tasks.galera.backup import backup as take_backup
-from nornir_stack.tasks.galera.backup import backup_before_change
+from nornir_stack.tasks.galera.backup import back_up_to, backup_before_change
 from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
 from nornir_stack.tasks.galera.backups.binlogs import format_time, parse_time
 from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, FOLDER
-from nornir_stack.tasks.galera.backups.observe import backup_hosts
+from nornir_stack.tasks.galera.backups.observe import backup_hosts, choose_place
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import (
     LATEST,
@@ -63,7 +63,7 @@ def restore(
     backup: str = "",
     until: str = "",
     replace_cluster: str = "",
-    folder: str = FOLDER,
+    folder: str = "",
     storage_host: str = "",
     member: str = "",
     lost: Sequence[str] = (),
@@ -81,8 +81,9 @@ def restore(
         until: Restore transactions before this time, such as "2026-11-24 18:00:00". The time is UTC, or has an offset (+01:00).
             `latest` restores the last known state of this cluster. It never returns to data that an earlier restore has replaced.
         replace_cluster: Name of the cluster whose data may be replaced. It is required if members have data.
-        folder: Folder of the backups.
-        storage_host: Host that stores the backups, if that is not a member. Backups in the bucket are always found.
+        folder: Folder of the backups. The default is `schedule.backup_folder`, or else /var/backups/galera.
+        storage_host: Host that stores the backups. The default is `schedule.backup_host`, or else all members.
+            Backups in the bucket are always found.
         member: Member that gets the backup. The default is the one that stores it.
         lost: Members that are lost. They must not start again with their old data.
         backup_first: False replaces the present data without a backup.
@@ -92,7 +93,6 @@ def restore(
         until=parse_time(until) if until not in {"", LATEST} else None,
         latest=until == LATEST,
         replace_cluster=replace_cluster,
-        storage_host=storage_host,
         member=member,
         lost=tuple(lost),
         backup_first=backup_first,
@@ -101,7 +101,8 @@ def restore(
     @chain("galera.restore", hosts=backup_hosts(storage_host))
     def steps(run: Run) -> None:
         run.refuse(future_problems(request.until, now=int(time.time())))
-        if restore_cluster(run, request, folder=folder):
+        chosen_folder, chosen_host = choose_place(run.inventory, folder, storage_host)
+        if restore_cluster(run, replace(request, storage_host=chosen_host), folder=chosen_folder):
             if role("controller").resolve(run.inventory):
                 run.warn([_CLOUD_ADVICE])
             conclude_with_members(run, request.lost)
@@ -228,4 +229,5 @@ def _protect_cluster(run: Run, plan: RestorePlan, *, folder: str, storage_host: 
             run.explain([f"{copy} If you need one, run galera.backup."])
             return
     unfinished = "The data is restored and in service, but it has no backup yet. Run galera.restore again to continue."
-    run.include(Chain("protect", take_backup(folder=folder, storage_host=storage_host), unfinished=unfinished))
+    backup = chain("galera.backup", hosts=backup_hosts(storage_host))(back_up_to)
+    run.include(Chain("protect", backup(folder=folder, storage_host=storage_host), unfinished=unfinished))

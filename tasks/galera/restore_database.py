@@ -7,8 +7,7 @@ import re
 from nornir.core.task import Task
 
 from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Survey, UsageError, bind, chain, hosts, read_script, sh
-from nornir_stack.tasks.galera.backups.catalog import FOLDER
-from nornir_stack.tasks.galera.backups.observe import product_blockers
+from nornir_stack.tasks.galera.backups.observe import choose_place, product_blockers
 from nornir_stack.tasks.galera.backups.private_restore import (
     PrivateRestore,
     choose_private_restore,
@@ -32,7 +31,7 @@ mariadb --user=root -N -B -e "SELECT CONCAT('comment ', schema_comment) FROM inf
 
 @chain("galera.restore_database", hosts=DB)
 def restore_database(
-    run: Run, *, database: str, target: str, table: str = "", backup: str = "", folder: str = FOLDER, storage_host: str = ""
+    run: Run, *, database: str, target: str, table: str = "", backup: str = "", folder: str = "", storage_host: str = ""
 ) -> None:
     """Restore one database or table into a new database, next to the present one.
 
@@ -45,8 +44,9 @@ def restore_database(
         target: Name of the new database.
         table: Restore only this table.
         backup: Label of the backup. The default is the newest.
-        folder: Folder of the backups.
-        storage_host: Host that stores the backups, if that is not a member. Backups in the bucket are always found.
+        folder: Folder of the backups. The default is `schedule.backup_folder`, or else /var/backups/galera.
+        storage_host: Host that stores the backups. The default is `schedule.backup_host`, or else all members.
+            Backups in the bucket are always found.
     """
     for name in filter(None, (database, target, table)):
         if not _NAME.fullmatch(name):
@@ -59,6 +59,7 @@ def restore_database(
         run.explain([f"The database {target} exists already. It has {comment}."])
         return
 
+    folder, storage_host = choose_place(run.inventory, folder, storage_host)
     survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
     plan = choose_private_restore(survey, backup)
     copy = bind(

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, read_script
-from nornir_stack.tasks.galera.backups.catalog import FOLDER, Backup
+from nornir_stack.tasks.galera.backups.catalog import Backup
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
-from nornir_stack.tasks.galera.backups.observe import backup_hosts
+from nornir_stack.tasks.galera.backups.observe import backup_hosts, choose_place
 from nornir_stack.tasks.galera.backups.private_restore import (
     PrivateRestore,
     choose_private_restore,
@@ -47,19 +47,21 @@ class RestoredTables:
     checksums: int
 
 
-def test_restore(*, folder: str = FOLDER, storage_host: str = "") -> Chain:  # noqa: PT028  a chain, not a test of pytest
+def test_restore(*, folder: str = "", storage_host: str = "") -> Chain:  # noqa: PT028  a chain, not a test of pytest
     """Test that the newest backup can be restored. Fail if a table differs from what the backup recorded.
 
     A member without writes restores the backup next to its data, to a private server without network. The rows of all tables and the
     checksums of small ones must be those of the cluster at the time of the backup. Then the copy is deleted.
 
     Args:
-        folder: Folder of the backups.
-        storage_host: Host that stores the backups, if that is not a member. Backups in the bucket are always found.
+        folder: Folder of the backups. The default is `schedule.backup_folder`, or else /var/backups/galera.
+        storage_host: Host that stores the backups. The default is `schedule.backup_host`, or else all members.
+            Backups in the bucket are always found.
     """
 
     @chain("galera.test_restore", hosts=backup_hosts(storage_host))
-    def steps(run: Run) -> None:
+    def steps(run: Run, folder: str, storage_host: str) -> None:
+        folder, storage_host = choose_place(run.inventory, folder, storage_host)
         survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
         plan = choose_private_restore(survey)
         members = member_survey(survey)
@@ -69,7 +71,7 @@ def test_restore(*, folder: str = FOLDER, storage_host: str = "") -> Chain:  # n
         run.include(_query_and_compare(plan, folder=folder))
         run.conclude(f"The backup {plan.label} can be restored.")
 
-    return steps()
+    return steps(folder, storage_host)
 
 
 @chain("test", hosts=DB)

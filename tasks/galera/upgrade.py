@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, Result, Run, Survey, UsageError, bind, chain
 from nornir_stack.tasks.galera.backup import backup_before_change
-from nornir_stack.tasks.galera.backups.catalog import FOLDER
+from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.planning.compatibility import (
@@ -46,7 +46,7 @@ _MERGE_ALL, _WRITE_PAGES = 0, 1
 
 
 @chain("galera.upgrade", hosts=DB | LOADBALANCER)
-def upgrade(run: Run, *, backup_first: bool = True, folder: str = FOLDER, storage_host: str = "") -> None:
+def upgrade(run: Run, *, backup_first: bool = True, folder: str = "", storage_host: str = "") -> None:
     """Upgrade the cluster to the release in the inventory, one member at a time.
 
     Set the release first: `galera: release: {version: '11.8'}`. The preflight of all members checks their options, plugins, tables,
@@ -56,8 +56,8 @@ def upgrade(run: Run, *, backup_first: bool = True, folder: str = FOLDER, storag
 
     Args:
         backup_first: False skips the backup.
-        folder: Folder of the backup.
-        storage_host: Host that stores the backup. The default is the member that it is from.
+        folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera.
+        storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
     """
     run.refuse(experimental_blockers(run.inventory, "upgrades to another release", "Follow the manual of that product."))
     tls_preflight(run)
@@ -66,6 +66,7 @@ def upgrade(run: Run, *, backup_first: bool = True, folder: str = FOLDER, storag
     early = before_repositories(survey)
     is_due = bool(plan_upgrade_order(early))  # it refuses before the first change
     needs_backup = backup_first and is_due and none_upgraded(survey)
+    folder, storage_host = choose_place(run.inventory, folder, storage_host)
     backup = backup_before_change(folder=folder, storage_host=storage_host)
 
     if is_due and not all(preflight.has_repository for preflight in member_preflights(early).values()):

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, Result, Selector, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
-from nornir_stack.tasks.galera.backups.catalog import read_store
+from nornir_stack.tasks.galera.backups.catalog import FOLDER, read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.origin import read_origin
 from nornir_stack.tasks.galera.backups.plan import BackupInputs
@@ -31,12 +31,10 @@ def backup_hosts(storage_host: str) -> Selector:
     return DB | LOADBALANCER
 
 
-def unread_host_warnings(inventory: Inventory, storage_host: str) -> list[str]:
-    """Warn if a run does not look where the schedule stores the backups. It would find none, or old ones."""
-    scheduled = (inventory.defaults.data.get("schedule") or {}).get("backup_host")
-    if storage_host or not scheduled:
-        return []
-    return [f"The schedule stores backups on {scheduled}, and this run does not look there. Add storage_host={scheduled}."]
+def choose_place(inventory: Inventory, folder: str, storage_host: str) -> tuple[str, str]:
+    """Return the folder and the storage host for a command. What the operator has not named is as in the schedule."""
+    schedule = inventory.defaults.data.get("schedule") or {}
+    return folder or schedule.get("backup_folder") or FOLDER, storage_host or schedule.get("backup_host") or ""
 
 
 def product_blockers(inventory: Inventory, remedy: str = "Use its own tool, xtrabackup.") -> list[str]:

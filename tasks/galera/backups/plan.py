@@ -127,7 +127,7 @@ def choose_source(
         raise RefusedError(f"No backup is possible: {' '.join(problems)}")
     storage_host = storage_host or member
     if storage_host not in survey or (store := survey[storage_host].store) is None:
-        raise RefusedError(f"No answer from the storage host {storage_host}: {survey.missing.get(storage_host, 'no data.')}")
+        raise RefusedError(silent_storage_problem(storage_host, survey.missing.get(storage_host, "no data")))
     first_binlog = _first_binlog(survey, member)
     needed = _needed_bytes(survey[member], first_binlog, base)
     if store.free_bytes < needed:
@@ -170,6 +170,12 @@ def timestamp(now: int) -> str:
 
 def _all_backups(survey: Survey[BackupInputs]) -> list[tuple[str, Backup]]:
     return [(host, one) for host, inputs in survey.items() if inputs.store for one in inputs.store.backups]
+
+
+def silent_storage_problem(host: str, why: str) -> str:
+    """Describe a storage host that does not answer, and how to go on without it."""
+    remedy = "If it is gone, name another host in storage_host= or schedule.backup_host."
+    return f"No answer from the storage host {host}: {why.removesuffix('.')}. {remedy}"
 
 
 def _choose_base(survey: Survey[BackupInputs], usable: Sequence[str], storage_host: str) -> tuple[Backup | None, str]:

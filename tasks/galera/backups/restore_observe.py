@@ -14,8 +14,8 @@ from nornir_stack.tasks.galera.backups.observe import (
     backup_hosts,
     observe_host,
     product_blockers,
-    unread_host_warnings,
 )
+from nornir_stack.tasks.galera.backups.plan import silent_storage_problem
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs, parse_marker
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings
@@ -31,9 +31,10 @@ _PUNCH_HOLES = frozenset({"ext2/ext3", "xfs", "btrfs", "zfs", "tmpfs", "overlayf
 def read_restore_inputs(run: Run, *, folder: str, storage_host: str) -> Survey[RestoreInputs]:
     """Read what a restore needs to know from members, load balancers and the storage host."""
     run.refuse(product_blockers(run.inventory))
-    run.warn(unread_host_warnings(run.inventory, storage_host))
     observe = bind(observe_restore, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
     survey = run.read(observe, backup_hosts(storage_host), name="preflight")
+    if storage_host in survey.missing:
+        run.refuse([silent_storage_problem(storage_host, survey.missing[storage_host])])
     if provide_rclone(run, {host: state.inputs.store for host, state in survey.items() if state.inputs.store}):
         return run.read(observe, backup_hosts(storage_host), name="preflight")
     return survey

@@ -337,5 +337,11 @@ def test_the_tools_start_no_server_on_a_storage_host(cluster: Cluster) -> None:
     assert "mariadb-backup" in apt.not_started
 
 
+def test_a_backup_goes_to_the_place_of_the_schedule(cluster: Cluster) -> None:
+    cluster.site.nr.inventory.defaults.data["schedule"] = {"backup_host": "store"}
+    assert cluster.site.run(backup()).exit_code == 0
+    assert f"store: mark {NEW} as complete" in cluster.site.changes
+
+
 def test_a_silent_storage_host_is_named(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     assert lose_answer(monkeypatch, "binary logs", "store") in reasons(cluster.site.run(backup(storage_host="store")))

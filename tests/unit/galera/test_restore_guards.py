@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -15,6 +16,8 @@ from nornir_stack.tasks.galera.backups.restore_plan import RestoreMarker
 from nornir_stack.tasks.galera.backups.restore_run import mark_complete, swap_datadir
 from nornir_stack.tasks.galera.list_backups import list_backups
 from nornir_stack.tasks.galera.restore import restore
+from nornir_stack.tasks.galera.restore_database import restore_database
+from nornir_stack.tasks.galera.restore_drill import test_restore as drill
 from tests.unit.galera.backed_up_cluster import (
     BOOTSTRAP,
     BUCKET,
@@ -35,7 +38,7 @@ from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import NOW
 from tests.unit.galera.test_restore import PRINTED
-from tests.unit.scripted import Reply, reasons
+from tests.unit.scripted import Reply, lose_answer, reasons
 
 if TYPE_CHECKING:
     from nornir_stack import Chain
@@ -347,10 +350,28 @@ def test_a_local_time_is_refused_before_any_backup(cluster: Cluster) -> None:
     assert "is in the future" in cluster.site.refusal(restore(until="2199-01-01 00:00:00", replace_cluster="shop"))
 
 
-def test_the_host_of_the_schedule_is_named(cluster: Cluster) -> None:
-    cluster.site.nr.inventory.defaults.data["schedule"] = {"backup_host": "vault"}
-    for chain in (restore(until="latest"), list_backups()):
-        assert "Add storage_host=vault" in cluster.site.run(chain, dry_run=True).to_json()
+READERS = {
+    "restore": restore(backup=RECENT.label, replace_cluster="shop"),
+    "list": list_backups(),
+    "drill": drill(),
+    "table": restore_database(database="shop", target="rescue"),
+}
+
+
+@pytest.mark.parametrize("command", READERS)
+def test_backups_are_found_on_the_host_of_the_schedule(cluster: Cluster, command: str) -> None:
+    cluster.store.add(RECENT)
+    for name in MEMBERS:
+        cluster.site[name].answer("look for the database rescue", "")
+    cluster.site.nr.inventory.defaults.data["schedule"] = {"backup_host": "store"}
+    assert re.search(
+        f"{RECENT.label} on store|store {RECENT.label}", cluster.site.run(READERS[command], dry_run=True).to_json()
+    )
+
+
+def test_a_silent_storage_host_is_not_taken_for_an_empty_one(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    lose_answer(monkeypatch, "preflight", "store")
+    assert "No answer from the storage host store" in cluster.site.refusal(restore(until="latest", storage_host="store"))
 
 
 def test_a_member_that_is_down_does_not_complete_a_restore(cluster: Cluster) -> None:
