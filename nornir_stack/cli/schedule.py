@@ -5,6 +5,7 @@ from __future__ import annotations
 import getpass
 import os
 import shlex
+import shutil
 import subprocess
 import threading
 from collections.abc import Mapping
@@ -56,6 +57,7 @@ if TYPE_CHECKING:
     from nornir_stack.scheduler.jobs import Job, Step
 
 _BOOTED = Path("/run/systemd/system")  # sd_booted(3)
+_CRON_PATH = "/usr/sbin:/usr/bin:/sbin"
 _WAIT_SECONDS = 1800  # for the lock of another run
 _ABORT_SECONDS = 60
 _KILL_SECONDS = 60
@@ -71,7 +73,11 @@ def command(args: Namespace) -> int:
         return _run(site, args)
     if args.verb == "show":
         return _show(site)
-    return _install(site, () if args.verb == "remove" else _jobs(site), dry_run=args.dry_run)
+    if args.verb == "remove":
+        return _install(site, (), dry_run=args.dry_run)
+    exit_code = _install(site, _jobs(site), dry_run=args.dry_run)
+    _warn_without_cron(site)
+    return exit_code
 
 
 def site_of(inventory: Path) -> Site:
@@ -85,6 +91,12 @@ def _uses_timers(site: Site) -> bool:
     """Check whether systemd starts the jobs. With an installed crontab it does not, or each job would run twice."""
     found = read_files(site, CRONTABS)
     return _BOOTED.is_dir() and site.crontab not in found and not any(is_own(site, text) for text in found.values())
+
+
+def _warn_without_cron(site: Site) -> None:
+    """Other packages create /etc/cron.d too, so that folder does not prove that a program reads it."""
+    if not _uses_timers(site) and not any(shutil.which(name, path=_CRON_PATH) for name in ("cron", "crond")):
+        print_line("Warning: no job will start, because this machine does not have cron. Install the package cron.")
 
 
 def _jobs(site: Site) -> tuple[Job, ...]:
@@ -194,6 +206,7 @@ def _show(site: Site) -> int:
             print_line(f"{'':13} problem since {incident.started}: {part}: {incident.lines[0]}")
     if not installed:
         print_line("\nTo install the jobs: sudo nornir-stack schedule install")
+    _warn_without_cron(site)
     return 0
 
 

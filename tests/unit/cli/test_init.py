@@ -97,7 +97,7 @@ def test_a_copied_schedule_gets_no_timers(
     monkeypatch.setattr(schedule, "CRONTABS", folder / "cron.d")
     monkeypatch.setattr(schedule, "_BOOTED", folder)
     assert main(["schedule", "install", "--dry-run", "-i", str(folder / "inventory")]) == 0
-    assert capsys.readouterr().out.endswith("There is nothing to change.\n")
+    assert capsys.readouterr().out.splitlines().count("There is nothing to change.") == 1
 
 
 def test_a_second_run_changes_nothing(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:

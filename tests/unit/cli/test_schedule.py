@@ -197,6 +197,8 @@ def crontabs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     folder.mkdir()
     monkeypatch.setattr(schedule, "CRONTABS", folder)
     monkeypatch.setattr(schedule, "_BOOTED", tmp_path / "no systemd")
+    (tmp_path / "cron").touch(0o755)
+    monkeypatch.setattr(schedule, "_CRON_PATH", str(tmp_path))
     return folder
 
 
@@ -234,6 +236,14 @@ def test_jobs_follow_a_link_to_the_release(crontabs: Path, tmp_path: Path, capsy
     assert "not installed" not in capsys.readouterr().out
     assert main(["schedule", "remove", "--inventory", str(release)]) == 0
     assert not list(crontabs.iterdir())
+
+
+@pytest.mark.usefixtures("crontabs")
+@pytest.mark.parametrize("verb", ["install", "show"])
+def test_a_folder_that_no_cron_reads(verb: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "cron").unlink()
+    main(["schedule", verb])
+    assert "no job will start" in capsys.readouterr().out
 
 
 def test_a_machine_without_cron(crontabs: Path, capsys: pytest.CaptureFixture[str]) -> None:
