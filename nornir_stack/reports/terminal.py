@@ -11,6 +11,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from nornir_stack.errors import UsageError
 from nornir_stack.reports.formatting import (
     color_diff,
     count_hosts,
@@ -45,7 +46,14 @@ def print_report(report: Report, console: Console | None = None, *, verbose: boo
         console: Where to print. By default, stdout.
         verbose: Print every stage, decision, change, diff and field.
         stages: False leaves out the stages of a real run, which `show_progress` has printed already.
+
+    Raises:
+        UsageError: `report` is the result of `nr.run`.
     """
+    if isinstance(report, dict):
+        raise UsageError(
+            "print_report prints the report of a chain. For the result of nr.run, use print_result of nornir_utils."
+        )
     console = console or Console(highlight=False, force_jupyter=False)
     target = console
     if not console.is_terminal:  # do not wrap lines in files, mails and pipes

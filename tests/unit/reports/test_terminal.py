@@ -8,8 +8,10 @@ import re
 from html.parser import HTMLParser
 
 import pytest
+from nornir.core.task import AggregatedResult
 from rich.console import Console
 
+from nornir_stack.errors import UsageError
 from nornir_stack.reports.formatting import color_diff
 from nornir_stack.reports.html import render_fragment, render_page
 from nornir_stack.reports.summary import summary_line
@@ -287,3 +289,8 @@ def test_a_long_diff_is_printed_once() -> None:
     text = text_of(dataclasses.replace(DRY, stages=(StageReport("prepare", "stage", Status.CHANGED, tuple(hosts)),)))
     assert "db2 prepare, configure: write /etc/a.conf\n      The same diff as on db1.\n" in text
     assert text.count("+a\n") == 40
+
+
+def test_the_result_of_nornir_is_not_a_report() -> None:
+    with pytest.raises(UsageError, match="use print_result"):
+        print_report(AggregatedResult("task"))  # type: ignore[arg-type]
