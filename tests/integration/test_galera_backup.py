@@ -279,12 +279,30 @@ def test_database_beside_the_present_one(cluster: Kept) -> None:
     assert set(cluster.rows("SHOW TABLES FROM rescue_kept").values()) == {"kept\n"}
     assert set(cluster.rows(ROWS).values()) == {""}
     assert "exists already" in refusal(cluster.run(restore_database(database="my_test_db", target="mysql")))
-    page = (ROOT / "docs/how-to/restore-table.md").read_text()
-    (statements,) = re.findall(r"^```sql\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
-    statements = (
-        statements.replace("shop.orders", "my_test_db.kept").replace("rescue", "rescue_kept").replace(".orders", ".kept")
-    )
-    inside(cluster.lab, "db3", f"mariadb <<'END'\n{statements}DROP DATABASE rescue_;\nEND")
+    (statements,) = blocks_of_the_guide("sql")
+    statements = statements.replace("rescue", "rescue_kept")
+    inside(cluster.lab, "db3", f"mariadb <<'END'\n{statements}DROP DATABASE rescue_; DROP DATABASE rescue_kept;\nEND")
+    assert set(cluster.rows(ROWS).values()) == {"one\ntwo\n"}
+
+
+def blocks_of_the_guide(language: str) -> list[str]:
+    """List the code blocks of restore-table.md, with the names of this cluster."""
+    page = (ROOT / "docs/how-to/restore-table.md").read_text().replace("shop", "my_test_db").replace("orders", "kept")
+    return re.findall(rf"^```{language}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
+
+
+def test_a_dropped_table(cluster: Kept) -> None:
+    """The guide finds the second of the mistake on another member, and brings the table back. db1 also stands for the spare host."""
+    _, find_time, fetch = blocks_of_the_guide("sh")
+    cluster.insert("one", "two")
+    inside(cluster.lab, "db1", re.sub(r"ssh root@\w+ ", "", fetch.partition("\n")[2]))
+    before = cluster.next_second()
+    inside(cluster.lab, "db1", 'mariadb -e "DROP TABLE my_test_db.kept"')
+    after = cluster.next_second()
+    day, second, *_ = inside(cluster.lab, "db2", find_time).splitlines()[-1].split()
+    assert before <= f"20{day[1:3]}-{day[3:5]}-{day[5:]} {second:0>8}" < after
+    (statements,) = blocks_of_the_guide("sql")
+    inside(cluster.lab, "db3", f"mariadb <<'END'\n{statements}DROP DATABASE rescue;\nEND")
     assert set(cluster.rows(ROWS).values()) == {"one\ntwo\n"}
 
 

@@ -32,6 +32,8 @@ run_by:
     - nornir-stack run maintenance.patch clusters=myetcd:etcd
   tests/integration/test_site_deploy_cloud_notebook.py::test_a_spare_nic_joins_the_network_data:
     [hook=/etc/libvirt/hooks, install -D -m 755, '[ "$1 $2" != "data started" ]', $hook data started]
+  tests/integration/test_galera_backup.py::test_a_dropped_table:
+    [TZ=UTC mariadb-binlog, "awk '/^#[0-9]/", ssh root@db1 mariadb-admin create, ssh root@spare mariadb-dump]
   tests/dask_cluster.py::DaskCluster: [openssl req -x509 -newkey ed25519, options="--protocol tls, dask scheduler, dask worker]
   # These tasks are a step of the chain in the test.
   tests/integration/test_horizon_tune.py::tune: [nornir-stack run horizon.check_login]
