@@ -19,7 +19,7 @@ db:
       #join_timeout: 1800 # seconds that a joining member may go without progress
       #gcache_size: 4G # how much a member can miss and still catch up without a full copy
       #applier_threads: auto # computed from the host's CPUs, or a number
-      #max_connections: 1000
+      #max_connections: 500
       #binlog_expire_days: 7
       # 1 writes each commit to disk before the client gets an answer. 0 and 2 are faster, but a power failure of all members
       # loses the commits of about one second.
