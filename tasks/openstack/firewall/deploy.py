@@ -33,6 +33,7 @@ from nornir_stack.tasks.openstack.firewall.ports import (
     ROLES,
     Address,
     HostPorts,
+    has_private_floating_ips,
     host_ports,
     own_addresses,
     parse_address,
@@ -111,6 +112,25 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
     # The rules for another shape would close ports that are in use, such as those of the tunnels, or leave them unguarded.
     run.read(check_shape, CONTROLLER - hosts(*lost), name="shape").require_all()
     run.stage("firewall", [close_ports], remaining - hosts(*silent))
+
+
+def deny_new_floating_ips(run: Run) -> None:
+    """Update the rules before instances get addresses that the present rules may admit. A cloud without rules gets none."""
+    if has_private_floating_ips(run.inventory):
+        outdated = run.read(has_old_rules, CLOUD_HOSTS, name="firewall rules")
+        if any(outdated.values()):
+            run.include(deploy_firewall())
+
+
+def has_old_rules(task: Task) -> Result[bool]:
+    """Show whether this host has rules that differ from those of the inventory."""
+    node, inventory = Node(task), task.nornir.inventory
+    present = node.read_file(RULES, ignore_pending=True)
+    if present is None:
+        return node.result(False)
+    return node.result(
+        present != desired_rules(inventory, task.host, host_ports(inventory, task.host), read_addresses(task).value)
+    )
 
 
 def read_addresses(task: Task) -> Result[HostAddresses]:

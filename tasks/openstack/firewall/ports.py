@@ -19,7 +19,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import PEER_PORT
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, check_ports
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
-from nornir_stack.tasks.openstack.nova.settings import InstanceSettings, NovaSettings
+from nornir_stack.tasks.openstack.nova.settings import Instance, InstanceSettings, NovaSettings
 from nornir_stack.tasks.openstack.services.service import Clients, Port
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE, SWIFT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
@@ -200,18 +200,26 @@ def _project_networks(inventory: Inventory) -> list[Network]:
 def _tenant_networks(inventory: Inventory) -> list[Network]:
     """List the addresses of instances. A small site may take floating IPs from the network of its hosts."""
     networks: list[Network] = []
-    instances = [settings_of(inventory.hosts[name], InstanceSettings) for name in INSTANCES.resolve(inventory)]
-    floating_ips = [instance.floating_ip for instance in instances]
     for name in CLOUD.resolve(inventory):
         neutron = settings_of(inventory.hosts[name], NeutronSettings)
         for provider in neutron.provider_networks.values():
             networks += summarize_address_range(provider.allocation_pool.start, provider.allocation_pool.end)
-        floating_ips += [
-            instance.floating_ip for instance in settings_of(inventory.hosts[name], NovaSettings).instances.values()
-        ]
     for network in networks_of(inventory.defaults).values():
         networks += [part for pool in network.floating for part in summarize_address_range(pool.first, pool.last)]
-    return [*networks, *(ip_network(address) for address in floating_ips if address)]
+    return [*networks, *map(ip_network, _declared_floating_ips(inventory))]
+
+
+def _declared_floating_ips(inventory: Inventory) -> list[Address]:
+    instances: list[Instance] = [settings_of(inventory.hosts[name], InstanceSettings) for name in INSTANCES.resolve(inventory)]
+    for name in CLOUD.resolve(inventory):
+        instances += settings_of(inventory.hosts[name], NovaSettings).instances.values()
+    return [address for one in instances for address in (one.floating_ip, one.virtual_floating_ip) if address]
+
+
+def has_private_floating_ips(inventory: Inventory) -> bool:
+    """Tell whether a declared floating IP is in a private network. The rules then have to name it, or they would admit it."""
+    private = [network.cidr for network in networks_of(inventory.defaults).values() if network.kind == "private"]
+    return any(address in cidr for address in _declared_floating_ips(inventory) for cidr in private)
 
 
 def _without(network: Network, taken: Network) -> list[Network]:

@@ -27,6 +27,7 @@ from nornir_stack import (
     sh,
 )
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.firewall.deploy import deny_new_floating_ips
 from nornir_stack.tasks.openstack.nova import instance_api as api
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import declared_item, flavor, image, keypair
@@ -65,6 +66,7 @@ def deploy_instances(run: Run) -> None:
 
     These are the hosts with `instance:`, and `nova.instances`. The SSH host keys of hosts are added to known_hosts.
     An existing instance keeps its ID. If it has another image, flavor or address, the chain refuses to change it.
+    If a floating IP is in a private network, the chain first updates the rules of `openstack.deploy_firewall`.
     """
     settings = cloud_settings(run.inventory, NovaSettings)
     instances = declared_instances(run.inventory)
@@ -75,6 +77,7 @@ def deploy_instances(run: Run) -> None:
             "The inventory has no instances. Add hosts with the role instance, or `nova: instances:` to the host of the cloud."
         )
 
+    deny_new_floating_ips(run)
     parts: list[BoundTask] = [bind(image, image=name) for name in settings.images]
     parts += [bind(flavor, flavor=name) for name in settings.flavors]
     parts += [bind(keypair, keypair=name) for name in settings.keypairs]

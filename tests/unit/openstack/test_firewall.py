@@ -8,11 +8,19 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import nornir_stack
-from nornir_stack import Secret, hosts
+from nornir_stack import Secret, chain, hosts
 from nornir_stack.inventory import load
 from nornir_stack.rollback import scripts
 from nornir_stack.tasks.openstack import deploy_firewall
-from nornir_stack.tasks.openstack.firewall.deploy import _UNIT_FILE, _UNIT_LINK, _UNIT_SOURCE, RULES, close_ports
+from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.firewall.deploy import (
+    _UNIT_FILE,
+    _UNIT_LINK,
+    _UNIT_SOURCE,
+    RULES,
+    close_ports,
+    deny_new_floating_ips,
+)
 from nornir_stack.tasks.openstack.firewall.ports import host_ports
 from nornir_stack.tasks.system.nft_tables import reload_drop_in
 from tests import ROOT
@@ -115,6 +123,26 @@ def test_floating_ips_in_the_network_of_the_hosts_are_not_private() -> None:
         if ports.allows(ip_address(f"10.77.32.{number}"), ip_address("10.77.32.10"), 5000)
     ]
     assert allowed == [1, 99, 201]
+
+
+@pytest.mark.parametrize(("rules", "is_updated"), [("old rules", True), (None, False)])
+@pytest.mark.parametrize("key", ["floating_ip", "virtual_floating_ip"])
+def test_a_new_floating_ip_is_denied_before_its_instance_exists(
+    site: Site, key: str, rules: str | None, *, is_updated: bool
+) -> None:
+    """A cloud of others does not get a firewall with its instances. Current rules stay."""
+    cloud = site.nr.inventory.hosts[CLOUD.resolve(site.nr.inventory)[0]]
+    instance = {"project": "main", "image": "i", "flavor": "f", "floating_ip_network": "public", key: LATER_HOST}
+    cloud.data["nova"] = {"instances": {"web": instance}}
+    host = site["control1"]
+    host.files |= {RULES: rules} if rules else {}
+    update = chain("update", hosts=CLOUD)(deny_new_floating_ips)
+    assert reasons(site.run(update())) == ""
+    assert bool(site.changes) == is_updated
+    assert not host_ports(site.nr.inventory, site.nr.inventory.hosts["control1"]).is_private(ip_address(LATER_HOST))
+    if is_updated:
+        host.files[RULES] = rules_of(host)
+        assert site.run(update()).changed == ()
 
 
 def test_without_declared_networks_the_operator_may_be_anywhere() -> None:

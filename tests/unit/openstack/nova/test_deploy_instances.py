@@ -106,6 +106,14 @@ def test_a_new_instance_is_created_once(scripted: Script, cloud: InstanceCloud) 
     assert "metadata={'created_by': 'nornir-stack'}" in boot
 
 
+def test_no_instance_is_created_if_the_firewall_would_admit_it(
+    scripted: Script, cloud: InstanceCloud, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instances.deny_new_floating_ips", lambda run: run.refuse(["Open."]))
+    assert build(scripted, **FLOATING).refusal(deploy_instances()) == "Open."
+    assert cloud.requests == []
+
+
 def test_an_existing_instance_gets_its_own_volume_and_address_back(scripted: Script, cloud: InstanceCloud) -> None:
     """A volume of the same name in another project stays where it is."""
     cloud.add_web("SHUTOFF")
