@@ -6,7 +6,7 @@ The databases do not have passwords. So only the controller itself connects with
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from nornir.core.task import Task
 
@@ -14,6 +14,7 @@ from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.services.neutron import (
     NORTHBOUND_PORT,
+    OVN_CONTROLLER,
     OVN_FOLDER,
     OVN_HOST,
     OVN_METADATA_AGENT,
@@ -49,6 +50,7 @@ _CHASSIS_ROLE = "ovn-controller"
 _GATEWAY = "enable-chassis-as-gw"
 # `systemctl start` returns before the databases answer.
 _WAIT = "for _ in $(seq 120); do ovn-nbctl get-connection && ovn-sbctl get-connection && exit; sleep 0.5; done; exit 1"
+CENTRAL_UNITS = ("ovn-ovsdb-server-nb.service", "ovn-ovsdb-server-sb.service", "ovn-northd.service")
 # Milliseconds. With the default of five seconds, OVN disconnects a busy client, which then reads the whole database again.
 _LISTENER_PROBE = 60000
 _CONTROLLER_PROBE = 5000
@@ -59,6 +61,7 @@ def ovn_databases(task: Task) -> Result[None]:
     node, topology = Node(task), get_topology(task.nornir.inventory)
     packages(task, present=("ovn-central",))
     node.run_task(service, unit="ovn-central.service", state="started", enabled=True)
+    start_parts(node, CENTRAL_UNITS)
     node.read(sh(_WAIT, label="wait for OVN's databases"))
     _use_certificate(node, "ovn-sbctl")
     # Without a restart, the database would go on trusting an old CA.
@@ -112,7 +115,14 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     if task.host.has_parent_group("compute"):
         listen(node, "ovs-vsctl", "manager", "ptcp:6640:127.0.0.1")  # Nova adds the ports of instances there.
     node.run_task(service, unit=f"{OVN_HOST}.service", state="started", enabled=True)
+    start_parts(node, [f"{OVN_CONTROLLER}.service"])
     return node.result()
+
+
+def start_parts(node: Node, units: Sequence[str]) -> None:
+    """Start the programs of ovn-central or ovn-host. These two units stay active if one of their programs stops."""
+    for unit in units:
+        node.run_task(service, unit=unit, state="started")
 
 
 def metadata_agent(task: Task) -> Result[None]:

@@ -17,10 +17,12 @@ from nornir.core.task import Task
 from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, read_script, sh
 from nornir_stack.tasks.openstack.neutron.ovn import (
     AUTHORITY,
+    CENTRAL_UNITS,
     CERTIFICATE,
     listen,
     listen_for_chassis,
     probe_controllers,
+    start_parts,
     write_chassis_certificate,
 )
 from nornir_stack.tasks.openstack.services.neutron import (
@@ -35,14 +37,12 @@ from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_
 from nornir_stack.tasks.openstack.turns import MemberUnit, start_member
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import service
 
 OVN_CLIENTS = ("neutron", "octavia")
 _CONTROLLER_AUTHORITY = f"{OVN_FOLDER}/controller-ca.pem"
 _OPTIONS = "/etc/default/ovn-central"
 _HEADER = "# Written by nornir_stack (openstack.deploy)."
-_UNITS = ("ovn-ovsdb-server-nb.service", "ovn-ovsdb-server-sb.service", "ovn-northd.service")
-# The other units are parts of this one. Without a restart they would go on trusting an old CA.
+# CENTRAL_UNITS are parts of this one. Without a restart they would go on trusting an old CA.
 OVN_UNIT = MemberUnit("ovn-central.service", (_OPTIONS, OVN_AUTHORITIES))
 _READ = read_script("read_ovn_cluster.sh")
 _DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
@@ -109,8 +109,7 @@ def _start(node: Node, *, seed: str) -> None:
     node.check_replaceable(_OPTIONS, text, header=_HEADER)
     node.write_file(_OPTIONS, text, ignore_pending=True)
     start_member(node, OVN_UNIT)
-    for unit in _UNITS:
-        node.run_task(service, unit=unit, state="started")
+    start_parts(node, CENTRAL_UNITS)
 
 
 def _controllers(inventory: Inventory) -> dict[str, str]:

@@ -117,6 +117,12 @@ def test_a_node_keeps_its_driver(scripted: Script, driver: str, unit: str) -> No
     assert "A change would disconnect all instances" in site.refusal(network_node, on=N1)
 
 
+def test_a_stopped_controller_of_ovn_is_started(scripted: Script) -> None:
+    site, _ = build(scripted, "ovn", "ovn-host")
+    assert site.run(network_node, on=N1).ok
+    assert "n1: start ovn-controller" in unit_changes(site)
+
+
 def test_a_node_without_ovn_gets_no_mappings_of_ovn(scripted: Script) -> None:
     """Its agent would ignore them."""
     site, _ = build(scripted, "ovn", OVS_AGENT)
@@ -161,9 +167,9 @@ def test_only_the_packaged_mapping_without_a_bridge_is_removed(
     assert [change for change in unit_changes(site) if "restart" in change] == [f"n1: restart {OVS_AGENT}"]
 
 
-def build_controller(scripted: Script) -> tuple[Site, Database, Database]:
+def build_controller(scripted: Script, northd: str = "ovn-northd") -> tuple[Site, Database, Database]:
     site, _ = build(scripted, "ovn")
-    Units(site["c1"], "ovn-central")
+    Units(site["c1"], "ovn-central", "ovn-ovsdb-server-nb", "ovn-ovsdb-server-sb", northd)
     site["c1"].answer("wait for OVN's databases")
     return site, Database(site["c1"], "ovn-nbctl"), Database(site["c1"], "ovn-sbctl")
 
@@ -179,6 +185,12 @@ def test_the_databases_keep_their_other_listeners(scripted: Script, earlier: lis
         assert southbound.targets == ["ptcp:1", "ptcp:6642:127.0.0.1", "pssl:6642:192.0.2.10"]
         assert southbound.for_chassis == ["pssl:6642:192.0.2.10"]
     assert unit_changes(site) == ["c1: restart ovn-central"]  # for its new CA
+
+
+def test_a_stopped_northd_is_started(scripted: Script) -> None:
+    site, _, _ = build_controller(scripted, northd="other")
+    assert site.run(ovn_databases, on=C1).ok
+    assert "c1: start ovn-northd" in unit_changes(site)
 
 
 def test_the_databases_keep_a_certificate_of_others(scripted: Script) -> None:
