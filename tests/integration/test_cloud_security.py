@@ -5,6 +5,7 @@ test_site_deploy_cloud_one_machine.py scans a machine, and test_site_deploy_clou
 
 from __future__ import annotations
 
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -66,10 +67,37 @@ def can_log_in(cloud: Cloud, user: str, secret: str) -> bool:
 def test_an_instance_reaches_only_https(cloud: Cloud) -> None:
     """Its floating IP is in the network of the hosts."""
     wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    assert_only_https(cloud, cloud.address(HELLO))
+
+
+def test_a_later_instance_reaches_only_https(cloud: Cloud) -> None:
+    """Its floating IP is outside of the pool, so the rules of the deployment would take it for a private address."""
+    later = cloud.address(HELLO - 1)
+    entry = f"        later: {{project: main, image: tiny, flavor: tiny, floating_ip_network: public, floating_ip: {later}}}\n"
+    cloud.edit("hosts", "        hello: ", f"{entry}        hello: ")
+    well(cloud.run(nova.deploy_instances()))
+    assert well(cloud.run(nova.deploy_instances())).changed == ()
+    wait_for_answer(later, "hostname", "later")
+    assert_only_https(cloud, later)
+
+    cloud.edit("hosts", entry, "")
+    token = re.findall(r"confirm=(\w+)", reasons(cloud.run(nova.delete_instances())))[0]
+    well(cloud.run(nova.delete_instances(confirm=token)))
+    well(cloud.run(openstack.deploy_firewall()))
+
+
+def test_a_stopped_part_of_ovn_starts_again(cloud: Cloud) -> None:
+    """The unit of its package stays active meanwhile."""
+    enter(cloud.lab, "host1", "systemctl stop ovn-controller")
+    well(cloud.run(site.deploy_cloud()))
+    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+
+
+def assert_only_https(cloud: Cloud, instance: str) -> None:
     closed = {INTERNAL_ADDRESS: (3306, 5000, 5671, 8775, 11211), 12: (4369, 6200, 6642), 11: (3300,), PUBLIC_ADDRESS: (22, 443)}
     targets = " ".join(f"{cloud.address(number)}:{port}" for number, ports in closed.items() for port in ports)
     script = f"for t in {targets}; do nc -w 3 ${{t%:*}} ${{t#*:}} -e true 2>/dev/null && echo $t; done"
-    assert ask_instance(script, address=cloud.address(HELLO), timeout=120) == f"{cloud.address(PUBLIC_ADDRESS)}:443"
+    assert ask_instance(script, address=instance, timeout=120) == f"{cloud.address(PUBLIC_ADDRESS)}:443"
 
 
 def test_disks_and_memory_are_encrypted_between_hosts(cloud: Cloud) -> None:
