@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 _POWEROFF = signal.SIGRTMIN + 4  # systemd(1): power off
 _BOOT_SECONDS, _STOP_SECONDS = 60.0, 60.0
+# The first fails at each boot of a kernel without NVMe. The second fails now and then in a container, when it misses /run/lock/lvm.
+_DEVICE_UNITS = ("nvmf-autoconnect.service", "lvm2-monitor.service")
 _UNIT_START_SECONDS = 90  # systemd's default
 
 
@@ -137,6 +139,7 @@ class Container:
         if Path("/dev/net/tun").exists():
             argv.append("--bind=/dev/net/tun")  # for Open vSwitch's userspace datapath, tunnels and QEMU
         # The rest is for the host's systemd. On an emulated processor, it would give up units that only need more time.
+        argv += [f"systemd.mask={unit}" for unit in _DEVICE_UNITS]
         return [*argv, f"systemd.default_timeout_start_sec={_UNIT_START_SECONDS * host_system.slowdown_factor():.0f}"]
 
     def wait_ready(self) -> None:

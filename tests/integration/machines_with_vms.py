@@ -30,7 +30,6 @@ from tests import ROOT
 from tests.integration.cloud_lab import address, enter
 from tests.integration.conftest import nornir
 from tests.integration.one_host import replace_vm
-from tests.integration.tenant_cloud import MASK_DEVICE_UNITS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -170,7 +169,7 @@ def _run_init(lab: Lab, folder: Path) -> None:
 def _prepare_machine(lab: Lab, number: int) -> None:
     """Do what only the lab's hosts need. The machine builds the image of its VM from Debian's mirror."""
     for name in (f"host{number}", f"control{number}"):
-        enter(lab, name, f"{MASK_DEVICE_UNITS}; systemctl reset-failed")
+        enter(lab, name, "systemctl reset-failed")
     enter(lab, f"host{number}", (ROOT / "scripts/demo_container.sh").read_text())
     enter(lab, f"host{number}", _MACHINE, str(lab.spec.gateway))
 

@@ -31,8 +31,6 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
 
 TUNNEL_ENDS = {"host1": "172.16.99.1", "host2": "172.16.99.2", "host3": "172.16.99.3"}
-# The first fails at each boot of a kernel without NVMe. The second fails now and then in a container, when it misses /run/lock/lvm.
-MASK_DEVICE_UNITS = "systemctl mask nvmf-autoconnect lvm2-monitor"
 _STATE = "~/.local/state/nornir-stack/lab/stack"
 _HOST2 = """host2:
   hostname: 10.77.32.13
@@ -128,7 +126,7 @@ def boot_cloud(boot: Callable[..., Lab], folder: Path, *others: str, spare: Sequ
 def prepare_containers(lab: Lab, *names: str) -> None:
     """Do what only the lab's hosts need."""
     for name in names:
-        enter(lab, name, f"{MASK_DEVICE_UNITS}; systemctl reset-failed")
+        enter(lab, name, "systemctl reset-failed")
         if name in TUNNEL_ENDS:
             enter(lab, name, (ROOT / "scripts/demo_container.sh").read_text())
             enter(lab, name, NODE, TUNNEL_ENDS[name])

@@ -31,7 +31,6 @@ from tests.integration.one_host import (
     replace_control_vm,
     write_known_data,
 )
-from tests.integration.tenant_cloud import MASK_DEVICE_UNITS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -115,7 +114,6 @@ def test_backups_before_and_after_a_new_secret(user: User) -> None:
 def test_the_machine_patches_and_reboots_itself(user: User) -> None:
     """It reboots only with reboot=yes. The instance shuts down cleanly and runs again, and a unit finishes the work."""
     lab = user.lab
-    enter(lab, "host1", MASK_DEVICE_UNITS)
     enter(lab, "host1", f"{security_updates.ASKS_FOR_A_BOOT}; systemctl reset-failed")
     enter(lab, "control1", "systemctl reset-failed")
     pending = well(user.run("maintenance.patch nodes=host1"))
