@@ -78,7 +78,8 @@ def unit_problems(units: tuple[FailedUnit, ...], context: Context) -> Iterator[H
     """Report each unit that does not run as it should."""
     for one in units:
         if one.state == "failed":
-            yield HealthProblem("severe", one.unit, f"The unit failed ({one.result}) on {format_time(one.since)}.")
+            text = f"The unit failed ({one.result}) on {format_time(one.since)}."
+            yield HealthProblem("severe", one.unit, f"{text} Read its log: journalctl -u {one.unit}.")
         elif one.state == "stopped":
             text = f"The service starts at boot, but has been stopped since {format_time(one.since)}."
             advice = "" if one.unit in context.cluster_units else f" Start it: systemctl start {one.unit}."
