@@ -64,10 +64,12 @@ class HostParts:
 
     Attributes:
         risks: For a part that works, why it needs more hosts than their number shows.
+        silent_api: The first service of this controller whose API does not answer.
     """
 
     working: tuple[str, ...]
     risks: Mapping[str, str]
+    silent_api: str = ""
 
 
 def machine_of(inventory: Inventory, name: str) -> str:
@@ -111,7 +113,8 @@ def full_redundancy(inventory: Inventory) -> Check[HostParts]:
 def redundancy_problems(found: Survey[HostParts], *, inventory: Inventory) -> list[str]:
     """List the hosts without an answer, and the parts that are down or at risk."""
     parts = list(list_parts(inventory, get_topology(inventory), found))
-    return [*found.missing_problems(), *part_problems(parts, silent=found.missing)]
+    apis = [f"{host}: {own.silent_api} does not answer." for host, own in found.items() if own.silent_api]
+    return [*found.missing_problems(), *part_problems(parts, silent=found.missing), *apis]
 
 
 def list_parts(inventory: Inventory, topology: Topology, found: Mapping[str, HostParts]) -> Iterator[Part]:
@@ -145,14 +148,15 @@ def host_parts(task: Task) -> Result[HostParts]:
     node, inventory = Node(task), task.nornir.inventory
     running = list_running(node, ("ovn-controller", "nova-compute"))
     works = {GATEWAYS: "ovn-controller" in running, INSTANCES: "nova-compute" in running}
-    risks = {}
+    risks, silent_api = {}, ""
     layout = get_layout(inventory)
     if CONTROLLER.matches(task.host):
         balancer = virtual_ip_status(task).value
         works[VIRTUAL_IPS] = (
             balancer.haproxy and balancer.keepalived == balancer.shared and bool(list_running(node, [PROXY_UNIT]))
         )
-        works[APIS] = _has_all_apis(node)
+        silent_api = _find_silent_api(node)
+        works[APIS] = not silent_api
         works[MESSAGES] = rabbitmq_state(task).value.healthy
         works[NETWORKS] = ovn_state(task).value.healthy
         if local_topology(task).is_redundant:
@@ -170,7 +174,7 @@ def host_parts(task: Task) -> Result[HostParts]:
             risks[OBJECTS] = "the rings do not have all devices"
         elif len(layout.nodes) > 1 and not is_replicated(node):
             risks[OBJECTS] = f"the replicators of {node.name} have not yet copied everything"
-    return node.result(HostParts(tuple(name for name, is_up in works.items() if is_up), risks))
+    return node.result(HostParts(tuple(name for name, is_up in works.items() if is_up), risks, silent_api))
 
 
 def _controller_risks(node: Node, works: Mapping[str, bool]) -> dict[str, str]:
@@ -184,9 +188,14 @@ def _controller_risks(node: Node, works: Mapping[str, bool]) -> dict[str, str]:
     return risks
 
 
-def _has_all_apis(node: Node) -> bool:
-    entries = [service.catalog_entry for service in local_topology(node.task).own_services if service.catalog_entry]
-    return bool(list_running(node, ["apache2"])) and all(_answers(node, entry) for entry in entries)
+def _find_silent_api(node: Node) -> str:
+    """Name only the first, because each further one may take a whole timeout."""
+    if not list_running(node, ["apache2"]):
+        return "Apache"
+    for service in local_topology(node.task).own_services:
+        if service.catalog_entry and not _answers(node, service.catalog_entry):
+            return service.name
+    return ""
 
 
 def _answers(node: Node, entry: CatalogEntry) -> bool:

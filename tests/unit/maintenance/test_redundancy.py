@@ -90,3 +90,9 @@ def test_a_member_that_is_down_does_not_judge_its_cluster(
     parts = read_parts(site)
     assert part not in parts.working
     assert parts.risks == {}
+
+
+def test_the_api_that_does_not_answer_is_named(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(redundancy, "_answers", lambda _, entry: entry.port != 9292)
+    found = survey(site.nr, host_parts, hosts("control1"))
+    assert "control1: glance does not answer." in redundancy.redundancy_problems(found, inventory=site.nr.inventory)
