@@ -16,6 +16,8 @@ _INVENTORY = re.compile(r" (?:-i ?|--inventory[ =])(?:'[^']*'|\S+)")  # in a com
 _LIMIT = re.compile(r" --limit[ =](?:'[^']*'|\S+)")
 _GIVE_UP = "Start the host and repeat the command. Only if it stays down, continue without it:"
 _ASKS_FOR_FENCE = re.compile(r"\badd fenced=(\S+)\.$")
+_ASKS_FOR_TOKEN = re.compile(r"repeat the command with (confirm=\w+)")
+_TOKEN = re.compile(r" confirm=\S*")
 _MOST_HOSTS = 6
 _MOST_LINES = 4
 
@@ -86,6 +88,9 @@ def next_step(report: Report) -> tuple[str, str]:
         fence = _ASKS_FOR_FENCE.search(failure.reason)
         if fence and report.command:
             return "Only when you have checked this, continue with:", f"{report.command} fenced={fence[1]}"
+        token = _ASKS_FOR_TOKEN.search(failure.reason)
+        if token and report.command:
+            return "Only if you want this, continue with:", f"{_TOKEN.sub('', report.command)} {token[1]}"
     return "When this is solved, continue with:", report.command
 
 

@@ -116,6 +116,12 @@ def test_the_same_chain_keeps_its_limit(limit: str, remedy: str, words: str) -> 
     assert advice(run(plan, command=f"nornir-stack run c {limit}"))[1] == f"nornir-stack run {words}"
 
 
+@pytest.mark.parametrize("earlier", ["", " confirm=00000000"])
+def test_the_next_command_has_the_token(earlier: str) -> None:
+    plan = stage(FAILED, "This deletes:\n  web\nTo do this, repeat the command with confirm=89e1dd05", kind="plan", db2=FINE)
+    assert advice(run(plan, command=f"nornir-stack run c{earlier}"))[1] == "nornir-stack run c confirm=89e1dd05"
+
+
 def test_a_refused_command_is_not_the_solution() -> None:
     """The refusal can name the same chain with other parameters. The same command only helps when the cause is removed."""
     command = "nornir-stack run galera.recover"
