@@ -22,6 +22,7 @@ from nornir_stack.tasks.galera.backups.observe import (
     OBSERVE_SECONDS,
     backup_hosts,
     choose_place,
+    has_site_backup,
     observe_host,
     product_blockers,
 )
@@ -109,7 +110,7 @@ def back_up_to(
     survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
     plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
     after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
-    run.explain([*plan.reasons, *describe_aftercare(plan, after)])
+    run.explain([*plan.reasons, *describe_aftercare(plan, after, is_cloud=has_site_backup(run.inventory))])
     if len(DB.resolve(run.inventory)) > 1:
         run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(plan.member), name="tables")))
     run.include(backup_chain(survey, plan, folder=folder))
@@ -157,7 +158,7 @@ def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: st
     )
 
 
-def describe_aftercare(plan: BackupPlan, after: Aftercare) -> list[str]:
+def describe_aftercare(plan: BackupPlan, after: Aftercare, *, is_cloud: bool = False) -> list[str]:
     """Say where the backup and the later binary logs are stored, and which backups are deleted."""
     reasons = []
     if after.uploads:
@@ -165,7 +166,7 @@ def describe_aftercare(plan: BackupPlan, after: Aftercare) -> list[str]:
     if after.stream:
         place = "the bucket" if after.stream.to_bucket else plan.storage_host
         reasons.append(f"From then on, {plan.member} copies its binary logs to {place} every ten seconds.")
-    elif plan.member == plan.storage_host:
+    elif plan.member == plan.storage_host and not is_cloud:
         reasons.append(
             f"The backup stays on {plan.member}, the member that it protects. Set storage_host=, or galera.backup_bucket in the"
             " inventory."

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts, role
+from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
 from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket, provide_rclone
@@ -21,7 +21,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
 )
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
-from nornir_stack.tasks.galera.backups.observe import choose_place, product_blockers
+from nornir_stack.tasks.galera.backups.observe import choose_place, has_site_backup, product_blockers
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
@@ -95,9 +95,7 @@ def local_backups(task: Task) -> Result[BackupStore]:
     inventory = task.nornir.inventory
     folder, storage_host = choose_place(inventory, "", "")
     stream = read_stream(node)
-    # `site.backup` saves the databases too, and has its own warning about its place.
-    has_site_backup = any(inventory.hosts[name].get("site_backup") for name in role("cloud").resolve(inventory))
-    if get_bucket(inventory) or storage_host or has_site_backup:
+    if get_bucket(inventory) or storage_host or has_site_backup(inventory):
         return node.result(stream)
     store = read_store(node, folder)
     return node.result(replace(store, streamed={**store.streamed, **stream.streamed}))

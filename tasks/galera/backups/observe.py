@@ -7,7 +7,7 @@ from dataclasses import replace
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, Result, Selector, hosts, read_script, sh
+from nornir_stack import MySqlClient, Node, Result, Selector, hosts, read_script, role, sh
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
 from nornir_stack.tasks.galera.backups.catalog import FOLDER, read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
@@ -35,6 +35,13 @@ def choose_place(inventory: Inventory, folder: str, storage_host: str) -> tuple[
     """Return the folder and the storage host for a command. What the operator has not named is as in the schedule."""
     schedule = inventory.defaults.data.get("schedule") or {}
     return folder or schedule.get("backup_folder") or FOLDER, storage_host or schedule.get("backup_host") or ""
+
+
+def has_site_backup(inventory: Inventory) -> bool:
+    """Tell whether `site.backup` saves this cluster. It has its own setting for the place, and its own warning."""
+    clouds = role("cloud").resolve(inventory)
+    has_default_store = bool(clouds and role("ceph").resolve(inventory))
+    return has_default_store or any(inventory.hosts[name].get("site_backup") for name in clouds)
 
 
 def product_blockers(inventory: Inventory, remedy: str = "Use its own tool, xtrabackup.") -> list[str]:

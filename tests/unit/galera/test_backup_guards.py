@@ -10,6 +10,7 @@ from nornir_stack import Secret, bind, hosts
 from nornir_stack.tasks.galera.backup import backup, backup_before_change
 from nornir_stack.tasks.galera.backups.bucket import delete_copies, upload_backups
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
+from nornir_stack.tasks.galera.backups.observe import has_site_backup
 from nornir_stack.tasks.galera.backups.plan import choose_source
 from nornir_stack.tasks.galera.backups.run import install_tools, take_backup
 from nornir_stack.tasks.galera.backups.verify import delete_backups
@@ -335,6 +336,11 @@ def test_the_tools_start_no_server_on_a_storage_host(cluster: Cluster) -> None:
     apt = Apt(cluster.site["store"])
     assert cluster.site.run(install_tools, on=hosts("store")).ok
     assert "mariadb-backup" in apt.not_started
+
+
+@pytest.mark.parametrize(("roles", "expected"), [("db", False), ("db cloud", False), ("db cloud ceph", True)])
+def test_a_cloud_with_ceph_has_its_own_advice_on_backups(roles: str, *, expected: bool) -> None:
+    assert has_site_backup(fleet({name: [f"{name}1"] for name in roles.split()}).inventory) == expected
 
 
 def test_a_backup_goes_to_the_place_of_the_schedule(cluster: Cluster) -> None:
