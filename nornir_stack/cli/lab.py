@@ -25,8 +25,9 @@ def command(args: Namespace) -> int:
         print_line(f"Lab '{lab.spec.name}' is up." if booted else f"Lab '{lab.spec.name}' was already up.")
         return _status(lab)
     if args.verb == "down":
+        exists = lab.spec.state.exists()
         lab.down(cache=args.cache)
-        print_line(f"Removed lab '{lab.spec.name}'.")
+        print_line(f"Removed lab '{lab.spec.name}'." if exists else f"Lab '{lab.spec.name}' was not up.")
     elif args.verb == "status":
         return _status(lab)
     elif args.verb == "reconnect":

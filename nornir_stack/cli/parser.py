@@ -46,7 +46,7 @@ LAB_RESULTS = {
     "stop": "Shut down",
     "start": "Booted",
     "disconnect": "Disconnected",
-    "reset": "Booted without their changes:",
+    "reset": "Booted with a new disk:",
 }
 
 
