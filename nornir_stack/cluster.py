@@ -121,7 +121,7 @@ class Cluster:
             run.explain([f"{seed} is a healthy member. Joining: {join_words(new)}."])
         else:
             seed = new.pop(0)
-            run.explain([f"No host has data. Bootstrapping a new cluster on {seed}."])
+            run.explain([f"No host has data of {self.name}. Bootstrapping a new cluster on {seed}."])
             run.stage(f"bootstrap {seed}", [self.bootstrap], hosts(seed), after=self._barrier(seed))
         if self.forget and healthy:  # a new cluster has no earlier members
             others_agree = self._barrier(seed, joining=new)
