@@ -132,6 +132,7 @@ class Container:
             "--timezone=off",
             "--system-call-filter=@swap @memlock",  # as on a real server. MongoDB locks its passwords into memory.
             f"--bind-ro={mirror}:/srv/mirror",
+            "--tmpfs=/dev/mapper",  # as on any server. Cinder's fake driver writes images there, as plain files
         ]
         argv += [f"--network-veth-extra={self._veth_name(nic)}:{nic}" for nic, _ in self.host.nics]
         if disk := self.attach_disk():
