@@ -157,6 +157,7 @@ class ChainRun:
     Attributes:
         owner: One line that names the run in locks. If two hosts are the same machine, the run recognizes its own lock by it.
         uninterruptible: How many uninterruptible chains are running, one in another.
+        finished_chains: The names of the chains that have succeeded.
         hosts_to_change: Hosts that the dry run did not change, so later results may differ.
         lock_attempts: Hosts that may have our lock, in order.
         background: The background stages of the running chains.
@@ -171,6 +172,7 @@ class ChainRun:
     unfinished: list[str] = field(default_factory=list)
     failed_hosts: dict[str, str] = field(default_factory=dict)
     uninterruptible: int = 0
+    finished_chains: set[str] = field(default_factory=set)
     hosts_to_change: set[str] = field(default_factory=set)
     lock_attempts: dict[str, None] = field(default_factory=dict)
     locked_hosts: set[str] = field(default_factory=set)
@@ -264,6 +266,8 @@ class ChainRun:
         has_changed = not self.state.dry_run and any(stage.changed for stage in self.stages[first:])
         if steps.stopped and chain.unfinished and has_changed and not is_repaired:
             self.unfinished.append(chain.unfinished)
+        if not steps.stopped:
+            self.finished_chains.add(chain.name)
         return not steps.stopped
 
     def run_step(self, steps: Steps, part: Stage | Plan[Any] | Chain) -> bool:

@@ -165,6 +165,10 @@ class Run:
         if not self._engine.run_step(self._steps, part):
             raise StoppedError(self._steps.stopped)
 
+    def has_included(self, chain: Chain) -> bool:
+        """Tell whether a chain of this name has already succeeded in this run, whatever its arguments were."""
+        return chain.name in self._engine.finished_chains
+
     def _current_decision(self) -> Decision:
         """Return the decision that follows the last read. After a stage, begin one without hosts."""
         if self._decision is None:

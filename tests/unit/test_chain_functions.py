@@ -220,6 +220,22 @@ def test_a_refusal_after_pending_changes_is_unknown(site: Site) -> None:
     assert site.changes == ["web1: drain"]
 
 
+@pytest.mark.parametrize(("count", "is_included"), [("0", True), ("3", False)])
+def test_a_chain_counts_as_included_after_its_success(site: Site, count: str, *, is_included: bool) -> None:
+    site["web1"].answer("visitors", count)
+    answers = []
+
+    @chain(hosts=WEB)
+    def outer(run: Run) -> None:
+        answers.append(run.has_included(clear()))
+        with suppress(StoppedError):
+            run.include(Chain("nested", clear()))
+        answers.append(run.has_included(clear()))
+
+    site.run(outer())
+    assert answers == [False, is_included]
+
+
 @pytest.mark.parametrize(("reads_first", "exit_code"), [(True, 1), (False, 3)])
 def test_only_a_read_after_pending_changes_makes_a_refusal_unknown(site: Site, reads_first: bool, exit_code: int) -> None:
     @chain(hosts=WEB)
