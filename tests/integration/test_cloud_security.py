@@ -17,7 +17,7 @@ import pytest
 import nornir_stack
 from nornir_stack import AuthenticationError, Chain, Stage, hosts
 from nornir_stack.connections.openstack import OpenStackConnection
-from nornir_stack.tasks import maintenance, nova, openstack, site, swift
+from nornir_stack.tasks import maintenance, neutron, nova, openstack, site, swift
 from nornir_stack.tasks.openstack.deployment.https import https_site
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system import authority
@@ -84,6 +84,27 @@ def test_a_later_instance_reaches_only_https(cloud: Cloud) -> None:
     token = re.findall(r"confirm=(\w+)", reasons(cloud.run(nova.delete_instances())))[0]
     well(cloud.run(nova.delete_instances(confirm=token)))
     well(cloud.run(openstack.deploy_firewall()))
+
+
+def test_a_larger_pool_reaches_only_https(cloud: Cloud) -> None:
+    """An instance gets an address from the new part of the pool, which was private before."""
+    later = cloud.address(201)
+    cloud.edit("hosts", f"end: {cloud.address(200)}", f"end: {later}")
+    well(cloud.run(neutron.deploy_networks()))
+    assert well(cloud.run(neutron.deploy_networks())).changed == ()
+
+    admin = cloud.login("admin")
+    declared = admin(lambda api: api.network.find_ip(cloud.address(HELLO)))
+    port = declared.port_id
+    place = {"floating_network_id": declared.floating_network_id, "project_id": declared.project_id}
+    admin(lambda api: api.network.update_ip(declared.id, port_id=None))
+    taken = admin(lambda api: api.network.create_ip(floating_ip_address=later, port_id=port, **place))
+    wait_for_answer(later, "hostname", "hello")
+    assert_only_https(cloud, later)
+
+    admin(lambda api: api.network.delete_ip(taken))
+    admin(lambda api: api.network.update_ip(declared.id, port_id=port))
+    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
 
 
 def test_a_stopped_part_of_ovn_starts_again(cloud: Cloud) -> None:

@@ -167,6 +167,8 @@ def rank(name: str) -> tuple[int, ...]:
         return (-1, len(ABOVE_TASKS))
     if parts[1:] == ["openstack", "nova", "settings"]:  # the firewall needs the addresses of instances, and Nova the firewall
         parts = ["tasks", "openstack", "settings"]
+    if parts[1:] == ["openstack", "neutron", "deploy"]:  # these chains update the firewall, which needs the rest of Neutron
+        parts = ["tasks", "openstack", "nova"]
     if parts[1] == "openstack" and len(parts) > 2:
         return (TASKS.index("openstack"), OPENSTACK.index(parts[2]))
     return (TASKS.index(parts[1]),)

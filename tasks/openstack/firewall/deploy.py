@@ -33,7 +33,6 @@ from nornir_stack.tasks.openstack.firewall.ports import (
     ROLES,
     Address,
     HostPorts,
-    has_private_floating_ips,
     host_ports,
     own_addresses,
     parse_address,
@@ -114,12 +113,13 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
     run.stage("firewall", [close_ports], remaining - hosts(*silent))
 
 
-def deny_new_floating_ips(run: Run) -> None:
-    """Update the rules before instances get addresses that the present rules may admit. A cloud without rules gets none."""
-    if has_private_floating_ips(run.inventory):
-        outdated = run.read(has_old_rules, CLOUD_HOSTS, name="firewall rules")
-        if any(outdated.values()):
-            run.include(deploy_firewall())
+def update_firewall(run: Run) -> None:
+    """Update the rules before tenants get addresses or networks that the present rules may admit. A cloud without rules gets none."""
+    if run.has_included(deploy_firewall()):  # a dry run would show the same changes again
+        return
+    outdated = run.read(has_old_rules, CLOUD_HOSTS, name="firewall rules")
+    if any(outdated.values()):
+        run.include(deploy_firewall())
 
 
 def has_old_rules(task: Task) -> Result[bool]:

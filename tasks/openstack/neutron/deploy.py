@@ -6,6 +6,7 @@ from functools import partial
 
 from nornir_stack import Check, OpenStackClient, RefusedError, Run, bind, chain, hosts
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.firewall.deploy import update_firewall
 from nornir_stack.tasks.openstack.neutron.agents import agent_status, bridge_mapping_problems, switch_agent
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.neutron.ml2_config import ml2_config
@@ -25,6 +26,7 @@ def deploy_networks(run: Run) -> None:
 
     The chain restarts Neutron's server and agents only if their files changed. It creates the networks after all agents report
     the new bridge mappings. Compute nodes get the bridges too, if they have a NIC for them.
+    The chain first updates the rules of `openstack.deploy_firewall`, so that instances cannot reach the hosts through a new network.
     """
     inventory = run.inventory
     networks = cloud_settings(inventory, NeutronSettings).provider_networks
@@ -34,6 +36,7 @@ def deploy_networks(run: Run) -> None:
             "The inventory has no provider network. Declare neutron: provider_networks: on the host of the role cloud."
         )
 
+    update_firewall(run)
     mappings = {network.physical_network: network.bridge for network in networks.values()}
     nodes = NETWORK.resolve(inventory)
     mapping_problems = partial(bridge_mapping_problems, expected=mappings, binary=switch_agent(inventory))
@@ -49,9 +52,13 @@ def deploy_networks(run: Run) -> None:
 
 @chain("neutron.deploy_projects", hosts=CLOUD, needs=[OpenStackClient])
 def deploy_projects(run: Run) -> None:
-    """Create the declared projects, each with its network, router, quotas, users and security group."""
+    """Create the declared projects, each with its network, router, quotas, users and security group.
+
+    The chain first updates the rules of `openstack.deploy_firewall`, so that the network of a project never counts as private.
+    """
     projects = cloud_settings(run.inventory, NeutronSettings).projects
     run.refuse(skipped_cloud_blockers(run.inventory))
     if not projects:
         raise RefusedError("The inventory has no project. Declare neutron: projects: on the host of the role cloud.")
+    update_firewall(run)
     run.stage("projects", [bind(project, project=name) for name in projects], CLOUD)

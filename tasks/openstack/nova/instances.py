@@ -27,7 +27,8 @@ from nornir_stack import (
     sh,
 )
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
-from nornir_stack.tasks.openstack.firewall.deploy import deny_new_floating_ips
+from nornir_stack.tasks.openstack.firewall.deploy import update_firewall
+from nornir_stack.tasks.openstack.firewall.ports import has_private_floating_ips
 from nornir_stack.tasks.openstack.nova import instance_api as api
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import declared_item, flavor, image, keypair
@@ -77,7 +78,8 @@ def deploy_instances(run: Run) -> None:
             "The inventory has no instances. Add hosts with the role instance, or `nova: instances:` to the host of the cloud."
         )
 
-    deny_new_floating_ips(run)
+    if has_private_floating_ips(run.inventory):
+        update_firewall(run)
     parts: list[BoundTask] = [bind(image, image=name) for name in settings.images]
     parts += [bind(flavor, flavor=name) for name in settings.flavors]
     parts += [bind(keypair, keypair=name) for name in settings.keypairs]

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import nornir_stack
-from nornir_stack import Secret, chain, hosts
+from nornir_stack import Chain, Run, Secret, chain, hosts
 from nornir_stack.inventory import load
 from nornir_stack.rollback import scripts
 from nornir_stack.tasks.openstack import deploy_firewall
@@ -19,9 +19,10 @@ from nornir_stack.tasks.openstack.firewall.deploy import (
     _UNIT_SOURCE,
     RULES,
     close_ports,
-    deny_new_floating_ips,
+    update_firewall,
 )
-from nornir_stack.tasks.openstack.firewall.ports import host_ports
+from nornir_stack.tasks.openstack.firewall.ports import has_private_floating_ips, host_ports
+from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.system.nft_tables import reload_drop_in
 from tests import ROOT
 from tests.unit.cli.clouds import init_cloud
@@ -125,24 +126,48 @@ def test_floating_ips_in_the_network_of_the_hosts_are_not_private() -> None:
     assert allowed == [1, 99, 201]
 
 
-@pytest.mark.parametrize(("rules", "is_updated"), [("old rules", True), (None, False)])
 @pytest.mark.parametrize("key", ["floating_ip", "virtual_floating_ip"])
-def test_a_new_floating_ip_is_denied_before_its_instance_exists(
-    site: Site, key: str, rules: str | None, *, is_updated: bool
-) -> None:
-    """A cloud of others does not get a firewall with its instances. Current rules stay."""
-    cloud = site.nr.inventory.hosts[CLOUD.resolve(site.nr.inventory)[0]]
+def test_a_declared_floating_ip_is_not_private(nr: Nornir, key: str) -> None:
+    assert not has_private_floating_ips(nr.inventory)
+    cloud = nr.inventory.hosts[CLOUD.resolve(nr.inventory)[0]]
     instance = {"project": "main", "image": "i", "flavor": "f", "floating_ip_network": "public", key: LATER_HOST}
     cloud.data["nova"] = {"instances": {"web": instance}}
+    assert has_private_floating_ips(nr.inventory)
+    assert not host_ports(nr.inventory, nr.inventory.hosts["control1"]).is_private(ip_address(LATER_HOST))
+
+
+@pytest.mark.parametrize(("rules", "is_updated"), [("old rules", True), (None, False)])
+def test_only_old_rules_are_updated(site: Site, rules: str | None, *, is_updated: bool) -> None:
+    """A cloud of others does not get a firewall with its instances."""
     host = site["control1"]
     host.files |= {RULES: rules} if rules else {}
-    update = chain("update", hosts=CLOUD)(deny_new_floating_ips)
+    update = chain("update", hosts=CLOUD)(update_firewall)
     assert reasons(site.run(update())) == ""
     assert bool(site.changes) == is_updated
-    assert not host_ports(site.nr.inventory, site.nr.inventory.hosts["control1"]).is_private(ip_address(LATER_HOST))
     if is_updated:
         host.files[RULES] = rules_of(host)
         assert site.run(update()).changed == ()
+
+
+def test_a_dry_run_shows_the_new_rules_once(site: Site) -> None:
+    """`site.deploy_cloud` includes four chains that see to them."""
+
+    @chain(hosts=CLOUD)
+    def update_twice(run: Run) -> None:
+        update_firewall(run)
+        update_firewall(run)
+
+    site["control1"].files[RULES] = "old rules"
+    report = site.run(update_twice(), dry_run=True)
+    assert [stage.name for stage in report.stages if stage.changed] == ["openstack.deploy_firewall/firewall"]
+
+
+@pytest.mark.parametrize("addition", [deploy_networks(), deploy_projects()], ids=lambda chain: chain.name)
+def test_tenants_get_no_network_that_the_rules_may_admit(site: Site, addition: Chain) -> None:
+    """control1 has old rules, and host1 cannot get the new ones."""
+    site["control1"].files[RULES] = "old rules"
+    site["host1"].answer("read addresses and routes", f"source {CONTROL} {NEIGHBOUR}\n")
+    assert f"host1 reaches control1 from {NEIGHBOUR}" in site.refusal(addition)
 
 
 def test_without_declared_networks_the_operator_may_be_anywhere() -> None:

@@ -109,7 +109,8 @@ def test_a_new_instance_is_created_once(scripted: Script, cloud: InstanceCloud) 
 def test_no_instance_is_created_if_the_firewall_would_admit_it(
     scripted: Script, cloud: InstanceCloud, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instances.deny_new_floating_ips", lambda run: run.refuse(["Open."]))
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instances.has_private_floating_ips", lambda _: True)
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instances.update_firewall", lambda run: run.refuse(["Open."]))
     assert build(scripted, **FLOATING).refusal(deploy_instances()) == "Open."
     assert cloud.requests == []
 
