@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -347,6 +348,9 @@ def test_an_instance_fills_ceph(demo: Demo) -> None:
     demo.type("run ceph.unfreeze", WARNED)
     assert ask_instance("sync; echo thawed", timeout=300) == "thawed"
     enter(lab, "host1", "rbd rm --no-progress vms/filler")
-    wait_for(lambda: "NEARFULL" not in enter(lab, "host1", "ceph health detail"), 120, "room in Ceph")
+    # The manager counts the space seconds later. The health does not tell: above 80 %, Ceph no longer says NEARFULL.
+    wait_for(
+        lambda: json.loads(enter(lab, "host1", "ceph osd df -f json"))["nodes"][0]["utilization"] < 70, 120, "room in Ceph"
+    )
     demo.type("run ceph.deploy")
     assert demo.type("schedule run status").startswith("Outage over")
