@@ -56,6 +56,8 @@ _PAUSE = 3.0
 PATIENT = r"""
 for f; do [ ! -e "$f" ] || sed -i 's/^\[DEFAULT\]$/&\nrpc_response_timeout = 900/' "$f"; done
 """
+# cinder-volume sends no heartbeat while its driver starts. In this VM that takes the whole minute after which it counts as down.
+SLOW_DRIVER = r"sed -i 's/^\[DEFAULT\]$/&\nservice_down_time = 180/' /etc/cinder/cinder.conf"
 # systemd gives a service 90 seconds to start. While other tests run, nova-compute needs longer.
 SLOWLY = r"""
 mkdir -p /etc/systemd/system/service.d
@@ -90,6 +92,7 @@ readlink -f "$by_iscsi"
 def lab(boot: Callable[..., Lab]) -> Lab:
     lab = boot("c1", image="cloud")
     enter(lab, "c1", PATIENT, *PATIENT_FILES)
+    enter(lab, "c1", SLOW_DRIVER)
     return lab
 
 
