@@ -76,6 +76,12 @@ ip link set br-tunnel up
 echo 1 >/proc/sys/net/ipv4/conf/br-data/arp_ignore
 ip neigh flush all
 """
+# The public address answers instances directly, so its packets reach Open vSwitch without passing the machine.
+_COMPLETE_CHECKSUMS = """
+set -e
+dpkg -i /srv/mirror/ethtool_*.deb
+ethtool -K eth3 tx off
+"""
 _TAKE_OVER = r"""
 set -e
 tar -x -f /root/files.tar -C / --no-same-owner
@@ -227,6 +233,8 @@ def replace_vm(lab: Lab, name: str, networks: Sequence[str], machine: str = "hos
 def connect_containers(lab: Lab) -> None:
     """Connect the containers to the bridges of the machine, until its next boot."""
     enter(lab, "host1", _CONNECT)
+    if any(host.name == "control1" for host in lab.spec.hosts):
+        enter(lab, "control1", _COMPLETE_CHECKSUMS)
 
 
 @contextmanager
