@@ -223,7 +223,8 @@ def _check_exists(node: Node, unit: UnitState) -> None:
 def _run_systemctl(node: Node, verb: str, unit: UnitState) -> None:
     if verb in {"start", "restart", "reload", "enable"} and unit.needs_daemon_reload:
         node.change("systemctl", "daemon-reload", idempotent=True)
-    if verb in {"start", "restart"} and unit.active_state == "failed":  # systemd refuses a start after too many failures
+    # systemd refuses a start after too many in a short time. It also counts its own restarts of a unit that has not failed yet.
+    if verb in {"start", "restart"} and (unit.active_state == "failed" or unit.restarts):
         node.change("systemctl", "reset-failed", "--", unit.name, idempotent=True)
     if verb in {"stop", "restart"} and unit.running:
         node.wait_for_turn(active_since=unit.active_since / 1_000_000)

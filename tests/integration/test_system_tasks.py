@@ -43,6 +43,20 @@ DRIFT = (
     r" -printf '%p %l %m %u %s %C@\n'; find /etc -type f -exec cat {} +; } 2>/dev/null | sha256sum;"
     r"cat /proc/sys/net/ipv4/ip_forward /proc/sys/kernel/hostname; systemctl list-units --plain --no-legend '*.service' | sort"
 )
+CRASHES_TWICE = r"""
+set -e
+cat >/run/systemd/system/crashes.service <<'END'
+[Unit]
+StartLimitIntervalSec=1h
+StartLimitBurst=3
+[Service]
+ExecStart=/bin/sh -c 'echo >>/run/starts; wc -l </run/starts | grep -qvx [12] && touch /run/stays && exec sleep infinity'
+Restart=always
+END
+systemctl daemon-reload
+systemctl start crashes
+timeout 60 sh -c 'until [ -e /run/stays ]; do sleep 0.1; done'
+"""
 # A package with a service that its postinst enables and starts, as Debian's packages do.
 PACKAGE = r"""
 set -e
@@ -329,6 +343,15 @@ def test_a_service_that_dies_says_why(nr: Nornir) -> None:
     assert "status=7" in error(report)
     assert "the password is ********" in error(report)
     assert "hunter2" not in report.to_json()
+
+
+def test_a_service_that_has_used_up_its_starts(nr: Nornir) -> None:
+    """A service that crashed twice runs on the last start that systemd allows. It can still be restarted."""
+    on_node(nr, CRASHES_TWICE)
+    report = run(nr, restart_service, unit="crashes.service")
+    assert status(report) is Status.CHANGED, report
+    assert report.value(restart_service, "node1").running
+    converges(nr, service, unit="crashes.service", state="stopped")
 
 
 def test_an_unknown_unit(nr: Nornir) -> None:

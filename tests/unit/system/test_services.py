@@ -51,11 +51,20 @@ def test_systemctl_verbs(unit: UnitState, arguments: dict[str, Any], verbs: tupl
     assert systemctl_verbs(unit, **{"state": None, "enabled": None, "masked": None, **arguments}) == verbs
 
 
-@pytest.mark.parametrize(("state", "resets"), [("failed", 1), ("inactive", 0)])
-def test_the_start_limit_of_a_failed_service(state: str, resets: int) -> None:
-    """After five failures, systemd refuses the next start, although the cause is repaired."""
+@pytest.mark.parametrize(
+    ("verb", "unit", "resets"),
+    [
+        ("start", DOWN, 0),
+        ("start", replace(DOWN, active_state="failed"), 1),
+        ("restart", UP, 0),
+        ("restart", replace(UP, restarts=1), 1),
+        ("stop", replace(UP, restarts=1), 0),
+    ],
+)
+def test_the_start_limit_of_a_service(verb: str, unit: UnitState, resets: int) -> None:
+    """After five starts in a short time, systemd refuses the next one, although the cause is repaired."""
     node = Mock()
-    services._run_systemctl(node, "start", replace(DOWN, active_state=state))
+    services._run_systemctl(node, verb, unit)
     assert [call.args[1:2] for call in node.change.call_args_list] == [("reset-failed",)] * resets + [()]
 
 
