@@ -262,8 +262,14 @@ def test_the_only_member_may_be_cut_off_before_it_gets_peers(
 ) -> None:
     """Its machine needs another network before their VMs can exist. The last survivor of a cluster must not be cut off."""
     seen = cluster({"db1": f"synced A 9 {first}", "db2": second, "db3": "gone"})
-    member = replace(seen["db1"], node_address="10.0.0.1", cluster_address=f"gcomm://{configured}")
-    assert (interruption_problems(replace(seen, answers={**seen, "db1": member}), names=["db1"]) == []) == is_safe
+    members = {"db1": replace(seen["db1"], node_address="10.0.0.1", cluster_address=f"gcomm://{configured}")}
+    if "db2" in seen:
+        members["db2"] = replace(seen["db2"], node_address="10.0.0.2", cluster_address="gcomm://10.0.0.2")
+    problems = interruption_problems(replace(seen, answers=members), names=["db1"])
+    if is_safe:
+        assert problems == []
+    else:
+        assert any("db3" in problem for problem in problems)
 
 
 def test_a_member_that_refuses_clients() -> None:
