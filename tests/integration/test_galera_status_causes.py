@@ -121,8 +121,9 @@ def test_rows_of_myisam_are_not_in_the_backup(cluster: Twins) -> None:
 def test_both_load_balancers_have_the_virtual_ip(cluster: Twins) -> None:
     """A firewall drops VRRP. Clients still write, but two groups of them may write to two members."""
     drop = "nft 'add table ip f; add chain ip f c { type filter hook input priority 0; }; add rule ip f c ip protocol 112 drop'"
-    standby = next(name for name in LB if name not in cluster.holders())
-    with meanwhile(cluster, standby, drop, "nft delete table ip f"):
+    accept = "nft delete table ip f"
+    # On both hosts, because either can be the owner. lb2 gives the address up if it still receives the higher priority of lb1.
+    with meanwhile(cluster, "lb1", drop, accept), meanwhile(cluster, "lb2", drop, accept):
         cluster.until_held(*LB)
         problems = refusal(status(cluster))
     assert ("lb1 and lb2" in problems, cluster.virtual in problems) == (True, True)
