@@ -185,7 +185,8 @@ def _parents(source: Source, name: str, entry: Entry, groups: Groups, *, child: 
     for index, parent in enumerate(entry.groups):
         path = (name, "groups", index)
         if parent not in groups:
-            source.add_problem(path, f"unknown group {parent!r}{did_you_mean(parent, groups)}", name)
+            remedy = did_you_mean(parent, groups) or f". Add '{parent}: {{}}' to groups.yaml."
+            source.add_problem(path, f"unknown group {parent!r}{remedy}", name)
         elif child is not None and _within(groups[parent], child):
             source.add_problem(path, f"cycle of groups: {parent!r} contains this group", name)
         else:
