@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import textwrap
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -35,6 +36,11 @@ if TYPE_CHECKING:
 
 
 PAGES = sorted([ROOT / "README.md", ROOT / "SECURITY.md", *(ROOT / "docs").rglob("*.md")])
+YAML_BLOCKS = [
+    (page.name, block)
+    for page in PAGES
+    for block in re.findall(r"^```yaml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
+]
 NOTEBOOK = ROOT / "docs/explanation/cloud-of-2015.md"
 INVENTORY_ERROR = 2
 WRONG_NETWORKING = """\
@@ -49,6 +55,7 @@ net1:
 """
 _FENCED = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _COMMAND = re.compile(r"^(?: {4})?(nornir-stack [^`\n#>]+)", re.MULTILINE)
+_INLINE_COMMAND = re.compile(r"`(nornir-stack (?:run|check) [^`\n]+)`")
 _EXAMPLE = re.compile(r"^  nornir-stack ((?:run|check) .+)$", re.MULTILINE)
 _MENTION = re.compile(r"`nornir-stack ([a-z]+)[^`]*`")
 _HEADING = re.compile(r"^(#+) (.+)$", re.MULTILINE)
@@ -66,7 +73,8 @@ def snippets() -> Iterator[Any]:
 
 def commands() -> Iterator[Any]:
     for page in PAGES:
-        for whole in _COMMAND.findall(join_continued_lines(page.read_text())):
+        text = join_continued_lines(page.read_text())
+        for whole in _COMMAND.findall(text) + _INLINE_COMMAND.findall(text):
             line = re.split(r" {2,}|;", whole)[0]  # text further to the right is an explanation
             if not re.search(r"[\[|<…]|\.\.\.|[A-Z]{3,}", line):  # a synopsis, not a command line
                 yield pytest.param(page, line.strip(), id=f"{page.name}: {line.strip()}")
@@ -191,16 +199,15 @@ def test_yaml_snippets_match_the_schema(tmp_path: Path) -> None:
         Draft202012Validator({**schema, "$ref": f"#/$defs/{name}"}) for name in ("hosts", "groups", "defaults")
     )
     wrong = []
-    for page in PAGES:
-        for block in re.findall(r"^```yaml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL):
-            file.write_text(block)
-            source = read_source(file)
-            wrong += [f"{page.name}: {problem.text}" for problem in source.problems]
-            for key, value in plain(source.data).items():
-                host = {"host": {"data": value if key == "data" else {key: value}}}
-                is_entry = any(kind.is_valid({key: value}) for kind in (hosts, groups, defaults))
-                if not (is_entry or hosts.is_valid(host)):
-                    wrong.append(f"{page.name}: {key}")
+    for page, block in YAML_BLOCKS:
+        file.write_text(block)
+        source = read_source(file)
+        wrong += [f"{page}: {problem.text}" for problem in source.problems]
+        for key, value in plain(source.data).items():
+            host = {"host": {"data": value if key == "data" else {key: value}}}
+            is_entry = any(kind.is_valid({key: value}) for kind in (hosts, groups, defaults))
+            if not (is_entry or hosts.is_valid(host)):
+                wrong.append(f"{page}: {key}")
     assert wrong == []
 
 
@@ -272,6 +279,24 @@ def test_notebooks_have_outputs(path: Path) -> None:
     assert outputs
     assert {output["output_type"] for output in outputs} <= {"display_data", "execute_result"}
     assert re.findall(r"(?<![\w/])/(?:tmp|root|home|work)/[\w./-]+", json.dumps(outputs)) == []
+
+
+@pytest.mark.parametrize(
+    "block", [pytest.param(block, id=page) for page, block in YAML_BLOCKS if "# hosts.yaml" in block.splitlines()]
+)
+def test_snippets_with_files_are_inventories(block: str, tmp_path: Path) -> None:
+    """A snippet that names its files is complete. The schema alone does not notice an undeclared group."""
+    parts = re.split(r"^# (\w+\.yaml)\n", block, flags=re.MULTILINE)
+    for name, text in zip(parts[1::2], parts[2::2], strict=True):
+        (tmp_path / name).write_text(text)
+    assert main(["inventory", "check", "-i", str(tmp_path)]) == 0
+
+
+def test_the_example_of_links_is_complete(tmp_path: Path) -> None:
+    """The schema alone does not notice a patch port without its peer."""
+    (links,) = [block for _, block in YAML_BLOCKS if "kind: ovs-patch" in block]
+    (tmp_path / "hosts.yaml").write_text("net1:\n" + textwrap.indent(links, "  "))
+    assert main(["inventory", "check", "-i", str(tmp_path)]) == 0
 
 
 def test_output_of_an_address_plan(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
