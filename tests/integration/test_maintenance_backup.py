@@ -85,6 +85,7 @@ def test_two_nights(lab: Lab) -> None:
     assert enter(lab, "keep1", SHELF) == before
     assert "backup of node1" not in looked(lab)
     for number in range(2):
+        enter(lab, "node1", "sleep 1")  # names order the archives only by the second, and a run can be faster
         enter(lab, "node1", 'echo "$1" >/etc/changed', str(number))
         well(run(lab))
     assert len(archives(lab)) == 2
