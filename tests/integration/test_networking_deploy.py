@@ -288,7 +288,8 @@ def test_services_of_a_physical_host(lab: Lab) -> None:
 def test_the_networking_service_of_a_physical_host(lab: Lab) -> None:
     """ifupdown's service is enabled again. It stays on if only its files have the management address."""
     inside(lab, "n2", "systemctl disable networking")
-    kernel = "ip -o -4 address; ip route show table all; ip rule; ovs-vsctl show"
+    # Without the routes of link-local addresses, which appear only a moment after their link has come up.
+    kernel = "ip -o -4 address; ip -4 route show table all; ip -6 route show | grep -v ^fe80; ip rule; ovs-vsctl show"
     before = sorted(inside(lab, "n2", kernel).splitlines())
     with nornir(lab, {"network": ["n2"]}) as nr:
         on = Chain("host", Stage("services", [bind(services, networking="on")], role("network")))
