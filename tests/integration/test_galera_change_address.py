@@ -77,6 +77,7 @@ def test_another_address_under_load(life: Moving) -> None:
     life.declare(old, f"{old}/{prefix}")
     well(life.run(deploy_arbitrator()))
     inside(life.lab, "arb1", "systemctl stop garb")  # the arbitrator's vote would disturb the test's check of the members
+    wait_for(lambda: all(life.says(name, "wsrep_cluster_size") == "3" for name in DB), 60, "a cluster without the arbitrator")
     life.declare(new, f"{old}/{prefix}")
     assert f"db2: the host does not have the address {new}" in refusal(life.run(change_address(member="db2")))
     life.declare(new, f"{old}/{prefix}", f"{new}/{prefix}")
