@@ -20,6 +20,7 @@ from tests.integration.next_release import Repository, repository
 from tests.integration.test_galera_rolling_restart import Balanced, under_load
 
 if TYPE_CHECKING:
+    import subprocess
     from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
@@ -52,6 +53,14 @@ def releases(cluster: Balanced) -> list[str]:
     return [version[:5].rstrip(".") for version in cluster.rows("SELECT VERSION()").values()]
 
 
+def upgrade_until_db3(cluster: Balanced) -> subprocess.Popen[str]:
+    """Start the command, and return its process when it has drained db3 or has ended."""
+    process = cluster.start_cli("run", "galera.upgrade")
+    look = f"ls {DRAIN_FLAG} 2>/dev/null; true"
+    wait_for(lambda: process.poll() is not None or inside(cluster.lab, "db3", look) != "", 600, "db3's turn")
+    return process
+
+
 def test_to_the_next_release(life: Balanced, newer: Repository) -> None:
     """All members get the new release one after the other, the writer last. No acknowledged transfer is lost.
 
@@ -73,8 +82,14 @@ def test_to_the_next_release(life: Balanced, newer: Repository) -> None:
     assert life.started() == started
     assert changed_between(before, life.tree("/etc")) == {}
 
-    process = life.start_cli("run", "galera.upgrade")
-    wait_for(lambda: inside(life.lab, "db3", f"ls {DRAIN_FLAG} 2>/dev/null; true") != "", 600, "db3's turn")
+    process = upgrade_until_db3(life)
+    if process.poll() is not None:
+        # A known limit, which the guide names: HAProxy may still count the source of the backup as down.
+        said = "".join(process.communicate())
+        assert "lb1: reads: db3 is DOWN" in said, said
+        wait_for(lambda: life.run(upgrade(), dry_run=True).ok, 30, "HAProxy's checks of db3")
+        process = upgrade_until_db3(life)
+    assert process.poll() is None, "".join(process.communicate())
     wait_for(lambda: life.says("db3", "unit") != "active", 120, "db3 goes down")
     process.send_signal(signal.SIGKILL)
     process.communicate()
