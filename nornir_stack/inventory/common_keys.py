@@ -156,7 +156,8 @@ def check_data(problems: ProblemList, roles: Roles) -> None:
     """Report wrong values of common keys under `data:`, and warn about keys that are nearly ours."""
     inventory, sources = problems.inventory, problems.sources
     # `routes` is not a misspelled `router` in an inventory without that role.
-    used = {cls.key for role in (EVERYONE, *inventory.groups) for cls in roles.get(role, ())}
+    sections = {cls.key: cls for role in (EVERYONE, *inventory.groups) for cls in roles.get(role, ())}
+    used = set(sections)
 
     @cache  # many hosts have the same keys
     def hint_for(key: str) -> str:
@@ -166,13 +167,13 @@ def check_data(problems: ProblemList, roles: Roles) -> None:
         return hint if hint and key not in settings_keys(roles) else ""
 
     for name, host in inventory.hosts.items():
-        _check(problems, sources.hosts, (name, "data"), host.data, (HostData, hint_for))
+        _check(problems, sources.hosts, (name, "data"), host.data, (HostData, hint_for, sections))
     for name, group in inventory.groups.items():
-        _check(problems, sources.groups, (name, "data"), group.data, (GroupData, hint_for))
+        _check(problems, sources.groups, (name, "data"), group.data, (GroupData, hint_for, sections))
         if name in ALWAYS_PEERS and group.data.get("take_turns") is False:
             text = f"the hosts of the role '{name}' always take turns, because they replace each other. Remove the key"
             problems.add_at(sources.groups, (name, "data", "take_turns"), text)
-    _check(problems, sources.defaults, ("data",), inventory.defaults.data, (DefaultsData, hint_for))
+    _check(problems, sources.defaults, ("data",), inventory.defaults.data, (DefaultsData, hint_for, sections))
     lab = inventory.defaults.data.get("lab")
     networks = inventory.defaults.data.get("networks")
     own = lab.get("network") if isinstance(lab, Mapping) else None
@@ -196,21 +197,32 @@ def _check(
     source: Source,
     path: schema.DataPath,
     data: Mapping[str, Any],
-    known: tuple[type, Callable[[str], str]],
+    known: tuple[type, Callable[[str], str], Mapping[str, type]],
 ) -> None:
     if not data:
         return
-    cls, hint_for = known
+    cls, hint_for, sections = known
     host = str(path[0]) if len(path) > 1 else ""
     own = schema.list_keys(cls, ())
     for key in data:
         if key in OWN_KEYS and key not in own:
             place = "in a group" if key == "take_turns" else "in the defaults, because it applies to the whole inventory"
             problems.add_at(source, (*path, key), f"the library reads this key only {place}", host, warning=True)
-        elif hint := hint_for(str(key)):
+        elif hint := hint_for(str(key)) or _indent_hint(str(key), data, sections):
             problems.add_near_miss(source, (*path, key), f"the library does not read this key{hint}", host)
     _, found = schema.validate(cls, {key: value for key, value in data.items() if key in own})
     if problems.inventory.defaults.data.get("dask"):
         found += schema.validate(_DaskSite, {"site": data.get("site")})[1]
     for problem in found:
         problems.add_at(source, (*path, *problem.path), problem.text, host, warning=problem.is_warning)
+
+
+def _indent_hint(key: str, data: Mapping[str, Any], sections: Mapping[str, type]) -> str:
+    """Name the section next to a key that lacks this setting. A single word such as `port` is as likely the user's own."""
+    if "_" not in key or key in OWN_KEYS or key in sections:
+        return ""
+    for name, cls in sections.items():
+        section = data.get(name)
+        if isinstance(section, Mapping) and key not in section and key in schema.list_keys(cls, ()):
+            return f". Did you mean to indent it under '{name}:'?"
+    return ""
