@@ -33,6 +33,8 @@ def summary_lines(report: Report) -> list[Text]:
     details = [*_values(report), *_remarks(report, answer), *_notes(report, "\n".join(answer))]
     if report.dry_run and report.changed:  # the plan above is the answer
         return [*details, summary_line(report)]
+    if not answer and not report.hosts:
+        details.append(Text("No host was selected. Check the roles in the inventory.", "yellow"))
     if not answer:
         return [summary_line(report), *details]
     count = Text(summary_line(report).plain, "dim")

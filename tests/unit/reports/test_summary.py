@@ -27,6 +27,7 @@ from nornir_stack import (
     chain,
     hosts,
     print_report,
+    role,
 )
 from nornir_stack.reports.progress import PlainProgress
 from nornir_stack.tasks import galera as commands
@@ -381,3 +382,9 @@ def test_a_report_as_a_data_frame(site: Site) -> None:
         ["a2", "", "skipped", 0],
         ["a3", "", "skipped", 0],
     ]
+
+
+def test_a_role_that_no_host_has(site: Site) -> None:
+    """`0 changed` alone would read as if all were as desired."""
+    lines = summary(site.run(Chain("c", Stage("s", [nothing], role("web")))))
+    assert lines[1:] == ["No host was selected. Check the roles in the inventory."]
