@@ -101,7 +101,7 @@ def boot_lab() -> Iterator[Callable[[str | Path], Nornir]]:
 
 
 def assert_idempotent(nr: Nornir, work: Chain | BoundTask) -> Report:
-    """Make a dry run, then run a chain or a task twice. Fail if a run fails, or if the second one changes something.
+    """Make a dry run, then run a chain or a task twice. Fail if a run fails or has no host, or if the second one changes something.
 
     Returns:
         The report of the first real run.
@@ -113,6 +113,8 @@ def assert_idempotent(nr: Nornir, work: Chain | BoundTask) -> Report:
     for name, report in (("dry run", dry), ("first run", first), ("second run", second)):
         if not report.ok:
             pytest.fail(f"The {name} failed:\n{_printed(report)}", pytrace=False)
+    if not first.hosts:
+        pytest.fail(f"{chain.name} ran on no host. Give a host the role that it selects.", pytrace=False)
     if second.changed:
         pytest.fail(f"The second run changed something:\n{_printed(second)}", pytrace=False)
     return first

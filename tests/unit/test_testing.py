@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Node, Result, Secret, bind
+from nornir_stack import Chain, Node, Result, Secret, Stage, bind, role
 from nornir_stack.testing import SshHost, assert_idempotent, ssh_host
 from tests import ROOT
 
@@ -40,6 +40,13 @@ def test_a_task_that_changes_something_again(ssh_host: SshHost, tmp_path: Path) 
     """`assert_idempotent` fails and shows the report."""
     with pytest.raises(pytest.fail.Exception, match=r"The second run changed something:(.|\n)*/file"):
         assert_idempotent(ssh_host.nr, bind(append, path=str(tmp_path / "file")))
+
+
+def test_a_chain_for_a_role_that_no_host_has(ssh_host: SshHost, tmp_path: Path) -> None:
+    """`assert_idempotent` fails, because it has tested nothing."""
+    chain = Chain("append", Stage("append", [bind(append, path=str(tmp_path / "file"))], role("web")))
+    with pytest.raises(pytest.fail.Exception, match="append ran on no host"):
+        assert_idempotent(ssh_host.nr, chain)
 
 
 def test_the_task_with_data_and_a_secret(ssh_host: SshHost, tmp_path: Path) -> None:
