@@ -92,9 +92,7 @@ def test_nothing_is_interrupted_while_a_member_is_down(lab: Lab, folder: Path) -
 
 
 def test_an_emptied_first_host_joins_even_after_an_interruption(lab: Lab, folder: Path) -> None:
-    """The first attempt ends between the start of the learner and its promotion."""
-    own_id = "$(etcdctl member list | grep etcd1 | cut -d , -f 1)"
-    enter(lab, "etcd2", f"for try in $(seq 30); do etcdctl member remove {own_id} && exit; sleep 1; done; exit 1")
+    """The others still list it. The first attempt ends between the start of the learner and its promotion."""
     enter(lab, "etcd1", "systemctl stop etcd; rm -r /var/lib/etcd/default; systemctl reset-failed")
     code = (folder / "myetcd.py").read_text()
     (folder / "broken.py").write_text(code.replace('request("promote", own_id())', 'node.change("false")'))
