@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 import pytest
@@ -9,11 +10,14 @@ import pytest
 from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.restore import restore
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
+from nornir_stack.tasks.galera.rotate_password import rotate_password
 from nornir_stack.tasks.loadbalancer.deploy import deploy
+from tests import ROOT
 from tests.integration.backup_lab import STORE, Kept
-from tests.integration.cluster_lab import DB, inside
+from tests.integration.cluster_lab import DB, PASSWORD, inside
 from tests.integration.life import recovered, refusal, well
 from tests.integration.served import Served, wait_for_transfers
+from tests.integration.test_galera_rolling_restart import accepted
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -81,3 +85,24 @@ def test_backup_and_restore(site: Site) -> None:
     assert well(site.run(confirmed)).changed == ()
     site.uuid()
     assert [site.transfers(name) for name in DB] == [transfers] * len(DB)
+
+
+def test_the_second_of_a_mistake(site: Site) -> None:
+    """The guide's search reads all binary logs of a member, although MariaDB keeps an index file next to each."""
+    page = (ROOT / "docs/how-to/restore-table.md").read_text()
+    (search,) = re.findall(r"^TZ=UTC mariadb-binlog .*?(?=^```)", page, re.MULTILINE | re.DOTALL)
+    inside(site.lab, "db1", 'mariadb -e "FLUSH BINARY LOGS; DROP TABLE my_test_db.transfer"')
+    assert re.search(r"^#\d{6} +[\d:]+ DROP TABLE .*transfer", inside(site.lab, "db1", search), re.MULTILINE)
+
+
+def test_a_new_password(site: Site) -> None:
+    """A deployment between the two steps keeps both passwords, as docs/how-to/galera.md says. Only the second step removes the old one."""
+    address = site.address("db1")
+    (site.folder / "password").write_text("rotated")
+    well(site.run(rotate_password(user="app")))
+    well(site.form())
+    assert accepted(address, "rotated")
+    assert accepted(address, PASSWORD)
+    well(site.run(rotate_password(user="app", drop_old_password=True)))
+    assert accepted(address, "rotated")
+    assert not accepted(address, PASSWORD)
