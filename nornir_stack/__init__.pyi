@@ -42,6 +42,7 @@ from .errors import DryRunUnknownError as DryRunUnknownError
 from .errors import HostKeyError as HostKeyError
 from .errors import Interrupted as Interrupted
 from .errors import InventoryError as InventoryError
+from .errors import LaterFormatError as LaterFormatError
 from .errors import LibvirtError as LibvirtError
 from .errors import LockedError as LockedError
 from .errors import NornirStackError as NornirStackError

@@ -67,6 +67,10 @@ class RefusedError(NornirStackError):
         self.run = run
 
 
+class LaterFormatError(RefusedError):
+    """A later release wrote a stored file in a format that this release cannot read."""
+
+
 def refuse(blockers: Iterable[str], *, run: str = "") -> None:
     """Raise RefusedError if there are blockers. Without any, do nothing.
 

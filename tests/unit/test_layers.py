@@ -50,6 +50,7 @@ ENGINE = (
         "entry_points",
         "paths",
         "caching",
+        "stored_formats",
         "text",
         "secret",
         "errors",
@@ -101,6 +102,7 @@ PUBLIC = (
     "nornir_stack.inventory",
     "nornir_stack.text",
     "nornir_stack.caching",
+    "nornir_stack.stored_formats",
     "nornir_stack.remote_files.ini",
 )
 # Methods that people expect on these classes: Chain.run, also in a notebook, and Report._repr_html_.
