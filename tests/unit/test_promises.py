@@ -590,7 +590,7 @@ def test_only_the_task_that_takes_dry_run_keeps_its_connections(site: Site, rout
 
 
 def test_the_default_gives_the_type_of_a_parameter_without_an_annotation(site: Site, route: Route) -> None:
-    def wipe(task: Task, force=False) -> None:  # type: ignore[no-untyped-def]  # noqa: ANN001
+    def wipe(task: Task, force=False) -> None:
         if force:
             mark(task)
 

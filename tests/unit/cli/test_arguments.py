@@ -70,7 +70,7 @@ def test_words_become_values_of_the_annotated_types(words: list[str], expected: 
 
 
 def test_without_an_annotation_the_default_gives_the_type() -> None:
-    def wipe(task: Task, disk, force=False, count=3, keep=()) -> None:  # type: ignore[no-untyped-def]  # noqa: ANN001
+    def wipe(task: Task, disk, force=False, count=3, keep=()) -> None:
         """Wipe a disk."""
 
     parsed = arguments(wipe, ["disk=1", "force=False", "count=5", "keep=a,b"])
