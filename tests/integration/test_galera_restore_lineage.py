@@ -123,7 +123,10 @@ def lose_all_and_restore(cluster: Kept) -> str:
 
 
 def test_an_operator_resets_the_binary_logs(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
-    """RESET MASTER on the member of the backup makes it use the names of old files again. No commit may be missing in silence."""
+    """RESET MASTER on the member of the backup makes it use the names of old files again. No commit may be missing in silence.
+
+    Source: https://github.com/mariadb-operator/mariadb-operator/issues/1815
+    """
     cluster = new_cluster(lab, tmp_path_factory, *DB)
     cluster.insert("two")
     wait_for_copy(cluster)
@@ -137,7 +140,10 @@ def test_an_operator_resets_the_binary_logs(lab: Lab, tmp_path_factory: pytest.T
 
 
 def test_the_member_of_the_backup_returns_by_an_sst(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
-    """Its own logs lack what clients wrote while it was away."""
+    """Its own logs lack what clients wrote while it was away.
+
+    Source: https://github.com/mariadb-corporation/galera/issues/27
+    """
     cluster = new_cluster(lab, tmp_path_factory, *DB)
     member = str(cluster.manifest(cluster.labels()[-1])["member"])
     cluster.stopped(member)

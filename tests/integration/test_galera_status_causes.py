@@ -1,4 +1,4 @@
-"""Incidents that operators have reported, on real members behind two load balancers. tests/field/README.md has the sources."""
+"""Incidents that operators have reported, on real members behind two load balancers."""
 
 from __future__ import annotations
 
@@ -67,7 +67,10 @@ def meanwhile(cluster: Twins, host: str, begin: str, end: str) -> Iterator[None]
 
 
 def test_replication_is_switched_off_on_the_writer(cluster: Twins) -> None:
-    """It gets no more clients. It has a commit that the others lack, and the advised steps end that difference."""
+    """It gets no more clients. It has a commit that the others lack, and the advised steps end that difference.
+
+    Source: https://github.com/mariadb-corporation/mysql-wsrep/issues/20
+    """
     inside(cluster.lab, "db1", f"mariadb -e 'SET GLOBAL wsrep_on = OFF'; mariadb -e '{BEAT}'")
     assert "db1 runs without Galera on its own data (wsrep_on)" in refusal(status(cluster))
     wait_for(lambda: writer(cluster) == "db2", 20, "another writer")
@@ -119,7 +122,10 @@ def test_rows_of_myisam_are_not_in_the_backup(cluster: Twins) -> None:
 
 
 def test_both_load_balancers_have_the_virtual_ip(cluster: Twins) -> None:
-    """A firewall drops VRRP. Clients still write, but two groups of them may write to two members."""
+    """A firewall drops VRRP. Clients still write, but two groups of them may write to two members.
+
+    Source: https://github.com/acassen/keepalived/issues/2370
+    """
     drop = "nft 'add table ip f; add chain ip f c { type filter hook input priority 0; }; add rule ip f c ip protocol 112 drop'"
     accept = "nft delete table ip f"
     # On both hosts, because either can be the owner. lb2 gives the address up if it still receives the higher priority of lb1.
@@ -131,7 +137,10 @@ def test_both_load_balancers_have_the_virtual_ip(cluster: Twins) -> None:
 
 
 def test_haproxy_has_reached_its_limit(cluster: Twins) -> None:
-    """New clients wait without an error. The status names the load balancer and maxconn."""
+    """New clients wait without an error. The status names the load balancer and maxconn.
+
+    Source: https://github.com/vexxhost/atmosphere/issues/725
+    """
     (owner,) = cluster.holders()
     limit, normal = (ASK_HAPROXY.format(f"set maxconn global {number}") for number in (5, 4096))
     with meanwhile(cluster, owner, limit, normal), ExitStack() as held:
@@ -143,7 +152,10 @@ def test_haproxy_has_reached_its_limit(cluster: Twins) -> None:
 
 
 def test_the_writer_has_reached_its_limit(cluster: Twins) -> None:
-    """The status says that clients cannot write, and names the member, max_connections and the user who has the connections."""
+    """The status says that clients cannot write, and names the member, max_connections and the user who has the connections.
+
+    Source: https://github.com/inverse-inc/packetfence/pull/2506
+    """
     with ExitStack() as held:
         with pytest.raises(pymysql.MySQLError, match="Too many connections"):  # noqa: PT012  we do not know which one fails
             for _ in range(110):
@@ -168,7 +180,10 @@ def test_an_administrator_has_the_last_connection(cluster: Twins) -> None:
 
 
 def test_the_server_of_the_writer_hangs(cluster: Twins) -> None:
-    """The others go on. The status names the member, and the advised commands bring it back."""
+    """The others go on. The status names the member, and the advised commands bring it back.
+
+    Source: https://github.com/mariadb-corporation/galera/issues/458
+    """
     inside(cluster.lab, "db1", "pkill -STOP mariadbd")
     try:
         wait_for(lambda: can_write(cluster), 60, "a commit")
@@ -182,7 +197,10 @@ def test_the_server_of_the_writer_hangs(cluster: Twins) -> None:
 
 
 def test_a_deletion_from_a_table_without_a_key(cluster: Twins) -> None:
-    """Both other members search the whole table for each row. The status names the table, and does not advise an eviction."""
+    """Both other members search the whole table for each row. The status names the table, and does not advise an eviction.
+
+    Source: https://github.com/cloudfoundry/cf-mysql-release/issues/197
+    """
     table = "CREATE OR REPLACE TABLE keyless (v INT); INSERT INTO keyless SELECT seq FROM seq_1_to_120000"
     deletion = "DELETE FROM keyless WHERE v > 60000"
     inside(cluster.lab, "db1", f"mariadb my_test_db -e '{table}; {deletion}'")
@@ -198,7 +216,10 @@ def test_a_deletion_from_a_table_without_a_key(cluster: Twins) -> None:
 
 
 def test_a_data_disk_without_inodes(cluster: Twins) -> None:
-    """The disk has free bytes, but the next new table would fail there. The status names the member and the inodes."""
+    """The disk has free bytes, but the next new table would fail there. The status names the member and the inodes.
+
+    Source: https://github.com/ClickHouse/ClickHouse/issues/6252
+    """
     small = (
         f"cp -a {DATADIR} /root/data; mount -t tmpfs -o size=600M,nr_inodes=2000 small {DATADIR}; cp -a /root/data/. {DATADIR}"
     )
@@ -210,7 +231,10 @@ def test_a_data_disk_without_inodes(cluster: Twins) -> None:
 
 
 def test_the_disk_of_the_writers_binary_logs_hangs(cluster: Twins) -> None:
-    """The member still answers health checks. The status names it, and the advised eviction brings the writes back."""
+    """The member still answers health checks. The status names it, and the advised eviction brings the writes back.
+
+    Source: https://github.com/mariadb-corporation/galera/issues/510
+    """
     disk = cluster.lab.container("db1").attach_disk()
     mount = f"mkfs.ext4 -q {disk} && mkdir /srv/logs && mount {disk} /srv/logs && chown mysql /srv/logs"
     option = "printf '[mysqld]\\nlog_bin = /srv/logs/mysql-bin\\n' >>/etc/mysql/my.cnf"

@@ -461,7 +461,10 @@ def test_a_reload_that_was_cut_is_made_up_for(deployed: Nornir) -> None:
 
 
 def test_deleted_folders_are_created_again(deployed: Nornir) -> None:
-    """A cleanup deleted HAProxy's folders, but not its package. The next run creates them."""
+    """A cleanup deleted HAProxy's folders, but not its package. The next run creates them.
+
+    Source: https://github.com/canonical/maas-ansible-playbook/issues/60
+    """
     on(deployed, "lb1", "systemctl stop haproxy && rm -rf /etc/haproxy /var/lib/haproxy")
     assert run(deployed, "lb1", haproxy).changed
     wait_all_up(deployed)

@@ -487,7 +487,10 @@ def test_hypervisor_is_reached_by_ssh(site: Site, tmp_path: Path, monkeypatch: p
 
 
 def test_pool_without_a_definition_gets_one(site: Site) -> None:
-    """A pool of `virsh pool-create` cannot start with libvirt."""
+    """A pool of `virsh pool-create` cannot start with libvirt.
+
+    Source: https://github.com/openshift/openshift-ansible/pull/2340
+    """
     folder = site.folder / "hv1-pool"
     folder.mkdir(exist_ok=True)
     with site.libvirt("hv1") as link:
@@ -497,7 +500,10 @@ def test_pool_without_a_definition_gets_one(site: Site) -> None:
 
 
 def test_vm_that_was_removed_by_hand_is_created_again(site: Site) -> None:
-    """The pool lists deleted files until its next refresh."""
+    """The pool lists deleted files until its next refresh.
+
+    Source: https://github.com/dmacvicar/terraform-provider-libvirt/pull/681
+    """
     made(site)
     with site.libvirt("hv1") as link:
         link.lookupByName("vm1").destroy()

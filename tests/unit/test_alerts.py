@@ -155,7 +155,10 @@ def test_lines_of_a_report(seen: Report, lines: tuple[str, ...]) -> None:
 
 
 def test_each_inventory_has_its_own_problems(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """The same program runs for production and for staging. A healthy staging does not solve the problem of production."""
+    """The same program runs for production and for staging. A healthy staging does not solve the problem of production.
+
+    Source: https://github.com/ansible/ansible/issues/33675
+    """
     for name, problems in (("production", ["db1 is down"]), ("staging", []), ("production", ["db1 is down"])):
         (tmp_path / name).mkdir(exist_ok=True)
         (tmp_path / name / "hosts.yaml").write_text("db1: {hostname: db1}")
@@ -164,7 +167,10 @@ def test_each_inventory_has_its_own_problems(tmp_path: Path, capsys: pytest.Capt
 
 
 def test_names_need_not_be_file_names() -> None:
-    """Scripts build the names of jobs and chains from paths and from lists of hosts."""
+    """Scripts build the names of jobs and chains from paths and from lists of hosts.
+
+    Source: https://github.com/SMART-Lab/smartdispatch/issues/53
+    """
     with job_lock("disk /var/lib"):
         alert("disk /var/lib", {"disk": Problems(("full",), ())}, lambda _: None)
     assert list(open_incidents("disk /var/lib")) == ["disk"]

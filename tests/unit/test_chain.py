@@ -975,7 +975,10 @@ def test_a_run_that_found_a_lock_is_on_record(nr: Nornir, monkeypatch: pytest.Mo
 
 
 def test_the_dry_run_of_nornir_holds_for_a_chain(nr: Nornir) -> None:
-    """After `InitNornir(dry_run=True)`, a chain changes no host."""
+    """After `InitNornir(dry_run=True)`, a chain changes no host.
+
+    Source: https://github.com/nornir-automation/nornir/pull/65
+    """
     made: list[str] = []
 
     def change(task: Task) -> Result[None]:
@@ -988,7 +991,10 @@ def test_the_dry_run_of_nornir_holds_for_a_chain(nr: Nornir) -> None:
 
 
 def test_text_is_neither_a_flag_nor_a_list() -> None:
-    """Notebooks get parameters as text. 'False' would switch hosts off, and 'curl' would be four packages."""
+    """Notebooks get parameters as text. 'False' would switch hosts off, and 'curl' would be four packages.
+
+    Source: https://github.com/MarketSquare/SSHLibrary/issues/82
+    """
     with pytest.raises(UsageError, match="masked: expected True or False, found the text 'False'"):
         bind(service, unit="cron.service", masked="False")
     with pytest.raises(UsageError, match=r"present: expected a list, found text\. Write \['curl'\]"):
@@ -998,7 +1004,10 @@ def test_text_is_neither_a_flag_nor_a_list() -> None:
 
 
 def test_an_async_task_is_refused() -> None:
-    """Its body would never run, and its hosts would be reported as ok."""
+    """Its body would never run, and its hosts would be reported as ok.
+
+    Source: https://github.com/gawel/aiocron/issues/29
+    """
 
     async def restart(task: Task) -> None:
         del task
@@ -1008,7 +1017,10 @@ def test_an_async_task_is_refused() -> None:
 
 
 def test_a_task_with_yield_is_refused() -> None:
-    """Its body would never run, and its hosts would be reported as ok."""
+    """Its body would never run, and its hosts would be reported as ok.
+
+    Source: https://github.com/nornir-automation/nornir/issues/1086
+    """
 
     def restart(task: Task) -> Iterator[str]:
         yield task.host.name
@@ -1018,7 +1030,10 @@ def test_a_task_with_yield_is_refused() -> None:
 
 
 def test_the_serial_runner_of_nornir_holds_for_a_chain(nr: Nornir) -> None:
-    """A script chooses this runner so that its hosts do not overlap."""
+    """A script chooses this runner so that its hosts do not overlap.
+
+    Source: https://github.com/nornir-automation/nornir/issues/901
+    """
     steps: list[str] = []
 
     def work(task: Task) -> Result[None]:

@@ -492,13 +492,19 @@ def test_a_file_is_restored_after_a_change_by_another_node(run: Run, tmp_path: P
 
 
 def test_a_long_command_is_shortened_in_its_error(run: Run) -> None:
-    """The cause stays readable in a report and in a mail."""
+    """The cause stays readable in a report and in a mail.
+
+    Source: https://github.com/sap-linuxlab/community.sap_install/issues/721
+    """
     error = run(lambda task: Node(task).read("/bin/echo", "x" * 200_000)).error
     assert (len(error) < 3000, error.endswith("Argument list too long")) == (True, True)
 
 
 def test_a_word_that_is_not_text_is_named(run: Run, tmp_path: Path) -> None:
-    """The error has the type of the word."""
+    """The error has the type of the word.
+
+    Source: https://github.com/pyinfra-dev/pyinfra/issues/501
+    """
     assert "as str, not PosixPath" in run(lambda task: Node(task).read("ls", tmp_path)).error  # type: ignore[arg-type]
 
 

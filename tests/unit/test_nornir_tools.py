@@ -74,7 +74,10 @@ def run(nr: Nornir, *tasks: Any, dry_run: bool = False) -> Report:
 
 
 def test_a_printed_value_has_no_secret(nr: Nornir, tmp_path: Path, printed: Printed) -> None:
-    """`value` stays exact."""
+    """`value` stays exact.
+
+    Source: https://github.com/nornir-automation/nornir/issues/724
+    """
     results = nr.run(configure, path=str(tmp_path / "app.conf"))
     text = printed(results)
     assert f"login app {MASK}" in text

@@ -149,7 +149,10 @@ def test_sendmail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_a_message_with_bytes_that_are_not_utf8(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`Node.read_file` keeps such bytes as surrogates. The mail has them escaped."""
+    """`Node.read_file` keeps such bytes as surrogates. The mail has them escaped.
+
+    Source: https://github.com/flatpressblog/flatpress/issues/209
+    """
     program = tmp_path / "sendmail"
     program.write_text(f"#!/bin/sh\ncat > {tmp_path}/mail\n")
     program.chmod(0o755)

@@ -193,13 +193,19 @@ def test_the_package_offers_its_public_names() -> None:
     ids=lambda error: type(error).__name__,
 )
 def test_an_error_can_be_pickled(error: Exception) -> None:
-    """A pool of processes pickles the error of a worker. It hangs if the parent cannot load the error."""
+    """A pool of processes pickles the error of a worker. It hangs if the parent cannot load the error.
+
+    Source: https://github.com/nornir-automation/nornir/pull/995
+    """
     loaded = pickle.loads(pickle.dumps(error))  # noqa: S301  our own data
     assert (type(loaded), str(loaded), vars(loaded)) == (type(error), str(error), vars(error))
 
 
 def test_nan_is_null_in_json() -> None:
-    """Parsers of other languages refuse NaN and Infinity."""
+    """Parsers of other languages refuse NaN and Infinity.
+
+    Source: https://github.com/SlopDotCash/asi/issues/915
+    """
     task = TaskReport("ratio", Status.OK, value={"hits": float("nan"), "days": [float("inf"), 1.5]})
     stage = StageReport("a", "stage", Status.OK, hosts=(HostReport("db1", Status.OK, tasks=(task,)),))
     assert '{"hits": null, "days": [null, 1.5]}' in Report("c", "r", stages=(stage,)).to_json(indent=None)

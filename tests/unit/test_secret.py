@@ -74,7 +74,10 @@ def test_from_command() -> None:
     ],
 )
 def test_unresolved(reference: str, told: str) -> None:
-    """The error has the reference and the cause, and the file and line if they are known."""
+    """The error has the reference and the cause, and the file and line if they are known.
+
+    Source: https://github.com/ansible-collections/community.general/issues/6196
+    """
     with pytest.raises(SecretError) as caught:
         Secret(reference).reveal()
     assert str(caught.value) == told
@@ -213,20 +216,29 @@ def test_what_nornir_logs_of_a_task_that_failed_is_masked(caplog: pytest.LogCapt
 
 
 def test_a_command_leaves_stdin_to_the_caller() -> None:
-    """A command that reads stdin, as ssh does, does not take the remaining lines of a `while read` loop."""
+    """A command that reads stdin, as ssh does, does not take the remaining lines of a `while read` loop.
+
+    Source: https://github.com/nitefood/asn/issues/97
+    """
     code = "from nornir_stack.secret import Secret; Secret('cmd:sh -c \"cat; echo sesame-open\"').reveal(); print(input())"
     done = subprocess.run([sys.executable, "-c", code], input="db2\n", capture_output=True, text=True, check=False)
     assert done.stdout == "db2\n"
 
 
 def test_a_file_from_windows(tmp_path: Path) -> None:
-    """The byte order mark and the CR of an editor are not a part of the secret."""
+    """The byte order mark and the CR of an editor are not a part of the secret.
+
+    Source: https://github.com/nforgeio/neonKUBE/issues/189
+    """
     (tmp_path / "app").write_bytes(b"\xef\xbb\xbf" + VALUE.encode() + b"\r\n")
     assert Secret(f"file:{tmp_path}/app").reveal() == VALUE
 
 
 def test_commands_run_one_at_a_time(tmp_path: Path) -> None:
-    """A store that fails in parallel calls serves all hosts. Hosts that wait share a call, and a later use has a new call."""
+    """A store that fails in parallel calls serves all hosts. Hosts that wait share a call, and a later use has a new call.
+
+    Source: https://github.com/ansible/ansible/issues/23816
+    """
     store = f"cmd:sh -c 'cd {tmp_path} && mkdir busy && sleep 0.2 && rmdir busy && echo >> calls && cat $0' "
     for name in ("first", "second"):
         (tmp_path / name).write_text(name)
@@ -243,19 +255,28 @@ def test_commands_run_one_at_a_time(tmp_path: Path) -> None:
     ["Zq7%2Fk%20%22%C3%BC%5Cx", "Zq7/k%20%22%C3%BC%5Cx", "Zq7%2Fk+%22%C3%BC%5Cx", r"Zq7/k \"\u00fc\\x", r'Zq7/k "ü\\x'],
 )
 def test_an_escaped_secret_is_hidden(shown: str) -> None:
-    """Programs print a password with special characters as a part of a URL, of JSON or of an error of Python."""
+    """Programs print a password with special characters as a part of a URL, of JSON or of an error of Python.
+
+    Source: https://github.com/SAP/jenkins-library/pull/2289
+    """
     Secret(literal='Zq7/k "ü\\x').reveal()
     assert redact(f"cannot use {shown} here") == f"cannot use {MASK} here"
 
 
 def test_an_agent_of_a_command_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Password stores start an agent at their first call, and some agents keep stderr open."""
+    """Password stores start an agent at their first call, and some agents keep stderr open.
+
+    Source: https://github.com/direnv/direnv/issues/662
+    """
     monkeypatch.setattr("nornir_stack.secret._COMMAND_SECONDS", 20)
     assert Secret("cmd:sh -c 'sleep 30 >/dev/null & echo sesame-open'").reveal() == "sesame-open"
 
 
 def test_a_pipe_serves_all_hosts() -> None:
-    """The shell's `file:<(pass show db)` is a pipe, which is empty at the second read."""
+    """The shell's `file:<(pass show db)` is a pipe, which is empty at the second read.
+
+    Source: https://github.com/psss/did/issues/238
+    """
     reader, writer = os.pipe()
     os.write(writer, f"{VALUE}\n".encode())
     os.close(writer)
@@ -265,7 +286,10 @@ def test_a_pipe_serves_all_hosts() -> None:
 
 
 def test_a_pipe_without_a_shell_is_refused() -> None:
-    """The program would get `| head -1` as arguments, and its whole output would be the password. In quotes, `|` is a word."""
+    """The program would get `| head -1` as arguments, and its whole output would be the password. In quotes, `|` is a word.
+
+    Source: https://github.com/osa1/tiny/issues/413
+    """
     with pytest.raises(SecretError, match="does not run in a shell"):
         Secret("cmd:echo sesame-open | head -1").reveal()
     assert Secret("cmd:echo open '|' shut").reveal() == "open | shut"

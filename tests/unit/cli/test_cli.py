@@ -645,7 +645,10 @@ def test_names_complete_from_the_catalogue(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_a_user_without_a_name(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    """A container can run with an ID that is not in /etc/passwd. A run needs only HOME, and asks for it."""
+    """A container can run with an ID that is not in /etc/passwd. A run needs only HOME, and asks for it.
+
+    Source: https://github.com/ronf/asyncssh/issues/346
+    """
     for name in ("LOGNAME", "USER", "LNAME", "USERNAME"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setattr("pwd.getpwuid", {}.__getitem__)
@@ -657,7 +660,10 @@ def test_a_user_without_a_name(monkeypatch: pytest.MonkeyPatch, capsys: pytest.C
 
 
 def test_a_slow_reader_of_a_non_blocking_pipe_gets_the_whole_report() -> None:
-    """The report is larger than the pipe, and the reader begins late."""
+    """The report is larger than the pipe, and the reader begins late.
+
+    Source: https://github.com/ansible/ansible/pull/77639
+    """
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
     words = program("exec", "seq 40000", "--limit", "db1", "--output", "json")
@@ -670,7 +676,10 @@ def test_a_slow_reader_of_a_non_blocking_pipe_gets_the_whole_report() -> None:
 
 
 def test_an_empty_report_counts_as_missing(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """A power cut can leave an empty file. The run counts as killed, and the pages of the history are still written."""
+    """A power cut can leave an empty file. The run counts as killed, and the pages of the history are still written.
+
+    Source: https://github.com/frerich/clcache/pull/199
+    """
     main(["run", FORM])
     next((place / "state").rglob("report.json")).write_text("")
     assert main(["report", "--site", str(place / "pages")]) == 0
@@ -679,7 +688,10 @@ def test_an_empty_report_counts_as_missing(place: Path, capsys: pytest.CaptureFi
 
 
 def test_a_run_with_closed_streams(place: Path) -> None:
-    """A daemon can start the command without stdin, stdout and stderr. The run works and has its report."""
+    """A daemon can start the command without stdin, stdout and stderr. The run works and has its report.
+
+    Source: https://github.com/ansible/ansible/issues/6657
+    """
     done = subprocess.run(["/bin/sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *program("run", FORM)], cwd=ROOT, check=False)
     assert (done.returncode, last_report(place).ok) == (0, True)
 
@@ -687,7 +699,10 @@ def test_a_run_with_closed_streams(place: Path) -> None:
 def test_a_print_of_a_task_does_not_spoil_the_json(
     place: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """If stdout has a report for programs, the output of tasks goes to stderr."""
+    """If stdout has a report for programs, the output of tasks goes to stderr.
+
+    Source: https://github.com/ansible/ansible/issues/17122
+    """
     (place / "loud_tasks.py").write_text("def greet(task):\n    print('hello')\n")
     monkeypatch.syspath_prepend(place)
     main(["run", "loud_tasks:greet", "--limit", "db1", "--output", "json"])
@@ -696,7 +711,10 @@ def test_a_print_of_a_task_does_not_spoil_the_json(
 
 
 def test_a_width_of_zero_is_ignored(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    """With `COLUMNS=0`, a terminal still gets the report."""
+    """With `COLUMNS=0`, a terminal still gets the report.
+
+    Source: https://github.com/concourse/concourse/issues/4961
+    """
     monkeypatch.setenv("COLUMNS", "0")
     monkeypatch.setenv("FORCE_COLOR", "1")
     monkeypatch.setenv("TERM", "xterm")
@@ -705,7 +723,10 @@ def test_a_width_of_zero_is_ignored(monkeypatch: pytest.MonkeyPatch, capsys: pyt
 
 
 def test_a_tilde_in_the_path_of_the_inventory(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Cron and systemd do not expand `~` in a variable."""
+    """Cron and systemd do not expand `~` in a variable.
+
+    Source: https://github.com/ansible/ansible/issues/65262
+    """
     monkeypatch.setenv("HOME", str(place))
     monkeypatch.setenv("NORNIR_STACK_INVENTORY", "~/inventory")
     assert main(["run", FORM]) == 0
@@ -713,13 +734,19 @@ def test_a_tilde_in_the_path_of_the_inventory(place: Path, monkeypatch: pytest.M
 
 @pytest.mark.parametrize("words", [("inventory", "check"), ("run", FORM)])
 def test_a_file_as_the_inventory(place: Path, capsys: pytest.CaptureFixture[str], words: tuple[str, ...]) -> None:
-    """Ansible takes a file after `-i`. The error names the folder to use."""
+    """Ansible takes a file after `-i`. The error names the folder to use.
+
+    Source: https://github.com/hashicorp/vagrant/pull/2035
+    """
     assert main([*words, "-i", str(place / "inventory" / "hosts.yaml")]) == 2
     assert f"not a config.yaml of Nornir. Name the folder of the inventory: {place}/inventory" in capsys.readouterr().err
 
 
 def test_a_parent_that_ignores_sigchld(place: Path) -> None:
-    """The setting is inherited. The output of a failed command would become a secret."""
+    """The setting is inherited. The output of a failed command would become a secret.
+
+    Source: https://github.com/enricai/leerie/pull/58
+    """
     (place / "inventory" / "hosts.yaml").write_text(
         "db1: {hostname: 127.0.0.1, port: 1, password: !secret 'cmd:sh -c \"echo locked; exit 7\"', data: {connection: ssh}}"
     )

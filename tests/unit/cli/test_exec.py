@@ -115,14 +115,20 @@ def test_an_unreachable_host_has_its_reason(capsys: pytest.CaptureFixture[str]) 
 
 
 def test_an_empty_limit_is_refused(place: Path) -> None:
-    """`--limit "$HOSTS"` with an empty variable does not select all hosts."""
+    """`--limit "$HOSTS"` with an empty variable does not select all hosts.
+
+    Source: https://github.com/ansible/ansible/issues/83264
+    """
     assert main(["exec", f"touch {place}/ran", "--limit", ""]) == 2
     assert not (place / "ran").exists()
     assert main(["explain", "tests.unit.made_up:form", "--limit", ""]) == 2
 
 
 def test_a_second_limit_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
-    """The second `--limit` would replace the first, and the command would run on the excluded host."""
+    """The second `--limit` would replace the first, and the command would run on the excluded host.
+
+    Source: https://github.com/ansible/ansible/issues/24054
+    """
     with pytest.raises(SystemExit, match="2"):
         main(["exec", "true", "--limit=-db2", "--limit", "member"])
     assert "--limit is given twice. Write one list: --limit=-db2,member" in capsys.readouterr().err

@@ -223,7 +223,10 @@ def test_install_show_and_remove(crontabs: Path, capsys: pytest.CaptureFixture[s
 
 
 def test_jobs_follow_a_link_to_the_release(crontabs: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """The jobs have the path as given. Another path to the same folder finds them, and does not install them twice."""
+    """The jobs have the path as given. Another path to the same folder finds them, and does not install them twice.
+
+    Source: https://github.com/groovenauts/capistrano-systemd-multiservice/issues/5
+    """
     release, current = tmp_path / "41" / "inventory", tmp_path / "current" / "inventory"
     release.mkdir(parents=True)
     (release / "hosts.yaml").write_text("web1: {hostname: 10.0.0.1}\n")

@@ -83,7 +83,10 @@ def test_a_lost_connection_does_not_return_without_its_lock(nr: Nornir, other: S
 
 
 def test_a_closed_connection_returns_with_its_lock(nr: Nornir, tmp_path: Path) -> None:
-    """A processor or a task can call Nornir's `close_connections` during a run."""
+    """A processor or a task can call Nornir's `close_connections` during a run.
+
+    Source: https://github.com/nautobot/nautobot-app-golden-config/pull/350
+    """
     host, path = nr.inventory.hosts["db1"], str(tmp_path / "lock")
     acquire_lock(host, nr.config, path, "ann")
     host.close_connections()

@@ -178,7 +178,11 @@ def test_nornir_alone_cannot_open_it() -> None:
 
 
 def test_global_options_of_galera_do_not_apply(server: Server, tmp_path: Path) -> None:
-    """A session can read a member that is cut off, and its changes reach all members."""
+    """A session can read a member that is cut off, and its changes reach all members.
+
+    Source: https://github.com/Allan-Nava/galera-doctor/issues/10
+    Source: https://github.com/owncloud-archive/documentation/pull/3798
+    """
     with handle(server, "local", tmp_path) as first:
         first.change("SET GLOBAL wsrep_sync_wait = 15, GLOBAL wsrep_OSU_method = 'RSU'")
         with handle(server, "local", tmp_path) as second:

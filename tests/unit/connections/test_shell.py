@@ -367,7 +367,10 @@ def test_a_refusal_of_sudo_is_an_authentication_error(password: str | None, why:
 @pytest.mark.parametrize("startup", ["exit 0", "read -r answer", "echo Welcome; exec true"])
 @pytest.mark.parametrize("sudo", [None, Sudo("swordfish")])
 def test_startup_files_that_prevent_commands(monkeypatch: pytest.MonkeyPatch, startup: str, sudo: Sudo | None) -> None:
-    """A .bashrc that exits or reads input is not a refusal of sudo. The error names the file."""
+    """A .bashrc that exits or reads input is not a refusal of sudo. The error names the file.
+
+    Source: https://github.com/hierynomus/sshj/issues/863
+    """
 
     class Login(LocalTransport):
         def start(self, line: str, received: Callable[[bytes, bool], None], ended: Callable[[], None]) -> LocalProcess:
@@ -633,7 +636,10 @@ def test_unlock_releases_the_lock_of_a_background_process(
 
 
 def test_an_expired_password_is_named() -> None:
-    """sshd ends the session before a startup file runs."""
+    """sshd ends the session before a startup file runs.
+
+    Source: https://github.com/Gamocosm/Gamocosm/issues/121
+    """
 
     class Login(LocalTransport):
         def start(self, line: str, received: Callable[[bytes, bool], None], ended: Callable[[], None]) -> LocalProcess:
@@ -645,7 +651,10 @@ def test_an_expired_password_is_named() -> None:
 
 @pytest.mark.usefixtures("sudo")
 def test_requiretty_is_named(tmp_path: Path) -> None:
-    """A password does not help against this setting of sudo."""
+    """A password does not help against this setting of sudo.
+
+    Source: https://github.com/RexOps/Rex/issues/80
+    """
     (tmp_path / "sudo").write_text("#!/bin/sh\necho 'sudo: sorry, you must have a tty to run sudo' >&2; exit 1\n", "utf-8")
     with pytest.raises(AuthenticationError, match="!requiretty"):
         ShellConnection(LocalTransport(), Sudo(None))

@@ -71,7 +71,10 @@ def test_key_login(server: SshServer) -> None:
 
 
 def test_named_keys_are_offered_without_the_agent(server: SshServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The keys of an agent would use up the attempts that sshd allows. Without named keys the agent is asked."""
+    """The keys of an agent would use up the attempts that sshd allows. Without named keys the agent is asked.
+
+    Source: https://github.com/ansible/ansible/issues/26749
+    """
     monkeypatch.setenv("SSH_AUTH_SOCK", "/run/agent")
     asked: list[str] = []
 
@@ -89,7 +92,10 @@ def test_named_keys_are_offered_without_the_agent(server: SshServer, monkeypatch
 def test_a_named_key_with_a_passphrase_needs_the_agent(
     server: SshServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The agent has the key. Without an agent, the error names the passphrase."""
+    """The agent has the key. Without an agent, the error names the passphrase.
+
+    Source: https://github.com/ansible/ansible/issues/2155
+    """
     key = asyncssh.read_private_key(server.client_key)
     key.write_private_key(tmp_path / "locked", "pkcs8-pem", passphrase=PASSWORD)
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
@@ -156,7 +162,10 @@ def test_a_changed_file_of_host_keys_is_read_again(server: SshServer) -> None:
 
 
 def test_a_damaged_line_of_known_hosts_is_skipped(server: SshServer) -> None:
-    """The other lines still count, as for OpenSSH. A comment need not be UTF-8."""
+    """The other lines still count, as for OpenSSH. A comment need not be UTF-8.
+
+    Source: https://github.com/ronf/asyncssh/issues/36
+    """
     file = Path(server.known_hosts)
     keys = file.read_bytes()
     file.write_bytes(b"=\n# M\xfcller\n" + keys)
@@ -165,7 +174,10 @@ def test_a_damaged_line_of_known_hosts_is_skipped(server: SshServer) -> None:
 
 
 def test_a_banner_need_not_be_utf_8(server: SshServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    """OpenSSH also logs in if the banner is in Latin-1."""
+    """OpenSSH also logs in if the banner is in Latin-1.
+
+    Source: https://github.com/ansible/ansible/issues/6309
+    """
 
     def begin_auth(*_: object) -> bool:
         server.connections[-1].send_auth_banner(b"Zutritt f\xfcr Befugte\n")  # type: ignore[arg-type]
@@ -408,7 +420,10 @@ def test_interrupt_of_a_host_without_connection_does_nothing(server: SshServer) 
 
 
 def test_extras_merge_key_by_key() -> None:
-    """A host that adds one option keeps the inherited options. None removes an option."""
+    """A host that adds one option keeps the inherited options. None removes an option.
+
+    Source: https://github.com/nornir-automation/nornir/issues/452
+    """
     defaults = Defaults(connection_options={"ssh": ConnectionOptions(extras={"known_hosts": "/k", "client_keys": ["/a"]})})
     group = Group("db", connection_options={"ssh": ConnectionOptions(extras={"client_keys": ["/b"], "sudo": True})})
     own = {"ssh": ConnectionOptions(extras={"connect_timeout": 3, "sudo": None})}

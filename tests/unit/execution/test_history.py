@@ -134,7 +134,10 @@ def test_each_job_has_a_history_of_its_own(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_files_of_others_are_not_runs(place: Path) -> None:
-    """They are not shown as the last run, and they do not count when old runs are deleted."""
+    """They are not shown as the last run, and they do not count when old runs are deleted.
+
+    Source: https://github.com/Farama-Foundation/Minari/issues/97
+    """
     name = new_run("c").run
     (place / "lost+found").mkdir()
     (place / ".DS_Store").touch()

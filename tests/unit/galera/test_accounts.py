@@ -58,7 +58,10 @@ def test_the_login_of_a_user(plugin: str | None) -> None:
 
 
 def test_a_server_that_validates_passwords() -> None:
-    """Such a server refuses hashes with error 1290. The refusal names the plugin and the remedy."""
+    """Such a server refuses hashes with error 1290. The refusal names the plugin and the remedy.
+
+    Source: https://github.com/ansible-collections/ansible.mysql/issues/21
+    """
     require_hashes_accepted(Mock(read=Mock(return_value=[])), VENDORS["mariadb"].accounts)
     with pytest.raises(RefusedError, match=r"simple_password_check validates .* 'strict_password_validation: 0'"):
         require_hashes_accepted(Mock(read=Mock(return_value=[{"name": "simple_password_check"}])), VENDORS["mariadb"].accounts)
@@ -146,7 +149,10 @@ def test_statements_of_removals() -> None:
     ],
 )
 def test_grants_are_compared_by_meaning(wanted: str, shown: str, *, there: bool) -> None:
-    """A declared grant matches the output of SHOW GRANTS, which uses other names. Additional privileges are accepted."""
+    """A declared grant matches the output of SHOW GRANTS, which uses other names. Additional privileges are accepted.
+
+    Source: https://github.com/ansible/ansible-modules-core/issues/1870
+    """
     assert (
         has_grant(wanted, parse_privileges(parse_shown_grant(f"GRANT {shown} TO `app`@`%` IDENTIFIED BY PASSWORD '*2470'")))
         is there
@@ -168,7 +174,10 @@ def test_grants_that_are_not_in_the_inventory() -> None:
 
 
 def test_a_role_is_named_as_a_role() -> None:
-    """SHOW GRANTS of MariaDB 10.11 also prints roles, and a statement for the default role."""
+    """SHOW GRANTS of MariaDB 10.11 also prints roles, and a statement for the default role.
+
+    Source: https://github.com/puppetlabs/puppetlabs-mysql/issues/378
+    """
     sql = Mock()
     sql.read.return_value = [{"Grants": "GRANT `audit` TO `app`@`%`"}, {"Grants": "SET DEFAULT ROLE `audit` FOR `app`@`%`"}]
     assert undeclared_grants([], split_privileges(read_grants(sql, "app", "%"))) == ["the role audit"]

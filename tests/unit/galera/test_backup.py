@@ -439,7 +439,10 @@ def test_manifest_from_the_files_of_the_tool() -> None:
 
 @pytest.mark.parametrize(("sizes", "first"), [((0, 9, 9, 9), "mysql-bin.000013"), ((0, 0, 0, 9), ""), ((9, 9, 0, 9), "")])
 def test_binary_logs_that_were_deleted_by_hand(sizes: tuple[int, ...], first: str) -> None:
-    """The server still lists them, with the size 0. The next backup does not try to copy them."""
+    """The server still lists them, with the size 0. The next backup does not try to copy them.
+
+    Source: https://github.com/frappe/press/pull/5181
+    """
     before = seen(shelves={"db1": shelf(), "db2": shelf(), "db3": shelf(ONE)})
     logs = tuple((f"mysql-bin.{number:06}", size) for number, size in enumerate(sizes, 12))
     after = replace(before, answers={**before, "db3": replace(before["db3"], binlogs=logs)})

@@ -89,7 +89,10 @@ def test_a_backup_is_taken(tmp_path: Path) -> None:
 
 
 def test_a_mode_that_blocks_the_member(tmp_path: Path) -> None:
-    """With BF_ABORT_MARIABACKUP, the backup and a replicated CREATE TABLE wait for each other. The backup does not start."""
+    """With BF_ABORT_MARIABACKUP, the backup and a replicated CREATE TABLE wait for each other. The backup does not start.
+
+    Source: https://github.com/MariaDB/server/pull/2177
+    """
     bench = Bench(tmp_path)
     (tmp_path / "log.mode").write_text("wsrep_mode\tSTRICT_REPLICATION,BF_ABORT_MARIABACKUP\n")
     assert bench.run(TAKE_BACKUP, tmp_path, "", "", "yes", "cat").returncode == 1
@@ -172,7 +175,10 @@ def test_size_of_a_copy(tmp_path: Path) -> None:
 
 
 def test_restored_data_has_no_links_to_the_running_server(tmp_path: Path) -> None:
-    """A table with DATA DIRECTORY is restored into the data folder. With its link, a private server would open the present file."""
+    """A table with DATA DIRECTORY is restored into the data folder. With its link, a private server would open the present file.
+
+    Source: https://github.com/percona/percona-xtrabackup/pull/198
+    """
     bench = Bench(tmp_path)
     backup = tmp_path / "from/full"
     (backup / "data/shop").mkdir(parents=True)
@@ -210,7 +216,10 @@ def test_a_backup_is_prepared_without_room_for_two_copies(tmp_path: Path) -> Non
 
 
 def test_a_link_to_a_backup_is_not_another_backup(tmp_path: Path) -> None:
-    """Each backup counts once, also for `keep_full`. A damaged manifest is still reported."""
+    """Each backup counts once, also for `keep_full`. A damaged manifest is still reported.
+
+    Source: https://github.com/grke/burp/issues/821
+    """
     for name, text in {FULL.label: FULL.as_json(), "copy": FULL.as_json(), "damaged": ""}.items():
         (tmp_path / name).mkdir()
         (tmp_path / name / "manifest.json").write_text(text)

@@ -66,7 +66,10 @@ def health_script(folder: Path, client: str, full_disk: int = 0) -> str:
     ("refusals", "answer"), [(3, HealthAnswer(200, "Synced")), (99, HealthAnswer(503, "too many connections"))]
 )
 def test_the_health_endpoint_of_a_full_server(tmp_path: Path, refusals: int, answer: HealthAnswer) -> None:
-    """The check waits for the one connection that is reserved for administrators. A warning of the client is not a problem."""
+    """The check waits for the one connection that is reserved for administrators. A warning of the client is not a problem.
+
+    Source: https://github.com/crowbar/crowbar-openstack/pull/1470
+    """
     client = f"""echo >>{tmp_path}/calls
 [ "$(wc -l <{tmp_path}/calls)" -gt {refusals} ] || {{ echo 'ERROR 1040 (08004): Too many connections' >&2; exit 1; }}
 echo 'WARNING: option --ssl-verify-server-cert is disabled' >&2
@@ -104,7 +107,10 @@ def test_the_health_endpoint(tmp_path: Path, shell: str, rows: str, full_disk: i
 
 
 def test_the_health_endpoint_finds_the_socket(tmp_path: Path) -> None:
-    """The check uses the socket that the library uses. Otherwise a member is healthy for `galera.status`, but gets no clients."""
+    """The check uses the socket that the library uses. Otherwise a member is healthy for `galera.status`, but gets no clients.
+
+    Source: https://github.com/inverse-inc/packetfence/issues/7053
+    """
     os.mknod(tmp_path / "s", stat.S_IFSOCK)
     words = ["dash", "-c", health_script(tmp_path, f"[ \"$1\" = --socket={tmp_path}/s ] && printf '{SYNCED}'")]
     done = subprocess.run(words, input=b"GET /\r\n\r\n", env={"REMOTE_ADDR": "10.0.0.9"}, capture_output=True, check=True)

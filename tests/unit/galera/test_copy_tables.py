@@ -85,7 +85,10 @@ def test_a_copy_must_fit_on_each_member(servers: tuple[Server, Server], tmp_path
 
 @pytest.mark.parametrize(("by_transaction", "rows"), [(False, "1\n2\n"), (True, "2\n")])
 def test_the_history_of_a_table(servers: tuple[Server, Server], tmp_path: Path, by_transaction: bool, rows: str) -> None:
-    """A system-versioned table keeps its history. With transaction IDs instead of times, only its present rows can be copied."""
+    """A system-versioned table keeps its history. With transaction IDs instead of times, only its present rows can be copied.
+
+    Source: https://github.com/mydumper/mydumper/issues/932
+    """
     period = ", s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END, PERIOD FOR SYSTEM_TIME(s, e)" * by_transaction
     ask(servers[0], f"CREATE TABLE shop.prices (n INT{period}) WITH SYSTEM VERSIONING")
     ask(servers[0], "INSERT INTO shop.prices (n) VALUES (1); UPDATE shop.prices SET n = 2")
@@ -97,7 +100,11 @@ def test_the_history_of_a_table(servers: tuple[Server, Server], tmp_path: Path, 
 
 
 def test_what_is_not_copied_is_named(servers: tuple[Server, Server], tmp_path: Path) -> None:
-    """A view that needs a function or a dropped table does not stop the copy. Galera does not replicate the rows of Aria tables."""
+    """A view that needs a function or a dropped table does not stop the copy. Galera does not replicate the rows of Aria tables.
+
+    Source: https://github.com/frappe/bench/issues/1215
+    Source: https://github.com/Cacti/plugin_flowview/pull/263
+    """
     ask(
         servers[0],
         "USE shop; CREATE FUNCTION one() RETURNS INT RETURN 1; CREATE VIEW `a call` AS SELECT one(); CREATE TABLE gone (id INT);"
@@ -115,7 +122,10 @@ def test_what_is_not_copied_is_named(servers: tuple[Server, Server], tmp_path: P
 
 
 def test_a_server_without_autocommit(servers: tuple[Server, Server], tmp_path: Path) -> None:
-    """The rows of the last table are committed too."""
+    """The rows of the last table are committed too.
+
+    Source: https://github.com/miraheze/puppet/pull/4113
+    """
     ask(servers[1], "SET GLOBAL autocommit = 0")
     done = copy(servers, tmp_path, "orders", "manual")
     ask(servers[1], "SET GLOBAL autocommit = 1")

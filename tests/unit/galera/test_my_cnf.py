@@ -101,7 +101,10 @@ def test_an_sst_needs_no_password() -> None:
 
 
 def test_a_failed_sst_is_noticed() -> None:
-    """Debian switches syslog on. The SST script then pipes mariabackup into logger, and loses its exit code."""
+    """Debian switches syslog on. The SST script then pipes mariabackup into logger, and loses its exit code.
+
+    Source: https://github.com/percona/percona-xtradb-cluster/pull/2355
+    """
     assert config()["sst"]["sst-syslog"] == "-1"
 
 

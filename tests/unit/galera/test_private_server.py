@@ -40,24 +40,36 @@ def ask(folder: Path, sql: str) -> str:
 
 
 def test_options_of_other_clients(tmp_path: Path) -> None:
-    """The server starts and stops although [client] has an option that mariadb-admin rejects."""
+    """The server starts and stops although [client] has an option that mariadb-admin rejects.
+
+    Source: https://github.com/znuny/Znuny/issues/341
+    """
     (tmp_path / ".my.cnf").write_text("[client]\nmax_allowed_packet=256M\n")
     assert ask(tmp_path, "SELECT 1") == "1\n"
 
 
 def test_statements_have_no_time_limit(tmp_path: Path) -> None:
-    """The limit for the applications of the cluster does not end the count of a large table."""
+    """The limit for the applications of the cluster does not end the count of a large table.
+
+    Source: https://github.com/MariaDB/server/pull/2212
+    """
     assert ask(tmp_path, "SELECT @@max_statement_time = 0") == "1\n"
 
 
 def test_a_new_table_stays_in_the_data_folder(tmp_path: Path) -> None:
-    """A binary log may create a table with DATA DIRECTORY. That folder belongs to the running server."""
+    """A binary log may create a table with DATA DIRECTORY. That folder belongs to the running server.
+
+    Source: https://github.com/percona/percona-xtrabackup/pull/198
+    """
     (far := tmp_path / "far").mkdir()
     ask(tmp_path, f"CREATE DATABASE shop; CREATE TABLE shop.far (id INT) DATA DIRECTORY = '{far}'")
     assert list(tmp_path.rglob("far.ibd")) == [tmp_path / "data/shop/far.ibd"]
 
 
 def test_folders_of_the_running_server(tmp_path: Path) -> None:
-    """The options of the member may keep logs and the system tablespace in other folders. The private server does not use these."""
+    """The options of the member may keep logs and the system tablespace in other folders. The private server does not use these.
+
+    Source: https://github.com/signal18/replication-manager/issues/1303
+    """
     ask(tmp_path, "SELECT 1")
     assert list((tmp_path / "live").iterdir()) == []

@@ -67,7 +67,10 @@ def test_declared_columns_stay(server: Server, before: str) -> None:
 
 
 def test_a_host_with_capital_letters(server: Server) -> None:
-    """The server stores the host of an account in lowercase. A second run finds the account."""
+    """The server stores the host of an account in lowercase. A second run finds the account.
+
+    Source: https://github.com/ansible/ansible-modules-core/issues/1386
+    """
     nornir = declared(server, "SELECT ON shop.*", name="far", host="FD00::A")
     assert run(nornir, bind(sync_accounts)) == ("", True)
     assert run(nornir, bind(sync_accounts)) == ("", False)
@@ -75,7 +78,10 @@ def test_a_host_with_capital_letters(server: Server) -> None:
 
 @pytest.mark.parametrize("privilege", ["SELECT", "ALL"])
 def test_an_escaped_wildcard(server: Server, privilege: str) -> None:
-    """A grant with an escaped underscore replaces the one that also matches other databases."""
+    """A grant with an escaped underscore replaces the one that also matches other databases.
+
+    Source: https://github.com/puppetlabs/puppetlabs-mysql/pull/594
+    """
     exact = rf"{privilege} ON `my-a\_b`.*"
     now = declared(server, exact, name=privilege)
     for nornir in (declared(server, f"{privilege} ON `my-a_b`.*", name=privilege), now):
@@ -88,7 +94,10 @@ def test_an_escaped_wildcard(server: Server, privilege: str) -> None:
 
 
 def test_a_user_that_cannot_log_in(server: Server) -> None:
-    """A declared user that is locked, or whose password has expired, is named."""
+    """A declared user that is locked, or whose password has expired, is named.
+
+    Source: https://github.com/xsist10/cadfael/issues/85
+    """
     nornir = declared(server, "SELECT ON shop.*", name="idle")
     assert run(nornir, bind(sync_accounts)) == ("", True)
 

@@ -293,7 +293,10 @@ def test_missing_requirements() -> None:
 
 
 def test_files_outside_of_the_data_directory() -> None:
-    """The server would start with the restored tables and its old system tablespace."""
+    """The server would start with the restored tables and its old system tablespace.
+
+    Source: https://github.com/signal18/replication-manager/issues/1303
+    """
     with pytest.raises(RefusedError, match=r"db3: .* also uses innodb_data_home_dir=/srv/sys"):
         decide_restore(seen(dict.fromkeys(WELL, "empty innodb_home=/srv/sys")), RestoreRequest(backup=FULL.label))
 

@@ -210,7 +210,10 @@ def test_only_processes_of_the_database_user_are_killed(shell: str) -> None:
 
 
 def test_the_errors_of_a_start_name_a_port_in_use() -> None:
-    """Galera only warns if another program has the IST port. Its later error does not name the cause."""
+    """Galera only warns if another program has the IST port. Its later error does not name the cause.
+
+    Source: https://github.com/mariadb-corporation/galera/issues/580
+    """
     log = [
         "[Note] WSREP: IST receiver addr using ssl://10.0.0.13:4568",
         "[Warning] WSREP: Failed to open IST listener at ssl://10.0.0.13:4568', asio error 'bind: Address already in use",

@@ -53,7 +53,12 @@ def write(folder: Path, files: dict[str, Any]) -> Path:
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in FOLDER.glob("*.yaml")))
 def test_case(name: str, tmp_path: Path) -> None:
-    """Each case's inventory has exactly the problems and warnings that the case lists, each with file and line."""
+    """Each case's inventory has exactly the problems and warnings that the case lists, each with file and line.
+
+    Source: https://github.com/srl-labs/containerlab/issues/1855
+    Source: https://github.com/geerlingguy/ansible-role-jenkins/issues/153
+    Source: https://github.com/nornir-automation/nornir/issues/278
+    """
     wanted = case(name)
     fleet = load(write(tmp_path, wanted))
     seen = {
@@ -294,7 +299,10 @@ def test_open_of_the_package() -> None:
 
 
 def test_a_number_keeps_its_leading_zero(tmp_path: Path) -> None:
-    """A mode such as 0660 reaches a configuration file as written."""
+    """A mode such as 0660 reaches a configuration file as written.
+
+    Source: https://github.com/ankane/setup-mariadb/issues/12
+    """
     hosts = "a: {hostname: a, data: {config: {files: {/etc/a.conf: {unix: {mode: 0660, workers: 0}}}}}}"
     (tmp_path / "hosts.yaml").write_text(hosts)
     host = nornir_stack.open(tmp_path).inventory.hosts["a"]
@@ -302,7 +310,10 @@ def test_a_number_keeps_its_leading_zero(tmp_path: Path) -> None:
 
 
 def test_a_file_is_not_left_out_silently(tmp_path: Path) -> None:
-    """Without its defaults, a run would use other settings. So `defaults.yml` and a link without a target are errors."""
+    """Without its defaults, a run would use other settings. So `defaults.yml` and a link without a target are errors.
+
+    Source: https://github.com/nornir-automation/nornir/pull/214
+    """
     (tmp_path / "hosts.yaml").write_text("a: {hostname: a}")
     (tmp_path / "defaults.yml").write_text("username: ops")
     assert list(map(str, load(tmp_path).problems)) == [

@@ -47,7 +47,10 @@ def test_the_folder_of_the_socket_is_there_after_a_boot(socket: str, written: bo
 
 
 def test_a_failed_reload_restores_the_file() -> None:
-    """HAProxy continues with the old configuration if it cannot bind a port. Its next start needs the old file too."""
+    """HAProxy continues with the old configuration if it cannot bind a port. Its next start needs the old file too.
+
+    Source: https://github.com/haproxy/haproxy/issues/1883
+    """
     node = Mock()
     reload_or_restore(node, Mock(), "haproxy.service", "new", before="old")
     node.write_file.assert_not_called()
@@ -58,7 +61,10 @@ def test_a_failed_reload_restores_the_file() -> None:
 
 
 def test_no_session_of_the_writer_stays_in_the_old_process() -> None:
-    """The old process would not move these sessions to the next writer. They end after the reload, and other sessions stay."""
+    """The old process would not move these sessions to the next writer. They end after the reload, and other sessions stay.
+
+    Source: https://github.com/haproxy/haproxy/issues/3330
+    """
     node = MagicMock()
     link = node.connection.open_socket().__enter__()
     link.recv.side_effect = lambda _: (SESSIONS if link.sendall.call_args.args == (b"show sess\n",) else b"") + b"\n> "

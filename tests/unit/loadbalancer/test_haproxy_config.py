@@ -104,7 +104,10 @@ def test_sections_of_others_stay_in_the_file() -> None:
 
 
 def test_a_new_section_keeps_the_global_settings() -> None:
-    """HAProxy would otherwise run as root, without a log. A file that never had these settings does not get them."""
+    """HAProxy would otherwise run as root, without a log. A file that never had these settings does not get them.
+
+    Source: https://github.com/ryanhay/ocp4-metal-install/issues/31
+    """
     section = "listen stats\n    bind :8404"
     later = merged(merged("") + section)
     assert "user haproxy" in later

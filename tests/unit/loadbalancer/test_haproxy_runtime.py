@@ -176,7 +176,10 @@ def test_the_right_members_answer(turns: ListenerProbe, problem: str) -> None:
 
 
 def test_a_failed_connection_fails_the_probe(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A member can pass its health check while a firewall blocks its database port. Only the probe finds this."""
+    """A member can pass its health check while a firewall blocks its database port. Only the probe finds this.
+
+    Source: https://github.com/sysown/proxysql/issues/4624
+    """
     blocked = replace(WRITES, answered=(), failures=("Lost connection to MySQL server during query",))
     monkeypatch.setattr(listener_probe, "_probe", lambda *_: blocked)
     with pytest.raises(NornirStackError, match=r"writes: 1 of 1 connections failed: Lost connection.*database port"):

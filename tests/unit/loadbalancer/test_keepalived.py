@@ -134,7 +134,10 @@ def test_what_keepalived_is_told() -> None:
 
 @pytest.mark.parametrize(("present", "code"), [("10.0.0.21", 0), ("10.0.0.20", 1)])
 def test_no_virtual_ip_without_the_own_address(present: str, code: int) -> None:
-    """A load balancer without its own address would not receive the packets of its peer. Its check fails, although HAProxy runs."""
+    """A load balancer without its own address would not receive the packets of its peer. Its check fails, although HAProxy runs.
+
+    Source: https://github.com/acassen/keepalived/issues/972
+    """
     programs = f'ip() {{ [ "$6" != {present} ] || echo "2: eth0 inet $6/24"; }}; socat() {{ echo "Name: HAProxy"; }}\n'
     assert run_alive_check(programs) == code
 
@@ -154,7 +157,10 @@ def test_the_virtual_ip_goes_to_the_peer_with_backends(own: str, peer: str, code
 
 
 def test_the_virtual_ip_is_announced_regularly() -> None:
-    """The owner may not notice that its peer had the address too. Clients would keep the MAC address of the peer."""
+    """The owner may not notice that its peer had the address too. Clients would keep the MAC address of the peer.
+
+    Source: https://github.com/acassen/keepalived/issues/166
+    """
     assert "    garp_master_refresh 5\n" in render_keepalived(find_pair("lb1", inventory(balancer(), balancer())), "eth0")
 
 
@@ -281,7 +287,10 @@ def test_who_may_give_the_address_away() -> None:
 
 
 def test_a_folder_that_makes_the_scripts_unsafe() -> None:
-    """On old Debian installations the group staff may write to /usr/local. keepalived then runs without its check of HAProxy."""
+    """On old Debian installations the group staff may write to /usr/local. keepalived then runs without its check of HAProxy.
+
+    Source: https://github.com/acassen/keepalived/issues/842
+    """
     probe = parse_probe("interface eth0\nwritable /usr/local\nwritable /usr/local/sbin\n")
     with pytest.raises(RefusedError, match="chown root:root /usr/local /usr/local/sbin"):
         check_conflicts(find_pair("lb1", inventory(balancer(), balancer())), probe)

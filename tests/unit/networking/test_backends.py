@@ -222,7 +222,10 @@ def test_a_hook_follows_the_address_unless_it_is_for_the_hardware(hook: str, mov
 
 
 def test_ifupdown_keeps_a_gateway_outside_the_network() -> None:
-    """The gateway stays while the link keeps its address. A default route for IPv6 does not replace it."""
+    """The gateway stays while the link keeps its address. A default route for IPv6 does not replace it.
+
+    Source: https://github.com/OpenNebula/one-apps/issues/124
+    """
     former = ["iface eth2 inet static", "  address 10.3.0.7/32", "  gateway 10.4.0.1", "  pointopoint 10.4.0.1"]
     now = NetworkState(links={"eth2": LinkState("eth2", addresses=(ip_interface("10.3.0.7/32"),))})
     card = links(links={"eth2": {"addresses": ["10.3.0.7/32"]}}, routes=[{"to": "default", "via": "fe80::1", "link": "eth2"}])
@@ -233,7 +236,10 @@ def test_ifupdown_keeps_a_gateway_outside_the_network() -> None:
 
 
 def test_a_rule_that_exists_does_not_stop_later_hooks() -> None:
-    """ifup skips the rest of a stanza after a hook fails, and reports success."""
+    """ifup skips the rest of a stanza after a hook fails, and reports success.
+
+    Source: https://github.com/svinota/pyroute2/issues/566
+    """
     stanza = [
         "iface eth2 inet manual",
         "  up ip rule add from 10.8.0.2 table 7 priority 700",
@@ -571,7 +577,10 @@ def test_ifcfg_values_with_spaces_are_quoted() -> None:
 
 
 def test_blackhole_routes_stay(task: Task, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each manager keeps a blackhole route of others, and drops the other routes that our files replace."""
+    """Each manager keeps a blackhole route of others, and drops the other routes that our files replace.
+
+    Source: https://github.com/svinota/pyroute2/issues/417
+    """
     card = links(links={"eth2": {"addresses": ["10.8.0.2/24"]}}, routes=[{"to": "10.50.0.0/16", "via": "10.8.0.9"}])
     routes = "[{to: 10.60.0.0/16, via: 10.8.0.9}, {to: 10.61.0.0/16, type: blackhole}]"
     text = netplan.without_links(f"network:\n  ethernets:\n    eth2:\n      routes: {routes}\n", ["eth2"])

@@ -141,7 +141,10 @@ def test_the_applied_state_is_read_back() -> None:
 
 
 def test_a_nic_without_a_cable_is_named() -> None:
-    """This explains a missing address. A NIC that has its address does not need a carrier."""
+    """This explains a missing address. A NIC that has its address does not need a carrier.
+
+    Source: https://github.com/systemd/systemd/issues/33824
+    """
     declared = links(links={"eth0": {"addresses": ["10.0.0.1/24"]}})
     bare = LinkState("eth0", up=True)
     assert carrier_problems(declared, NetworkState(links={"eth0": bare})) == ["eth0: no carrier. Check its cable"]
@@ -150,7 +153,10 @@ def test_a_nic_without_a_cable_is_named() -> None:
 
 
 def test_a_change_must_not_remove_a_virtual_ip() -> None:
-    """A change of the link with a virtual IP is refused. Only netplan also touches the other links. Our own /32 may go."""
+    """A change of the link with a virtual IP is refused. Only netplan also touches the other links. Our own /32 may go.
+
+    Source: https://github.com/acassen/keepalived/issues/2479
+    """
     card = LinkState("eth0", up=True, addresses=(ip_interface("10.0.0.1/24"), ip_interface("10.0.0.9/32")))
     now = host(links={"eth0": card, "eth1": LinkState("eth1", up=True)})
     declared = {"eth0": {"addresses": ["10.0.0.1/24"]}, "eth1": {}}

@@ -170,7 +170,10 @@ def test_options_that_the_inventory_cannot_express_stay(manager: str) -> None:
 
 
 def test_a_link_local_gateway() -> None:
-    """Many providers have the gateway fe80::1. The inventory can declare this route, and a declared link inherits it."""
+    """Many providers have the gateway fe80::1. The inventory can declare this route, and a declared link inherits it.
+
+    Source: https://github.com/systemd/systemd/issues/33346
+    """
     declared = links(links={"eth2": ADDRESS}, routes=[{"to": "default", "via": "fe80::1", "link": "eth2"}])
     assert list(networking_problems("db1", declared, {})) == []
     now = replace(NOW, routes=(RouteState(ip_network("::/0"), "fe80::1", "eth2", protocol="static"),))
@@ -178,7 +181,10 @@ def test_a_link_local_gateway() -> None:
 
 
 def test_a_gateway_outside_the_network_stays() -> None:
-    """The route stays with a direct route to its gateway, also in later runs. It goes if the link gets another address."""
+    """The route stays with a direct route to its gateway, also in later runs. It goes if the link gets another address.
+
+    Source: https://github.com/OpenNebula/one-apps/issues/124
+    """
     outside = RouteState(ip_network("0.0.0.0/0"), "10.4.0.1", "eth2", protocol="static")
     first = inherited_settings(CARD, replace(NOW, routes=(outside,)), AppliedState(), STATIC)
     assert described(first)["routes"] == [("0.0.0.0/0", "10.4.0.1", "eth2"), ("10.4.0.1/32", "None", "eth2")]
@@ -190,7 +196,10 @@ def test_a_gateway_outside_the_network_stays() -> None:
 
 
 def test_routes_that_the_inventory_cannot_express() -> None:
-    """A blackhole route of networkd stays in our file. A route with several next hops is refused."""
+    """A blackhole route of networkd stays in our file. A route with several next hops is refused.
+
+    Source: https://github.com/svinota/pyroute2/issues/417
+    """
     blackhole = "[Route]\nDestination=10.61.0.0/16\nType=blackhole\n"
     now = replace(NOW, link_files={"eth2": f"[Match]\nName=eth2\n[Route]\nGateway=10.8.0.1\n{blackhole}"})
     files = render_files(BACKENDS["networkd"], CARD, now)
@@ -202,7 +211,10 @@ def test_routes_that_the_inventory_cannot_express() -> None:
 
 
 def test_a_profile_that_a_boot_would_prefer() -> None:
-    """The declared address would be gone after a reboot. Our own profile and one with a lower priority are accepted."""
+    """The declared address would be gone after a reboot. Our own profile and one with a lower priority are accepted.
+
+    Source: https://github.com/metal3-io/metal3-dev-env/pull/1062
+    """
     (own,) = BACKENDS["networkmanager"].render(CARD, "system", {}, ()).values()
     other = "[connection]\nid=office\nautoconnect-priority={}\n\n[ipv4]\nmethod=manual\n"
     texts = (own.text, other.format(10), other.format(999))
@@ -216,7 +228,10 @@ def test_a_profile_that_a_boot_would_prefer() -> None:
     [("networkd", "LinkLocalAddressing=no"), ("netplan", "link-local: []"), ("networkmanager", "[ipv6]\nmethod=disabled")],
 )
 def test_ipv6_stays_disabled(manager: str, line: str) -> None:
-    """These managers enable IPv6 against the kernel setting, unless their file forbids it. A declared IPv6 address enables it."""
+    """These managers enable IPv6 against the kernel setting, unless their file forbids it. A declared IPv6 address enables it.
+
+    Source: https://github.com/ansible-lockdown/RHEL8-STIG/issues/26
+    """
 
     def is_disabled(settings: NetworkSettings, now: NetworkState) -> bool:
         return any(line in text for text, _ in render_files(BACKENDS[manager], settings, now).values())
@@ -228,7 +243,10 @@ def test_ipv6_stays_disabled(manager: str, line: str) -> None:
 
 
 def test_ipv6_stays_disabled_in_a_profile() -> None:
-    """The setting follows the address to a bridge, also in a second run. The kernel setting of an unused NIC does not count."""
+    """The setting follows the address to a bridge, also in a second run. The kernel setting of an unused NIC does not count.
+
+    Source: https://github.com/dev-sec/ansible-collection-hardening/issues/406
+    """
     now = replace(NOW, units=frozenset({"NetworkManager"}), ipv6_disabled=frozenset({"eth2"}))
     assert links_without_ipv6(CARD, now) == set()
     now = replace(now, link_files={"eth2": "[ipv4]\nmethod=manual\n\n[ipv6]\naddr-gen-mode=default\nmethod=disabled\n"})
@@ -243,7 +261,11 @@ def test_ipv6_stays_disabled_in_a_profile() -> None:
     [("10.8.0.2/24", "IPv6AcceptRA=no"), ("fd00::2/64", "IPv6AcceptRA=yes"), ("10.8.0.2/24", "LinkLocalAddressing=no")],
 )
 def test_the_ipv6_options_of_networkd_stay(address: str, option: str) -> None:
-    """They also stay in a second run. networkd uses the last line with a key."""
+    """They also stay in a second run. networkd uses the last line with a key.
+
+    Source: https://github.com/systemd/systemd/issues/13061
+    Source: https://github.com/systemd/systemd/issues/9582
+    """
     text = f"[Network]\n{option}\nAddress={address}\n"
     for _ in range(2):
         now = replace(NOW, link_files={"eth2": text})
@@ -253,7 +275,10 @@ def test_the_ipv6_options_of_networkd_stay(address: str, option: str) -> None:
 
 
 def test_a_route_must_not_lose_its_source() -> None:
-    """The task refuses, unless the source is the only address of the link."""
+    """The task refuses, unless the source is the only address of the link.
+
+    Source: https://github.com/systemd/systemd/issues/5882
+    """
     now = replace(NOW, routes=(replace(NOW.routes[1], source="10.8.0.2"),))
     two = links(links={"eth2": {"addresses": ["10.8.0.3/24", "10.8.0.2/24"]}})
     found = [list(source_blockers(one, inherited_settings(one, now, AppliedState(), STATIC), now)) for one in (CARD, two)]

@@ -93,7 +93,10 @@ def existing_image(folder: Path, status: str, **declared: object) -> tuple[Any, 
 
 
 def test_an_existing_image_gets_new_properties(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The content of an image never changes, but its properties do."""
+    """The content of an image never changes, but its properties do.
+
+    Source: https://github.com/terraform-provider-openstack/terraform-provider-openstack/issues/1994
+    """
     same = {"min_disk": "2", "hw_vif_model": "e1000"}
     for properties, changed in ((same, ()), ({**same, "os_distro": "debian"}, ("s cloud1: set properties of image debian",))):
         cloud, data = existing_image(tmp_path, "active", properties=properties)
@@ -101,7 +104,10 @@ def test_an_existing_image_gets_new_properties(tmp_path: Path, monkeypatch: pyte
 
 
 def test_a_deactivated_image_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An admin deactivated it on purpose, so the task does not activate it."""
+    """An admin deactivated it on purpose, so the task does not activate it.
+
+    Source: https://github.com/osism/openstack-image-manager/issues/2
+    """
     cloud, data = existing_image(tmp_path, "deactivated")
     report = run(image, cloud, monkeypatch, data, image="debian")
     assert "The image debian is deactivated in Glance" in report.stage("s").host("cloud1").error
@@ -109,7 +115,10 @@ def test_a_deactivated_image_is_named(tmp_path: Path, monkeypatch: pytest.Monkey
 
 
 def test_two_networks_of_one_name_in_a_project() -> None:
-    """An instance does not start in the network that Neutron happens to list first."""
+    """An instance does not start in the network that Neutron happens to list first.
+
+    Source: https://github.com/ansible/ansible/issues/26634
+    """
     networks = [row(id="b"), row(id="a")]
     cloud = row(identity=row(find_project=lambda *_, **__: row(id="p")), network=row(networks=lambda **_: networks))
     with pytest.raises(RefusedError, match=r"2 networks test in one project: a, b\. Rename all but one"):
@@ -123,14 +132,20 @@ def duplicate(name: str) -> None:
 
 
 def test_a_user_names_a_network_like_the_provider_network() -> None:
-    """An admin sees the networks of all projects. The external network counts."""
+    """An admin sees the networks of all projects. The external network counts.
+
+    Source: https://github.com/ansible/ansible/issues/37921
+    """
     networks = [row(id="theirs", is_router_external=False), row(id="ours", is_router_external=True)]
     cloud = row(network=row(find_network=duplicate, networks=lambda **_: networks))
     assert find_provider_network(cloud, "public").id == "ours"
 
 
 def test_a_user_names_an_image_like_a_public_image() -> None:
-    """A private image counts only for instances of its own project."""
+    """A private image counts only for instances of its own project.
+
+    Source: https://github.com/ansible/ansible-modules-core/issues/3110
+    """
     images = [row(id="theirs", visibility="private", owner="other"), row(id="ours", visibility="public", owner="admin")]
     cloud = row(image=row(find_image=duplicate, images=lambda **_: images))
     assert find_image(cloud, "debian").id == find_image(cloud, "debian", "test").id == "ours"
@@ -151,17 +166,26 @@ def instances(*servers: tuple[str, str], ports: tuple[SimpleNamespace, ...] = ()
 
 @pytest.mark.parametrize("name", ["web (old)", "a+b", "web[1]", "a.b"])
 def test_a_name_is_not_a_regular_expression(name: str) -> None:
-    """Otherwise each run would create the instance again."""
+    """Otherwise each run would create the instance again.
+
+    Source: https://github.com/jenkinsci/openstack-cloud-plugin/pull/214
+    """
     assert read_instance(instances(("axb", "ACTIVE"), (name, "ACTIVE")), name, WEB).id == name
 
 
 def test_a_deleted_instance_does_not_exist() -> None:
-    """Nova lists an instance for a moment after its deletion."""
+    """Nova lists an instance for a moment after its deletion.
+
+    Source: https://github.com/hashicorp/terraform/issues/28965
+    """
     assert not read_instance(instances(("web", "DELETED")), "web", WEB).id
 
 
 def test_an_instance_with_more_ports() -> None:
-    """The address and the floating IP belong to the oldest port in the declared network."""
+    """The address and the floating IP belong to the oldest port in the declared network.
+
+    Source: https://github.com/grycap/im/issues/1586
+    """
     rows = (("storage", "back", "2026-01-01"), ("added", "test", "2026-03-01"), ("own", "test", "2026-02-01"))
     ports = tuple(row(id=name, network_id=network, created_at=day, fixed_ips=[]) for name, network, day in rows)
     assert read_instance(instances(("web", "ACTIVE"), ports=ports), "web", WEB).port == "own"
@@ -171,7 +195,10 @@ def test_an_instance_with_more_ports() -> None:
 def test_an_image_has_its_declared_format(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, content: bytes, declared: str, found: str
 ) -> None:
-    """Glance accepts qcow2 as raw. In the other case its error names only the media type."""
+    """Glance accepts qcow2 as raw. In the other case its error names only the media type.
+
+    Source: https://github.com/openshift/installer/pull/4279
+    """
     (tmp_path / "disk").write_bytes(content)
     data = {"nova": {"images": {"debian": {"file": str(tmp_path / "disk"), "format": declared}}}}
     report = run(image, row(image=row(find_image=lambda _: None)), monkeypatch, data, image="debian")
@@ -179,7 +206,10 @@ def test_an_image_has_its_declared_format(
 
 
 def test_an_instance_without_a_compute_node_has_a_reason() -> None:
-    """Nova shows this fault only for the single instance, not in the list."""
+    """Nova shows this fault only for the single instance, not in the list.
+
+    Source: https://github.com/docker-archive-public/docker.machine/issues/1261
+    """
     cloud = instances(("web", "ERROR"))
     (listed,) = cloud.compute.servers(name="web")
     cloud.compute.get_server = lambda _: row(**vars(listed), fault={"code": 500, "message": "No valid host was found. "})

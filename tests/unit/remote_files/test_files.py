@@ -175,7 +175,10 @@ def test_new_content_is_never_readable_by_more_than_may_read_the_file(tmp_path: 
 
 @pytest.mark.parametrize("mode", ["", "0640"])
 def test_a_file_keeps_its_acl(tmp_path: Path, mode: str) -> None:
-    """User 33 can still read the file, and the group still cannot."""
+    """User 33 can still read the file, and the group still cannot.
+
+    Source: https://github.com/ansible/ansible/pull/82818
+    """
     path, name = tmp_path / "app.conf", "system.posix_acl_access"
     path.write_text("old")
     entries = [(1, 6, -1), (2, 4, 33), (4, 0, -1), (16, 4, -1), (32, 0, -1)]  # owner, user 33, group, mask, others
@@ -187,7 +190,10 @@ def test_a_file_keeps_its_acl(tmp_path: Path, mode: str) -> None:
 
 @pytest.mark.heavy
 def test_a_mounted_file_is_named(tmp_path: Path) -> None:
-    """Containers mount /etc/hosts. A rename cannot replace such a file, and mv only says that it is busy."""
+    """Containers mount /etc/hosts. A rename cannot replace such a file, and mv only says that it is busy.
+
+    Source: https://github.com/bertvv/ansible-role-hosts/issues/9
+    """
     path = tmp_path / "hosts"
     path.write_text("old")
     mounted = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" "$0" && exec "$@"', str(path)]
@@ -199,7 +205,10 @@ def test_a_mounted_file_is_named(tmp_path: Path) -> None:
 
 @pytest.mark.heavy
 def test_an_immutable_file_is_named(tmp_path: Path) -> None:
-    """An operator protected the file. mv only says that the operation is not permitted."""
+    """An operator protected the file. mv only says that the operation is not permitted.
+
+    Source: https://github.com/vmware/open-vm-tools/issues/408
+    """
     path = tmp_path / "resolv.conf"
     path.write_text("old")
     subprocess.run(["chattr", "+i", str(path)], check=True)
@@ -210,7 +219,10 @@ def test_an_immutable_file_is_named(tmp_path: Path) -> None:
 
 
 def test_an_owner_can_be_a_number(tmp_path: Path) -> None:
-    """Otherwise each run would set the owner again."""
+    """Otherwise each run would set the owner again.
+
+    Source: https://github.com/ansible/ansible/issues/63224
+    """
     now, ids = read(tmp_path), f"{tmp_path.stat().st_uid}:{tmp_path.stat().st_gid}"
     assert not files.has_other_attributes(now, mode="", owner=ids)
     assert files.has_other_attributes(now, mode="", owner="54321")

@@ -72,7 +72,10 @@ def test_sshd_reads_the_keys_that_are_accepted(
 
 
 def test_one_key_with_different_options() -> None:
-    """Each line allows another login, so both are written."""
+    """Each line allows another login, so both are written.
+
+    Source: https://github.com/ansible/ansible/issues/56894
+    """
     keys = [f'from="10.0.0.1" {ONE}', f'from="10.0.0.2",no-pty {ONE}']
     assert merge_keys([], keys, exclusive=False) == keys
     assert merge_keys(keys, [*keys, *keys], exclusive=True) == keys
@@ -82,7 +85,10 @@ def test_one_key_with_different_options() -> None:
 def test_a_home_that_sshd_rejects(
     nr: Nornir, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, mode: int, strict: str, refused: bool
 ) -> None:
-    """The key could not log in, so the task must not report success."""
+    """The key could not log in, so the task must not report success.
+
+    Source: https://github.com/truenas/middleware/pull/19652
+    """
     home = tmp_path / "home"
     home.mkdir()
     home.chmod(mode)
@@ -94,5 +100,8 @@ def test_a_home_that_sshd_rejects(
 
 
 def test_a_key_in_a_comment_cannot_log_in() -> None:
-    """The result of the task does not list it."""
+    """The result of the task does not list it.
+
+    Source: https://github.com/proftpd/proftpd/issues/1904
+    """
     assert active_keys([f"# {ONE}", "", TWO]) == (TWO,)

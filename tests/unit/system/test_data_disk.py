@@ -156,7 +156,10 @@ def test_a_disk_on_the_network(tmp_path: Path) -> None:
 
 
 def test_a_mount_point_below_a_link_is_refused(nr: Nornir, tmp_path: Path) -> None:
-    """A second run would not find the mount by this path."""
+    """A second run would not find the mount by this path.
+
+    Source: https://github.com/coreos/docs/pull/1224
+    """
     (tmp_path / "link").symlink_to("real")
     disk = bind(data_disk, device="/dev/absent", mount=f"{tmp_path}/link/db", label="db")
     report = Chain("trial", Stage("disk", [disk], all_hosts)).run(nr, dry_run=True)

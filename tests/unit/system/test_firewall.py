@@ -142,7 +142,10 @@ def test_runtime_only_settings() -> None:
 
 
 def test_rules_of_iptables_legacy_count() -> None:
-    """The command `iptables` does not show them, but the kernel applies them."""
+    """The command `iptables` does not show them, but the kernel applies them.
+
+    Source: https://github.com/tonarino/innernet/issues/189
+    """
     text = NO_RULES + "\n@@backend\niptables v1.8.9 (nf_tables)\n\n@@legacy4\n*filter\n:INPUT ACCEPT [0:0]\n{}COMMIT\n"
     drop, accept = "-A INPUT -p tcp -j DROP\n", "-A INPUT -p tcp -m tcp --dport 3306 -j ACCEPT\n"
     state = parse_firewall(text.format(drop), DB)
@@ -155,7 +158,10 @@ def test_rules_of_iptables_legacy_count() -> None:
 
 @pytest.mark.parametrize(("table", "closed"), [("own", True), ("firewalld", False)])
 def test_a_table_next_to_firewalld_counts(table: str, *, closed: bool) -> None:
-    """A packet must pass the policy of firewalld, and also each other chain on the input hook."""
+    """A packet must pass the policy of firewalld, and also each other chain on the input hook.
+
+    Source: https://github.com/FoobarOy/foomuuri/issues/7
+    """
     chain = {
         "family": "inet",
         "table": table,

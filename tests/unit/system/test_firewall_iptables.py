@@ -131,14 +131,20 @@ COMMIT
 
 @pytest.mark.parametrize("comment", ["was -j ACCEPT", "not --dport 80", r"a \"b\" -s office -j ACCEPT"])
 def test_a_comment_is_not_an_option(comment: str) -> None:
-    """The rule drops all of TCP, whatever its comment says."""
+    """The rule drops all of TCP, whatever its comment says.
+
+    Source: https://github.com/puppetlabs/puppetlabs-firewall/pull/1210
+    """
     saved = f'*filter\n:INPUT ACCEPT [0:0]\n-A INPUT -p tcp -m comment --comment "{comment}" -j DROP\nCOMMIT\n'
     assert parse_chain(saved, 4, list_openings(GALERA).values()).is_filtering
 
 
 @pytest.mark.parametrize("drop", ["--append INPUT --jump DROP", "  -A INPUT  -j  DROP"])
 def test_a_file_with_long_options(drop: str) -> None:
-    """iptables-restore reads these lines too. After them, our rules would have no effect at the next boot."""
+    """iptables-restore reads these lines too. After them, our rules would have no effect at the next boot.
+
+    Source: https://github.com/kilo-io/iptables_parser/pull/15
+    """
     desired = desired_rules(parse_chain("*filter\n:INPUT DROP [0:0]\n", 4), GALERA)
     assert with_rules(["*filter", drop, "COMMIT"], 4, COMMENT, desired) == ["*filter", *RULES, drop, "COMMIT"]
 
@@ -148,6 +154,9 @@ def test_a_file_with_long_options(drop: str) -> None:
     ["! -i lo -p tcp -m tcp ! --dport 22", "-m set ! --match-set allowed src", "! -d 127.0.0.0/8", "! -s 192.0.2.1/32"],
 )
 def test_a_negated_condition_can_close_a_port(condition: str) -> None:
-    """The rule drops all packets that its condition does not name."""
+    """The rule drops all packets that its condition does not name.
+
+    Source: https://github.com/puppetlabs/puppetlabs-firewall/issues/141
+    """
     saved = f"*filter\n:INPUT ACCEPT [0:0]\n-A INPUT {condition} -j DROP\nCOMMIT\n"
     assert parse_chain(saved, 4, list_openings(GALERA).values()).is_filtering

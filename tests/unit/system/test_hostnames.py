@@ -144,7 +144,10 @@ def test_the_resolver_reads_the_names(tmp_path_factory: pytest.TempPathFactory, 
 
 
 def test_a_name_that_is_too_long_for_the_kernel(nr: Nornir) -> None:
-    """DNS allows it. The task refuses before it writes /etc/hostname."""
+    """DNS allows it. The task refuses before it writes /etc/hostname.
+
+    Source: https://github.com/systemd/systemd/issues/3979
+    """
     report = Chain("trial", Stage("name", [bind(hostname, to="a" * 53 + ".example.invalid")], all_hosts)).run(nr, dry_run=True)
     assert "Linux allows 64" in report.stage("name").host("one").error
     assert not report.changed

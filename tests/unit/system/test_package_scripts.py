@@ -173,7 +173,10 @@ def test_dead_repository_does_not_stop_the_others(
 def test_a_virtual_package_names_its_providers(
     tmp_path: Path, refresh: Callable[..., subprocess.CompletedProcess[str]]
 ) -> None:
-    """The name is right and the repository is there, so the error must give another remedy."""
+    """The name is right and the repository is there, so the error must give another remedy.
+
+    Source: https://github.com/pyinfra-dev/pyinfra/issues/1026
+    """
     with (tmp_path / "good/Packages").open("a") as packages:
         packages.write("Provides: virtual\n")
     assert refresh(f"[trusted=yes] file:{tmp_path}/good ./").returncode == 0

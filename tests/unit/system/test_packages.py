@@ -181,7 +181,10 @@ def test_names_are_arguments() -> None:
 
 
 def test_a_library_of_another_architecture_does_not_count(tmp_path: Path) -> None:
-    """Programs of the host cannot load it. A program of another architecture counts, because it can be installed only once."""
+    """Programs of the host cannot load it. A program of another architecture counts, because it can be installed only once.
+
+    Source: https://github.com/saltstack/salt/issues/50099
+    """
     entry = "Package: {}\nStatus: install ok installed\nVersion: 1\nArchitecture: {}\nMulti-Arch: {}\n\n"
     own = read("dpkg", "--print-architecture").strip()
     installed = [("liba", own, "same"), ("libb", "m68k", "same"), ("tool", "m68k", "foreign"), ("data", "all", "no")]
@@ -191,7 +194,10 @@ def test_a_library_of_another_architecture_does_not_count(tmp_path: Path) -> Non
 
 
 def test_unmet_dependencies_stop_a_dry_run() -> None:
-    """apt installs nothing while another package is broken. The dry run must not promise the installation."""
+    """apt installs nothing while another package is broken. The dry run must not promise the installation.
+
+    Source: https://github.com/pulibrary/princeton_ansible/issues/3269
+    """
     text = "stale no\nsimulation\nThe following packages have unmet dependencies:\n app : Depends: gone but it is not installable\n"
     (blocker,) = apt.parse_simulation(text).blockers
     assert "app : Depends: gone but it is not installable." in blocker

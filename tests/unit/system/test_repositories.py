@@ -105,7 +105,10 @@ def test_apt_reads_the_repository(uri: str, suite: str, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("other", "refused"), [("vendor.sources", True), ("x.sources", False)])
 def test_a_repository_must_not_stop_apt(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, other: str, *, refused: bool) -> None:
-    """apt reads no source if another file has the repository with another key. Our own file can get a new key."""
+    """apt reads no source if another file has the repository with another key. Our own file can get a new key.
+
+    Source: https://github.com/gantsign/ansible-role-visual-studio-code/issues/263
+    """
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     family = replace(DEBIAN, paths={**DEBIAN.paths, "repositories": str(tmp_path)})
     monkeypatch.setattr(repositories, "get_family", lambda _: family)
@@ -119,7 +122,10 @@ def test_a_repository_must_not_stop_apt(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 def test_each_address_of_a_line_is_replaced() -> None:
-    """`URIs` can have several addresses, sources.list(5)."""
+    """`URIs` can have several addresses, sources.list(5).
+
+    Source: https://github.com/vegardit/fast-apt-mirror.sh/issues/5
+    """
     to = {"http://a/deb": "http://m/a", "http://b/deb": "http://m/b"}
     assert with_mirror("URIs: http://a/deb  http://b/deb/x", to) == "URIs: http://m/a  http://m/b/x"
 
@@ -136,7 +142,10 @@ def test_each_address_of_a_line_is_replaced() -> None:
 def test_another_pin_must_not_win(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, package: str, pin: str, priority: int, refused: bool
 ) -> None:
-    """With two forced versions, apt would install the higher one."""
+    """With two forced versions, apt would install the higher one.
+
+    Source: https://github.com/puppetlabs/puppetlabs-apt/issues/199
+    """
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setattr(repositories, "get_family", lambda _: DEBIAN)
     monkeypatch.setattr(repositories, "_LIST_PINS", repositories._LIST_PINS.replace("/etc/apt", str(tmp_path)))

@@ -62,7 +62,10 @@ def test_systemctl_verbs(unit: UnitState, arguments: dict[str, Any], verbs: tupl
     ],
 )
 def test_the_start_limit_of_a_service(verb: str, unit: UnitState, resets: int) -> None:
-    """After five starts in a short time, systemd refuses the next one, although the cause is repaired."""
+    """After five starts in a short time, systemd refuses the next one, although the cause is repaired.
+
+    Source: https://github.com/uoi-io/ansible-haproxy/issues/86
+    """
     node = Mock()
     services._run_systemctl(node, verb, unit)
     assert [call.args[1:2] for call in node.change.call_args_list] == [("reset-failed",)] * resets + [()]
@@ -138,7 +141,11 @@ esac
 def test_a_script_or_a_socket_decides_about_the_boot(
     nr: Nornir, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, state: str, answer: str, changes: list[bool]
 ) -> None:
-    """`systemctl show` does not say if such a service is enabled. `changes` is for enabled=yes and for enabled=no."""
+    """`systemctl show` does not say if such a service is enabled. `changes` is for enabled=yes and for enabled=no.
+
+    Source: https://github.com/ansible/ansible/issues/37566
+    Source: https://github.com/ansible/ansible/pull/76462
+    """
     (tmp_path / "systemctl").write_text(SYSTEMCTL.replace("$STATE", state).replace("$ANSWER", answer))
     (tmp_path / "systemctl").chmod(0o755)
     monkeypatch.setattr(services, "_STATE", f"PATH={tmp_path}:$PATH\n{services._STATE}")
@@ -147,13 +154,19 @@ def test_a_script_or_a_socket_decides_about_the_boot(
 
 
 def test_a_pattern_is_refused(nr: Nornir) -> None:
-    """systemctl would show several units, and the task would restart only one of them."""
+    """systemctl would show several units, and the task would restart only one of them.
+
+    Source: https://github.com/systemd/systemd/issues/26419
+    """
     report = Chain("trial", Stage("restart", [bind(restart_service, unit="x@*")], all_hosts)).run(nr, dry_run=True)
     assert "'x@*' is a pattern" in report.stage("restart").host("one").error
 
 
 def test_a_service_that_runs_again_is_not_stopped(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The next client of its socket starts it."""
+    """The next client of its socket starts it.
+
+    Source: https://github.com/NixOS/nixpkgs/issues/16096
+    """
     monkeypatch.setattr(services, "_read_unit", lambda *_, **__: UP)
     monkeypatch.setattr(services, "_run_systemctl", lambda node, *_: node.change("true"))
     report = Chain("trial", Stage("stop", [bind(service, unit="x", state="stopped")], all_hosts)).run(nr)
@@ -161,7 +174,10 @@ def test_a_service_that_runs_again_is_not_stopped(nr: Nornir, monkeypatch: pytes
 
 
 def test_a_unit_with_a_rejected_file_is_not_started(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A timer with an invalid calendar stays `active`, and never runs its service."""
+    """A timer with an invalid calendar stays `active`, and never runs its service.
+
+    Source: https://github.com/systemd/systemd/issues/16578
+    """
     monkeypatch.setattr(
         services, "_read_unit", lambda *_, **__: UnitState("x.timer", "bad-setting", "active", "elapsed", "static")
     )
@@ -170,7 +186,10 @@ def test_a_unit_with_a_rejected_file_is_not_started(nr: Nornir, monkeypatch: pyt
 
 
 def test_a_template_needs_an_instance(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The error is about the name, not about the host. The answer is that of systemd 252."""
+    """The error is about the name, not about the host. The answer is that of systemd 252.
+
+    Source: https://github.com/nix-community/home-manager/issues/730
+    """
     answer = "Failed to get properties: Unit name x@.service is neither a valid invocation ID nor unit name."
     monkeypatch.setattr(services, "_STATE", f"echo '{answer}' >&2")
     report = Chain("trial", Stage("start", [bind(service, unit="x@.service", state="started")], all_hosts)).run(

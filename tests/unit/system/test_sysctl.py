@@ -92,18 +92,27 @@ def test_procps_reads_the_values(tmp_path_factory: pytest.TempPathFactory, value
     ],
 )
 def test_the_kernel_prints_a_value_in_its_own_form(path: str, written: str, printed: str) -> None:
-    """The kernel accepted such a value, although it reads back differently."""
+    """The kernel accepted such a value, although it reads back differently.
+
+    Source: https://github.com/bloomberg/chef-bcpc/pull/865
+    """
     assert as_printed(path, written) == printed
 
 
 def test_the_kernel_gets_a_value_before_the_file(nr: Nornir) -> None:
-    """If the kernel rejects the value, no file stays that makes systemd-sysctl fail at each boot."""
+    """If the kernel rejects the value, no file stays that makes systemd-sysctl fail at each boot.
+
+    Source: https://github.com/Security-Onion-Solutions/securityonion/issues/3308
+    """
     task = bind(sysctl, values={"net.ipv4.ip_local_reserved_ports": '"55000"'}, label="trial")
     report = Chain("trial", Stage("set", [task], all_hosts)).run(nr, dry_run=True)
     assert [change.partition(": ")[2].split()[0] for change in report.changed][:2] == ["set", "write"]
 
 
 def test_a_read_only_setting_is_named() -> None:
-    """Another value would not help. No user can write this setting."""
+    """Another value would not help. No user can write this setting.
+
+    Source: https://github.com/StreisandEffect/streisand/issues/269
+    """
     done = subprocess.run(["sh", "-c", _WRITE, "sh", "kernel/ostype", "x"], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr.partition(". ")[0]) == (1, "kernel/ostype is read-only")

@@ -29,5 +29,8 @@ def test_render() -> None:
 
 
 def test_a_tag_can_keep_its_newline() -> None:
-    """The help of `system.template` names this form. Without the plus, the two lines become one."""
+    """The help of `system.template` names this form. Without the plus, the two lines become one.
+
+    Source: https://github.com/darkone23/ansible-supervisor/pull/1
+    """
     assert render("t", "a={% if x %}1{% endif +%}\nb=2\n", {"x": 1}) == "a=1\nb=2\n"

@@ -246,14 +246,21 @@ _OVERLAY = _OFF.replace(
 
 
 def test_backing_file_of_a_snapshot_is_not_enlarged(tmp_path: Path) -> None:
-    """After an external snapshot the VM writes to an overlay. A larger backing file does not give it more space."""
+    """After an external snapshot the VM writes to an overlay. A larger backing file does not give it more space.
+
+    Source: https://github.com/cockpit-project/cockpit-machines/issues/2642
+    """
     report = dry_run(tmp_path, "hv1", create, {"hv1": _OVERLAY + _POOL})
     assert report.changed == ()
     assert "disk root was not enlarged, because the VM writes to /p/vm1-root.backup" in report.stages[0].hosts[0].error
 
 
 def test_deletion_says_why_a_file_stays(tmp_path: Path) -> None:
-    """libvirt lists the overlay of a new snapshot only after a refresh of its pool, and no volumes of a stopped pool."""
+    """libvirt lists the overlay of a new snapshot only after a refresh of its pool, and no volumes of a stopped pool.
+
+    Source: https://github.com/dmacvicar/terraform-provider-libvirt/pull/52
+    Source: https://github.com/virt-manager/virt-manager/issues/810
+    """
     refusal = dry_run(tmp_path, "hv1", delete, {"hv1": _OVERLAY + _POOL}, vm="vm1").stages[0].hosts[0].error
     assert "/p/vm1-root.backup stays: no running pool lists it" in refusal
     assert "/p/vm1-root.qcow2 stays: it is a backing file" in refusal
@@ -263,7 +270,10 @@ def test_deletion_says_why_a_file_stays(tmp_path: Path) -> None:
 
 
 def test_changes_of_a_saved_vm_say_when_they_apply(tmp_path: Path) -> None:
-    """libvirt-guests saves VMs at a shutdown of the hypervisor. They start with their old devices and sizes."""
+    """libvirt-guests saves VMs at a shutdown of the hypervisor. They start with their old devices and sizes.
+
+    Source: https://github.com/UPC/ravada/issues/587
+    """
     saved = _OFF.replace(
         "<name>",
         "<test:hasmanagedsave xmlns:test='http://libvirt.org/schemas/domain/test/1.0'>1</test:hasmanagedsave><name>",
@@ -276,14 +286,20 @@ def test_changes_of_a_saved_vm_say_when_they_apply(tmp_path: Path) -> None:
 
 
 def test_disk_in_another_pool_does_not_stay_small_silently(tmp_path: Path) -> None:
-    """A disk stays in its pool if the inventory names another one."""
+    """A disk stays in its pool if the inventory names another one.
+
+    Source: https://github.com/vagrant-libvirt/vagrant-libvirt/pull/389
+    """
     state = _OFF.replace("'/p/", "'/old/") + _POOL.replace(">/p<", ">/old<")
     report = dry_run(tmp_path, "hv1", create, {"hv1": state.replace(">default<", ">old<")})
     assert "disk root was not enlarged, because it is /old/vm1-root.qcow2 in pool 'old'" in report.stages[0].hosts[0].error
 
 
 def test_a_lost_image_is_not_built_again_below_its_disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each build has other bytes. They would damage the file systems of all disks that are based on the old build."""
+    """Each build has other bytes. They would damage the file systems of all disks that are based on the old build.
+
+    Source: https://github.com/canonical/multipass/issues/240
+    """
     monkeypatch.setitem(_HYPERVISOR, "images", {"debian": {}})
     lost = image_files(Image(), "/p").disk
     pool = _POOL.replace("</volume>", f"<backingStore><path>{lost}</path></backingStore></volume>")

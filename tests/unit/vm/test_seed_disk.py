@@ -113,7 +113,10 @@ def test_cloud_init_reads_the_keys(comment: str) -> None:
 
 @pytest.mark.parametrize("name", ["no", "null", "101"])
 def test_cloud_init_reads_the_name_as_text(name: str) -> None:
-    """Without quotes, YAML reads these host names as a flag, as nothing and as a number."""
+    """Without quotes, YAML reads these host names as a flag, as nothing and as a number.
+
+    Source: https://github.com/ubicloud/ubicloud/pull/746
+    """
     assert yaml.safe_load(nocloud(replace(IDENTITY, name=name))["meta-data"])["local-hostname"] == name
 
 

@@ -21,7 +21,10 @@ def test_raw_disk_cannot_have_snapshots() -> None:
 
 
 def test_a_number_is_not_a_name() -> None:
-    """With the snapshots `2` and `1`, a revert to `1` restored the first snapshot, whose ID is 1."""
+    """With the snapshots `2` and `1`, a revert to `1` restored the first snapshot, whose ID is 1.
+
+    Source: https://github.com/OpenNebula/one/pull/492
+    """
     with pytest.raises(RefusedError, match="QEMU reads a number as the ID of a snapshot"):
         snapshot_xml("<domain/>", "1")
     assert "<name>v1</name>" in snapshot_xml("<domain/>", "v1")

@@ -25,7 +25,10 @@ def test_disk_grows_by_whole_extents(size: str, current: int, extent: int, more:
 
 
 def test_new_disks_can_store_checkpoints() -> None:
-    """Incremental backups need version 3 of qcow2. QEMU: "Cannot store dirty bitmaps in qcow2 v2 files"."""
+    """Incremental backups need version 3 of qcow2. QEMU: "Cannot store dirty bitmaps in qcow2 v2 files".
+
+    Source: https://github.com/vagrant-libvirt/vagrant-libvirt/issues/1785
+    """
     assert "<compat>1.1</compat>" in volume_xml(VolumeSpec("p", "vm1-root", Size.parse("1G")))
     assert "compat" not in volume_xml(VolumeSpec("p", "vm1-root", Size.parse("1G"), raw=True))
 

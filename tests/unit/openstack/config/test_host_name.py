@@ -19,7 +19,10 @@ from nornir_stack.tasks.openstack.config.host_name import with_host_name
     ],
 )
 def test_services_keep_their_first_name(path: str, host_name: str, present: str, added: dict[str, str]) -> None:
-    """The file gets the name that the services have now. A service with another name is not renamed."""
+    """The file gets the name that the services have now. A service with another name is not renamed.
+
+    Source: https://github.com/openstack-k8s-operators/edpm-ansible/pull/587
+    """
     node = Mock(read_file=Mock(return_value=present), read=Mock(return_value=Mock(text=host_name)))
     node.name = "n1"
     files = with_host_name(node, {path: {"DEFAULT": {"my_ip": "10.0.0.1"}}, "/etc/other.ini": {}})

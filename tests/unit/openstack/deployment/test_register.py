@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 
 def test_a_changed_admin_password_has_a_remedy(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Other installers set a new password in each run. Here Keystone keeps the first one."""
+    """Other installers set a new password in each run. Here Keystone keeps the first one.
+
+    Source: https://docs.openstack.org/kolla-ansible/2023.2/admin/password-rotation.html
+    """
 
     def refuse(*_: object, **__: object) -> None:
         raise AuthenticationError("trial: the login was refused")

@@ -35,7 +35,10 @@ def test_projects_of_an_ldap_domain_are_ignored() -> None:
 
 
 def test_an_existing_subnet_gets_the_declared_name_servers() -> None:
-    """If the inventory declares none, the subnet keeps its name servers."""
+    """If the inventory declares none, the subnet keeps its name servers.
+
+    Source: https://github.com/openshift/openshift-ansible-contrib/pull/522
+    """
     sent = []
     api = row(network=row(update_subnet=lambda subnet, dns_nameservers: sent.append((subnet, dns_nameservers))))
     cloud: Any = row(change=lambda _description, send, **_: send(api))

@@ -65,7 +65,10 @@ def test_different_vlans_share_a_physical_network() -> None:
 
 
 def test_a_quota_may_be_zero_or_unlimited() -> None:
-    """Nova and Neutron write -1 for no limit."""
+    """Nova and Neutron write -1 for no limit.
+
+    Source: https://github.com/bloomberg/chef-bcpc/pull/1004
+    """
     project = {"cidr": "10.1.0.0/24", "quotas": {"cores": -1, "floating_ips": 0}}
     assert not validation.validate(NeutronSettings, {"projects": {"test": project}})[1]
     assert "expected -1 or more" in first_problem({"projects": {"test": {**project, "quotas": {"cores": -2}}}})

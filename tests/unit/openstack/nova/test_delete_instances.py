@@ -109,7 +109,10 @@ def test_a_cloud_that_does_not_answer_is_not_an_empty_cloud(site: Site, cloud: M
 
 
 def test_the_confirmation_names_own_instances_and_their_locks(site: Site, cloud: MemoryCloud) -> None:
-    """Nova lets an admin delete a locked instance, so the operator must see the lock."""
+    """Nova lets an admin delete a locked instance, so the operator must see the lock.
+
+    Source: https://github.com/gophercloud/gophercloud/issues/1222
+    """
     cloud.item("port", "port-old").update(fixed_ips=[{"ip_address": "10.1.0.9"}])
     cloud.item("server", "older").update(is_locked=True)
     refusal = site.refusal(delete_instances())

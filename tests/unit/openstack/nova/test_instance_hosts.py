@@ -146,7 +146,10 @@ def test_drift_between_the_cloud_and_the_inventory() -> None:
 
 
 def test_a_public_key_in_a_block_of_yaml() -> None:
-    """The line break at the end is not part of the key. A second line is still an error."""
+    """The line break at the end is not part of the key. A second line is still an error.
+
+    Source: https://github.com/terraform-provider-openstack/terraform-provider-openstack/issues/1555
+    """
     settings, _ = validate(NovaSettings, {"keypairs": {"ops": f"{KEY}\n"}})
     assert settings is not None
     assert settings.keypairs == {"ops": KEY}
