@@ -15,6 +15,7 @@ import typing
 from collections.abc import Mapping
 from enum import Enum
 from functools import cached_property
+from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin
 
@@ -26,12 +27,17 @@ from nornir_stack import Secret, settings, testing
 from nornir_stack.cli.arguments import parameters
 from nornir_stack.cli.list_command import GROUPS
 from nornir_stack.cli.registry import entries, python_lines, summary
+from nornir_stack.inventory.common_keys import CommonData, DefaultsData, GroupData, HostData
+from nornir_stack.inventory.connection_options import EXTRAS
+from nornir_stack.inventory.hosts_and_groups import ConnectionEntry
+from nornir_stack.inventory.hosts_and_groups import Entry as InventoryEntry
+from nornir_stack.inventory.networks import Network
 from nornir_stack.inventory.roles import EVERYONE, known_roles
 from nornir_stack.tasks.system import support
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Container, Iterable, Iterator
 
     from nornir_stack.cli.registry import Entry
 
@@ -65,6 +71,7 @@ _TOPICS = {
     "errors": "Errors",
 }
 _TYPES: dict[Any, str] = {
+    Any: "any value",
     str: "text",
     int: "number",
     float: "number",
@@ -72,6 +79,8 @@ _TYPES: dict[Any, str] = {
     Secret: "secret",
     settings.Size: "size",
     settings.Address: "IP address",
+    IPv4Network: "network",
+    IPv6Network: "network",
     settings.PositiveInt: "number from 1",
     settings.NonNegativeInt: "number from 0",
     settings.Port: "port",
@@ -141,9 +150,43 @@ def _command(entry: Entry) -> Iterator[str]:
 
 
 def inventory_keys() -> Iterator[str]:
-    """Describe the settings of each role."""
+    """Describe every key of the inventory: those of an entry, of the connections, of the engine, and of each role."""
     yield from ("# Inventory keys", "", _NOTE)
-    yield "These are the settings in `data` of a host, a group or the defaults. [The inventory](inventory.md) explains the files.\n"
+    yield "This page lists every key that the library reads. [The inventory](inventory.md) explains the files.\n"
+    yield "## Hosts, groups and defaults\n"
+    yield "These keys are at the top of an entry. `defaults.yaml` has all of them except `groups`.\n"
+    yield from _table(InventoryEntry)
+    yield "## connection_options\n"
+    yield from _settings(ConnectionEntry)
+    for plugin, extras in EXTRAS.items():
+        yield f"### connection_options.{plugin}.extras\n"
+        yield from _settings(extras)
+    yield from _common_keys()
+    yield from _roles()
+    yield from _role_settings()
+
+
+def _common_keys() -> Iterator[str]:
+    yield "## data\n"
+    yield "All further keys of this page are below `data`. These apply to hosts, groups and defaults, whatever their role:\n"
+    yield from _table(CommonData)
+    common = {one.name for one in dataclasses.fields(CommonData)}
+    for title, cls in (("Only for a host", HostData), ("Only for a group", GroupData), ("Only in the defaults", DefaultsData)):
+        yield f"## {title}\n"
+        yield from _table(cls, without=common)
+        yield from _parts(cls, "")
+
+
+def _roles() -> Iterator[str]:
+    yield from ("## Roles", "", "| role | settings |", "| --- | --- |")
+    for role, classes in sorted(known_roles()[0].items()):
+        name = "all hosts" if role == EVERYONE else f"`{role}`"
+        links = [f"[`{cls.key}`](#{cls.key})" for cls in classes]
+        yield f"| {name} | {', '.join(links)} |"
+    yield ""
+
+
+def _role_settings() -> Iterator[str]:
     roles: dict[type[Any], list[str]] = {}
     for role, classes in known_roles()[0].items():
         for cls in classes:
@@ -154,32 +197,41 @@ def inventory_keys() -> Iterator[str]:
         yield f"## {cls.key}\n"
         yield f"For {which}.\n"
         yield from _settings(cls)
-        for part, path in _nested(cls, cls.key).items():
-            yield f"### {path}\n"
+        yield from _parts(cls, f"{cls.key}.")
+
+
+def _parts(cls: type[Any], prefix: str) -> Iterator[str]:
+    """Give each dataclass in the fields of a class a section, and likewise those in their fields."""
+    for name, hint in _hints(cls).items():
+        for part in _classes(hint):
+            yield f"### {prefix}{name}\n"
             yield from _settings(part)
+            yield from _parts(part, f"{prefix}{name}.")
+
+
+def _hints(cls: type[Any]) -> dict[str, Any]:
+    hints = typing.get_type_hints(cls, include_extras=True)
+    if cls is DefaultsData:  # it leaves the check of this key to networks.py
+        hints["networks"] = dict[str, Network]
+    return {one.name: hints[one.name] for one in dataclasses.fields(cls)}
 
 
 def _settings(cls: type[Any]) -> Iterator[str]:
     yield from _description(cls)
-    hints = typing.get_type_hints(cls, include_extras=True)
+    yield from _table(cls)
+
+
+def _table(cls: type[Any], without: Container[str] = ()) -> Iterator[str]:
+    hints = _hints(cls)
     texts = {one.arg_name: one.description or "" for one in _parsed(cls).params}
     for each in reversed(cls.__mro__[:-1]):  # also inherited fields
         texts |= _comments(each)
     yield from ("| key | value | default | meaning |", "| --- | --- | --- | --- |")
     for one in dataclasses.fields(cls):
-        text = _escaped(" ".join(texts.get(one.name, "").split())).replace("None: ", "not set: ")
-        yield f"| `{one.name}` | {_type(hints[one.name])} | {_default(one)} | {text} |"
+        if one.name not in without:
+            text = _escaped(" ".join(texts.get(one.name, "").split())).replace("None: ", "not set: ")
+            yield f"| `{one.name}` | {_type(hints[one.name])} | {_default(one)} | {text} |"
     yield ""
-
-
-def _nested(cls: type[Any], path: str) -> dict[type[Any], str]:
-    """Map the dataclasses in the fields of a class, and those in their fields, to the key where they are."""
-    found: dict[type[Any], str] = {}
-    hints = typing.get_type_hints(cls, include_extras=True)
-    for one in dataclasses.fields(cls):
-        for part in _classes(hints[one.name]):
-            found = {part: f"{path}.{one.name}", **_nested(part, f"{path}.{one.name}"), **found}
-    return found
 
 
 def _classes(hint: Any) -> Iterator[type[Any]]:

@@ -18,49 +18,61 @@ Seconds = Annotated[float, Field(gt=0)]
 
 @dataclass(frozen=True, kw_only=True)
 class Ssh:
-    known_hosts: Text | None = None
-    client_keys: tuple[Text, ...] | None = None
-    config: tuple[Text, ...] | None = None
-    sudo: bool | None = None
-    sudo_password: Secret | None = None
-    connect_timeout: Seconds | None = None
+    """The login to a host by SSH."""
+
+    known_hosts: Text | None = None  # the file with the host key. By default, those of the inventory, the user and the system
+    client_keys: tuple[Text, ...] | None = None  # files with private keys. By default, those of the user and of the agent
+    config: tuple[Text, ...] | None = None  # files in the format of ssh_config. By default, ~/.ssh/config
+    sudo: bool | None = None  # become root by sudo. By default, if the login is not root
+    sudo_password: Secret | None = None  # if sudo asks for a password
+    connect_timeout: Seconds | None = None  # seconds for the login (default: 10), and for each new channel (default: 30)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Local:
-    sudo: bool | None = None
-    sudo_password: Secret | None = None
+    """The shell of a host with `connection: local`."""
+
+    sudo: bool | None = None  # become root by sudo. By default, commands run as your user
+    sudo_password: Secret | None = None  # if sudo asks for a password
 
 
 @dataclass(frozen=True, kw_only=True)
 class Libvirt:
-    uri: Text | None = None
-    socket: Text | None = None
+    """The connection to the libvirt of a hypervisor."""
+
+    uri: Text | None = None  # by default, it follows from the host's SSH connection
+    socket: Text | None = None  # the socket of a daemon that does not listen at libvirt's usual path
 
 
 @dataclass(frozen=True, kw_only=True)
 class Mysql:
-    username: Text | None = None
-    password: Secret | None = None
-    port: Port | None = None
-    socket: Text | None = None
+    """The login to the database server of a host. By default, root logs in by the socket, without a password."""
+
+    username: Text | None = None  # log in as this database user, by TCP to 127.0.0.1 on the host
+    password: Secret | None = None  # of that user
+    port: Port | None = None  # by default, 3306
+    socket: Text | None = None  # the path of the Unix socket. By default, Debian's or Red Hat's
 
 
 @dataclass(frozen=True, kw_only=True)
 class Mongodb:
-    server: Text | None = None
-    port: Port | None = None
-    username: Text | None = None
-    password: Secret | None = None
-    auth_source: Text | None = None
-    connect_timeout: Seconds | None = None
+    """The login to a MongoDB server."""
+
+    server: Text | None = None  # its address. By default, that of the host
+    port: Port | None = None  # by default, 27017
+    username: Text | None = None  # a user in MongoDB
+    password: Secret | None = None  # of that user
+    auth_source: Text | None = None  # the database that has the user. By default, `admin`
+    connect_timeout: Seconds | None = None  # in seconds
 
 
 @dataclass(frozen=True, kw_only=True)
 class Openstack:
-    cloud: Text | None = None
-    clouds_file: Text | None = None
-    password: Secret | None = None
+    """The login to the API of a host with `connection: openstack`."""
+
+    cloud: Text | None = None  # the name of the cloud in clouds.yaml. By default, `openstack`
+    clouds_file: Text | None = None  # the path of clouds.yaml. By default, openstacksdk searches for it
+    password: Secret | None = None  # by default, the one in clouds.yaml
 
 
 EXTRAS: Mapping[str, type] = {

@@ -49,33 +49,33 @@ Password = Annotated[Secret | str, BeforeValidator(_check_password)]  # text sta
 class Login:
     """Login data of a host."""
 
-    hostname: Hostname | None = None
-    port: Port | None = None
-    username: Text | None = None
-    password: Password | None = None
-    platform: Text | None = None
+    hostname: Hostname | None = None  # the address or DNS name at which this machine reaches the host
+    port: Port | None = None  # of SSH
+    username: Text | None = None  # root, or a user with sudo
+    password: Password | None = None  # for a login without a key
+    platform: Text | None = None  # the device type, for netmiko
 
 
 @dataclass(frozen=True, kw_only=True)
 class ConnectionEntry(Login):
     """Login data for one connection plugin. Missing values are those of the host."""
 
-    extras: dict[str, Any] | None = None
+    extras: dict[str, Any] | None = None  # the options of the plugin
 
 
 @dataclass(frozen=True, kw_only=True)
 class DefaultsEntry(Login):
     """The content of defaults.yaml."""
 
-    data: dict[str, Any] = field(default_factory=dict)
-    connection_options: dict[str, ConnectionEntry] = field(default_factory=dict)
+    data: dict[str, Any] = field(default_factory=dict)  # the settings, and your own keys
+    connection_options: dict[str, ConnectionEntry] = field(default_factory=dict)  # by the name of the plugin
 
 
 @dataclass(frozen=True, kw_only=True)
 class Entry(DefaultsEntry):
     """A host or a group."""
 
-    groups: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()  # its roles and other groups
 
 
 @dataclass(frozen=True)

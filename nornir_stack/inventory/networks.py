@@ -36,6 +36,8 @@ class Network:
 
     Attributes:
         cidr: Such as `10.77.0.0/24`.
+        kind: The hosts of a `private` network may reach the internal ports of a cloud.
+        gateway: The address of its router.
         pools: Ranges that DHCP assigns.
         floating: Ranges of floating IPs.
         bridge: The bridge that connects instances (`br-ex`).
