@@ -1,5 +1,5 @@
 # A group with the name of a role gives its hosts that role: db, loadbalancer, web, hypervisor, vm, controller, network, compute,
-# storage, router, cloud. docs/reference/inventory.md lists the settings of each role.
+# storage, router, cloud. docs/reference/inventory-keys.md lists the settings of each role.
 #
 # Secrets are references: `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:pass show db/app`. Those of the demo are random
 # files from `nornir-stack lab up`.

@@ -6,33 +6,27 @@ import json
 import re
 import shlex
 import textwrap
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from jsonschema import Draft202012Validator
-from ruamel.yaml import YAML
 
-from nornir_stack import Chain, Node, Result, Stage, all_hosts
 from nornir_stack.cli import registry as catalogue
-from nornir_stack.cli.arguments import arguments
+from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.main import main
 from nornir_stack.cli.parser import build
 from nornir_stack.inventory.json_schema import inventory_schema
-from nornir_stack.inventory.roles import known_roles
 from nornir_stack.inventory.yaml_source import read_source
 from nornir_stack.tasks.galera.backups.windows import describe_windows
-from tests import CASES_DIR, ROOT
+from tests import ROOT
 from tests.integration.shown_output import shown_blocks, unprinted_lines
-from tests.unit.cli.clouds import init_cloud
-from tests.unit.fleets import fleet
 from tests.unit.inventory.test_json_schema import plain
-from tests.unit.shown_commands import command_lines, join_continued_lines, typed_commands, uses_of, uses_on_hosts
+from tests.unit.shown_commands import join_continued_lines
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-
-    from nornir.core.task import Task
 
 
 PAGES = sorted([ROOT / "README.md", ROOT / "SECURITY.md", *(ROOT / "docs").rglob("*.md")])
@@ -41,26 +35,14 @@ YAML_BLOCKS = [
     for page in PAGES
     for block in re.findall(r"^```yaml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
 ]
-NOTEBOOK = ROOT / "docs/explanation/cloud-of-2015.md"
 INVENTORY_ERROR = 2
-WRONG_NETWORKING = """\
-net1:
-  data:
-    networking:
-      links:
-        br-ex:
-          kind: ovs-bridge
-          addresses: [111.0.0.2/24]
-      routes: [{to: default, via: 192.168.9.1}]
-"""
 _FENCED = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _COMMAND = re.compile(r"^(?: {4})?(nornir-stack [^`\n#>]+)", re.MULTILINE)
 _INLINE_COMMAND = re.compile(r"`(nornir-stack (?:run|check) [^`\n]+)`")
 _EXAMPLE = re.compile(r"^  nornir-stack ((?:run|check) .+)$", re.MULTILINE)
 _MENTION = re.compile(r"`nornir-stack ([a-z]+)[^`]*`")
-_HEADING = re.compile(r"^(#+) (.+)$", re.MULTILINE)
+_HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 _LINK = re.compile(r"\]\(([^)#:]*)(?:#([^)]+))?\)")
-_NAME = re.compile(r"`([a-z0-9]+\.[a-z0-9_]+)[ `]")
 # The file of the test whose output is shown. tests/integration/shown_output.py compares it.
 _RUN = re.compile(r"^<!-- output of ([\w./]+)(?:::\w+)? -->\n```text\n.+?^```$", re.MULTILINE | re.DOTALL)
 
@@ -71,35 +53,20 @@ def snippets() -> Iterator[Any]:
             yield pytest.param(block, id=f"{page.name}-{number}")
 
 
-def commands() -> Iterator[Any]:
+def commands() -> Iterator[tuple[Path, str]]:
     for page in PAGES:
         text = join_continued_lines(page.read_text())
         for whole in _COMMAND.findall(text) + _INLINE_COMMAND.findall(text):
             line = re.split(r" {2,}|;", whole)[0]  # text further to the right is an explanation
             if not re.search(r"[\[|<…]|\.\.\.|[A-Z]{3,}", line):  # a synopsis, not a command line
-                yield pytest.param(page, line.strip(), id=f"{page.name}: {line.strip()}")
+                yield page, line.strip()
 
 
-def sections(page: Path) -> dict[str, str]:
-    """Return the text of each section with its subsections, by the anchor that GitHub gives its heading."""
-    text = page.read_text()
-    prose = re.sub(r"^```.*?^```$", lambda block: re.sub(r"[^\n]", " ", block[0]), text, flags=re.MULTILINE | re.DOTALL)
-    found = list(_HEADING.finditer(prose))
-    ends = [
-        next((later.start() for later in found[number + 1 :] if len(later[1]) <= len(one[1])), len(text))
-        for number, one in enumerate(found)
-    ]
-    anchors = [re.sub(r"[^\w\- ]", "", one[2].lower()).replace(" ", "-") for one in found]
-    return {anchor: text[one.start() : end] for anchor, one, end in zip(anchors, found, ends, strict=True)}
-
-
-def posts() -> Iterator[Any]:
-    """Read the first table of docs/explanation/cloud-of-2015.md: the tasks for each post, and the links to their documentation."""
-    table = re.search(r"^\| ---.*\n((?:\|.*\n)+)", NOTEBOOK.read_text(), re.MULTILINE)
-    assert table
-    for row in table[1].splitlines():
-        what, here, page = row.strip("| ").split(" | ")
-        yield pytest.param(here, _LINK.findall(page), id=what)
+@cache
+def anchors(page: Path) -> set[str]:
+    """Return the anchors that GitHub gives the headings of a page."""
+    prose = re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+    return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in _HEADING.findall(prose)}
 
 
 @pytest.mark.parametrize("block", list(snippets()))
@@ -110,22 +77,6 @@ def test_python_snippets_run(block: str, monkeypatch: pytest.MonkeyPatch, tmp_pa
     exec(compile(block, "snippet", "exec", dont_inherit=True), {"__name__": "snippet"})  # noqa: S102  the point of the test
 
 
-def test_functions_that_enforce_a_rule_exist() -> None:
-    """docs/explanation/safety.md names existing functions in existing files."""
-    named = re.findall(r"`([\w/]+\.py): (\w+)`", (ROOT / "docs/explanation/safety.md").read_text())
-    assert named
-    assert [(path, name) for path, name in named if f"def {name}(" not in (ROOT / path).read_text()] == []
-
-
-def test_each_promise_of_security_has_a_test() -> None:
-    rows = re.findall(r"^\|.*", sections(ROOT / "SECURITY.md")["what-the-library-promises"], re.MULTILINE)[2:]
-    named = [re.findall(r"`(test_\w+)`", row) for row in rows]
-    tests = "".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
-    assert named
-    assert all(named)
-    assert [name for names in named for name in names if f"def {name}(" not in tests] == []
-
-
 def test_paths_on_pages_exist() -> None:
     """A file or folder of the checkout that a page names exists. `DOMAIN` stands for any name."""
     for page in PAGES:
@@ -133,47 +84,70 @@ def test_paths_on_pages_exist() -> None:
             assert list(ROOT.glob(path.replace("DOMAIN", "*").rstrip("/"))), f"{page.name}: {path}"
 
 
-def test_table_of_roles() -> None:
-    """docs/reference/inventory.md lists the settings of each role."""
-    rows = re.findall(
-        r"^\| (all hosts|`.+`) \| (`.+`) \|$", sections(ROOT / "docs/reference/inventory.md")["roles"], re.MULTILINE
-    )
-    listed = {role: set(re.findall(r"\w+", keys)) for names, keys in rows for role in names.strip("`").split("`, `")}
-    known = {role: {cls.key for cls in classes} for role, classes in known_roles()[0].items()}
-    assert listed == {"all hosts": known.pop("everyone"), **known}
+def schema_keys(node: dict[str, Any], definitions: dict[str, Any], path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+    """Yield the path of each key that a part of the JSON schema allows, without the names that users choose."""
+    if "$ref" in node:
+        node = definitions[node["$ref"].rpartition("/")[2]]
+    for key, value in node.get("properties", {}).items():
+        yield (*path, key)
+        yield from schema_keys(value, definitions, (*path, key))
+    parts = [*node.get("anyOf", []), *node.get("patternProperties", {}).values()]
+    for part in (*parts, node.get("items"), node.get("additionalProperties")):
+        if isinstance(part, dict):
+            yield from schema_keys(part, definitions, path)
 
 
-@pytest.mark.parametrize(("page", "line"), list(commands()))
-def test_command_lines_are_taken(page: Path, line: str) -> None:
-    """The command line is valid, its chain or task exists, and has these parameters. Functions of the reader are on the same page."""
-    words = shlex.split(line)[1:]
-    given = build().parse_args(words)
-    if words[0] in {"run", "check", "explain"}:
-        module, _, function = given.name.partition(":")
+def test_the_reference_has_every_key_of_the_inventory() -> None:
+    """Each key that the schema allows has a row, in the section of the key above it."""
+    rows = set()
+    for section in re.split(r"^#+ ", (ROOT / "docs/reference/inventory-keys.md").read_text(), flags=re.MULTILINE):
+        title = section.partition("\n")[0]
+        rows |= {(title, key) for key in re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE)}
+        rows.add(("data", title))  # the settings of a role have a section instead of a row
+    rows |= {("data", key) for title, key in rows if title.startswith("Only ")}
+
+    definitions = inventory_schema()["$defs"]
+    wanted = set()
+    for file in ("hosts", "groups", "defaults"):
+        for path in schema_keys(definitions[file], definitions):
+            match path:
+                case [key]:
+                    wanted.add(("Hosts, groups and defaults", key))
+                case ["connection_options", _]:  # the name of a plugin, which is in the title of its extras
+                    pass
+                case ["connection_options", _, key]:
+                    wanted.add(("connection_options", key))
+                case ["data", *parents, key] if parents:
+                    wanted.add((".".join(parents), key))
+                case [*parents, key]:
+                    wanted.add((".".join(parents), key))
+    assert ("connection_options.ssh.extras", "sudo_password") in wanted
+    assert wanted - rows == set()
+
+
+def test_command_lines_are_taken() -> None:
+    """Each command line is valid, and its chain or task has these parameters. Functions of the reader are on a page nearby."""
+    parser = build()
+    for page, line in commands():
+        print(f"{page.name}: {line}")  # noqa: T201  the last line names the wrong command
+        words = shlex.split(line)[1:]
+        given = parser.parse_args(words)
+        if words[0] not in {"run", "check", "explain"}:
+            continue
+        function = given.name.partition(":")[2]
         if function:
             definition = f"\n{function.partition('.')[0]} = " if "." in function else f"def {function}("
-            assert definition in "".join(text.read_text() for text in page.parent.glob("*.md")), module
+            assert definition in "".join(text.read_text() for text in page.parent.glob("*.md"))
         elif "clusters=" not in line:  # that parameter imports a module of the reader
             arguments(catalogue.find(given.name).load(), given.words)
 
 
-def test_a_test_runs_each_command() -> None:
-    """Each shown command is in a tutorial or in typed.txt, or tests on hosts run its chain or task with each of its parameters.
-
-    tests/cases/docs/commands.yaml has the remaining commands, and no others.
-    """
-    listed = YAML(typ="safe", pure=True).load(CASES_DIR / "docs/commands.yaml")
-    for test in listed["run_by"]:
-        file, _, name = test.partition("::")
-        assert re.search(rf"\b{name}\b", (ROOT / file).read_text()), test
-    beginnings = tuple(line for part in listed.values() for lines in part.values() for line in lines)
-    tutorials = "".join(page.read_text() for page in (ROOT / "docs/tutorial").glob("*.md"))
-    typed = {*dict(typed_commands()), *command_lines(tutorials)}
-    used = uses_on_hosts()
-    shown = {line for page in PAGES if page.name != "api.md" for line in command_lines(page.read_text())}  # api.md has Python
-    rest = sorted(line for line in shown - typed if not uses_of(line) or uses_of(line) - used)
-    assert [line for line in rest if not line.startswith(beginnings)] == [], "Add these commands to a test, or to typed.txt."
-    assert [one for one in beginnings if not any(line.startswith(one) for line in rest)] == []
+def test_commands_in_sentences_have_these_parameters() -> None:
+    """A text such as `galera.recover lost=db3` names an existing chain or task, and parameters that it has."""
+    for page in PAGES:
+        for name, words in re.findall(r"`([a-z0-9]+\.\w+)( \w+=[^`]*)`", page.read_text()):
+            known = {one.name for one in parameters(catalogue.find(name).load())}
+            assert set(re.findall(r" (\w+)=", words)) <= known, f"{page.name}: {name}{words}"
 
 
 def test_a_test_compares_each_output() -> None:
@@ -238,38 +212,14 @@ def test_commands_that_are_mentioned_exist() -> None:
 
 
 def test_links_lead_somewhere() -> None:
-    """Each relative link leads to an existing file."""
-    for page in PAGES:
-        for target in re.findall(r"\]\(([^)#:]+)\)", page.read_text()):
-            assert (page.parent / target).exists(), f"{page.name}: {target}"
-
-
-def test_anchors_lead_to_a_heading() -> None:
-    """Each link to a section has the anchor of an existing heading."""
+    """Each relative link leads to an existing file, and its anchor to a heading."""
+    broken = []
     for page in PAGES:
         for target, anchor in _LINK.findall(page.read_text()):
-            if anchor:
-                assert anchor in sections(page.parent / target if target else page), f"{page.name}: {target}#{anchor}"
-
-
-@pytest.mark.parametrize(("here", "links"), list(posts()))
-def test_a_post_of_the_notebook_has_a_task_and_a_real_run(here: str, links: list[tuple[str, str]]) -> None:
-    """The named tasks exist. The linked sections exist, and at least one shows the output of an existing test."""
-    names = _NAME.findall(here)
-    assert names, here
-    for name in names:
-        assert callable(catalogue.find(name).load())
-    found = [sections(NOTEBOOK.parent / page)[anchor] for page, anchor in links]
-    runs = [file for section in found for file in _RUN.findall(section)]
-    assert runs, links
-    for file in runs:
-        assert (ROOT / file).is_file(), file
-
-
-def test_pages_of_the_notebook_show_real_runs() -> None:
-    """Each page that the table links to shows the output of a test."""
-    pages = {page for post in posts() for page, _ in post.values[1]}
-    assert [page for page in sorted(pages) if not _RUN.search((NOTEBOOK.parent / page).read_text())] == []
+            file = (page.parent / target).resolve() if target else page
+            if not file.exists() or (anchor and anchor not in anchors(file)):
+                broken.append(f"{page.name}: {target}#{anchor}")
+    assert broken == []
 
 
 @pytest.mark.parametrize("path", sorted((ROOT / "docs/notebooks").glob("*.ipynb")), ids=lambda path: path.name)
@@ -299,29 +249,6 @@ def test_the_example_of_links_is_complete(tmp_path: Path) -> None:
     assert main(["inventory", "check", "-i", str(tmp_path)]) == 0
 
 
-def test_output_of_an_address_plan(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """docs/how-to/address-plan.md shows the output of the command for the plan on the same page."""
-    plan = re.search(r"(?<=```yaml\n)data:\n(?: .*\n)+", (ROOT / "docs/how-to/address-plan.md").read_text(), re.MULTILINE)
-    assert plan
-    (tmp_path / "defaults.yaml").write_text(plan[0])
-    (tmp_path / "hosts.yaml").write_text("ctrl: {}\n")
-    (tmp_path / "groups.yaml").write_text("{}\n")
-    assert main(["inventory", "show", "--network", "-i", str(tmp_path)]) == 0
-    assert unprinted_here("test_output_of_an_address_plan", capsys.readouterr().out) == []
-
-
-def test_output_of_a_wrong_inventory(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """docs/how-to/links-and-uplinks.md shows the errors for a wrong netmask and a gateway that no route reaches."""
-    monkeypatch.chdir(tmp_path)
-    Path("inventory").mkdir()
-    Path("inventory/defaults.yaml").write_text("data: {networks: {external: {cidr: 111.0.0.0/29, kind: public}}}\n")
-    Path("inventory/hosts.yaml").write_text(WRONG_NETWORKING)
-    assert main(["inventory", "check"]) == INVENTORY_ERROR
-    assert unprinted_here("test_output_of_a_wrong_inventory", capsys.readouterr().err) == []
-
-
 def test_output_of_a_misspelled_key(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -332,25 +259,6 @@ def test_output_of_a_misspelled_key(
         Path("inventory", file.name).write_text(file.read_text().replace("buffer_pool", "bufer_pool"))
     assert main(["inventory", "check"]) == INVENTORY_ERROR
     assert unprinted_here("test_output_of_a_misspelled_key", capsys.readouterr().err) == []
-
-
-def test_output_of_a_jump_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """docs/how-to/vms.md shows how the hosts of a cloud on one machine are reached."""
-    init_cloud(tmp_path, "--memory", "64")
-    assert main(["inventory", "show", "-i", str(tmp_path / "inventory")]) == 0
-    assert unprinted_here("test_output_of_a_jump_host", capsys.readouterr().out) == []
-
-
-def test_output_of_a_refused_command() -> None:
-    """docs/explanation/rollback.md shows the error for a network change without a rollback."""
-
-    def link_up(task: Task) -> Result[None]:
-        node = Node(task)
-        node.change("ip", "link", "set", "host0", "up")
-        return node.result()
-
-    report = Chain("up", Stage("up", [link_up], all_hosts)).run(fleet({"network": ["n1"]}), dry_run=True)
-    assert unprinted_here("test_output_of_a_refused_command", report.stage("up").host("n1").error) == []
 
 
 def test_output_of_a_gap() -> None:

@@ -300,7 +300,7 @@ def test_the_table_of_sizes(tmp_path: Path, memory: int) -> None:
     vm = inventory.hosts["control1"].data["vm"]["memory"]
     free = memory - (reserved_memory(inventory.hosts["host1"], inventory) >> 30)
     row = f"| {memory}G | {vm} | {free}G | {inventory.defaults.data['openstack']['workers']} |"
-    assert row in (ROOT / "docs/reference/cloud.md").read_text()
+    assert row in (ROOT / "docs/how-to/own-cloud.md").read_text()
 
 
 def on_network(address: str, gateway: str, **facts: Any) -> Machine:

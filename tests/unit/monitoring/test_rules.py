@@ -48,9 +48,9 @@ def test_alertmanager_gets_the_receivers_of_the_inventory() -> None:
 
 
 def test_the_page_lists_every_alert() -> None:
-    """docs/how-to/monitoring.md names each alert, and no other."""
-    page = (ROOT / "docs" / "how-to" / "monitoring.md").read_text()
-    assert set(re.findall(r"`([A-Z]\w+)`", page)) - {"IPAddressDeny"} == set(ALERTS)
+    """docs/reference/maintenance.md names each alert, and no other."""
+    page = (ROOT / "docs/reference/maintenance.md").read_text().partition("## Alerts")[2]
+    assert set(re.findall(r"`([A-Z]\w+)`", page)) == set(ALERTS)
 
 
 def test_only_the_monitoring_hosts_may_connect() -> None:
