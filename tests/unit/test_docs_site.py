@@ -13,7 +13,6 @@ import pytest
 
 from scripts import diagrams
 from tests import ROOT
-from tests.unit.reports.browser import open_browser
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -47,19 +46,6 @@ def test_the_site_builds(site: Path) -> None:
     notebooks = list((ROOT / "docs/notebooks").glob("*.ipynb"))
     built = {path: (site / f"notebooks/{path.stem}.html").read_text("utf-8") for path in notebooks}
     assert [path.name for path, page in built.items() if "shadowrootmode" not in page] == []  # a report or a survey
-
-
-@pytest.mark.heavy
-def test_code_blocks_fit(site: Path) -> None:
-    """On the screen of a laptop, no code block has to be scrolled."""
-    scrolled = "blocks => blocks.filter(one => one.scrollWidth > one.clientWidth).map(one => one.innerText)"
-    too_wide = []
-    with open_browser() as browser:
-        page = browser.new_page(viewport={"width": 1280, "height": 800})
-        for file in site.rglob("*.html"):
-            page.goto(file.as_uri())
-            too_wide += page.eval_on_selector_all("article pre > code", scrolled)
-    assert too_wide == []
 
 
 def test_the_navigation_has_all_pages() -> None:

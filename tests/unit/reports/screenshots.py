@@ -57,7 +57,7 @@ def show_pages(browser: Any, folder: Path) -> None:
         ("site-runs", f"{folder}/index.html", DESKTOP),
         ("site-failures", f"{folder}/failures.html", {"viewport": {"width": 1100, "height": 330}}),
         ("site-phone", f"{folder}/index.html", PHONE),
-        ("site", f"{SITE}/how-to/index.html", {"viewport": {"width": 1264, "height": 760}}),
+        ("site", f"{SITE}/how-to/find-the-problem.html", {"viewport": {"width": 1264, "height": 760}}),
     ):
         context = browser.new_context(**screen)
         page = context.new_page()
