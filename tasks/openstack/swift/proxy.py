@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 from typing import cast
 
 from nornir.core.task import Task
@@ -21,6 +22,8 @@ PROXY_CONF = "/etc/swift/proxy-server.conf"
 GROUP = ":swift"  # of the files with secrets. In Debian's package they belong to root, and all users can read them
 UNITS = ("swift-proxy.service", "openstack-swift-proxy.service")  # Debian, RDO
 _READ_STATE = read_script("read_proxy_state.sh")
+_S3_FILTER = Path(__file__).with_name("s3_filter.py")
+_FIND_MODULES = "/usr/bin/python3 -IBc 'import pathlib, swift; print(pathlib.Path(swift.__file__).parents[1])'"
 _DEFAULT_PORT = "8080"
 
 
@@ -63,8 +66,8 @@ def proxy_keystone(task: Task, *, keystone: str, public: str = "") -> Result[Non
     url = next((one for one in urls if probe_service(node, probe_url("identity", one)).kind == "identity"), keystone)
     login = _read_login(node, text, url)
     _create_signing_folder(node, proxy_config.get_filter(text, "authtoken").get("signing_dir", ""))
-    node.write_file(PROXY_CONF, proxy_config.with_keystone(text, login, public or url), owner=GROUP, ignore_pending=True)
-    node.run_task(restart_if_stale, unit=unit, files=[PROXY_CONF])
+    files = write_proxy_config(node, proxy_config.with_keystone(text, login, public or url))
+    node.run_task(restart_if_stale, unit=unit, files=files)
     return node.result()
 
 
@@ -84,9 +87,22 @@ def proxy_s3(task: Task, *, keystone: str) -> Result[None]:
         return node.skipped("Swift's proxy does not run here")
     text = _read_conf(node)
     login = _read_login(node, text, next(iter(proxy_config.keystone_urls(text)), keystone))
-    node.write_file(PROXY_CONF, proxy_config.with_s3(text, login), owner=GROUP, ignore_pending=True)
-    node.run_task(restart_if_stale, unit=unit, files=[PROXY_CONF])
+    files = write_proxy_config(node, proxy_config.with_s3(text, login))
+    node.run_task(restart_if_stale, unit=unit, files=files)
     return node.result()
+
+
+def write_proxy_config(node: Node, text: str) -> list[str]:
+    """Write the proxy's file. With S3, add the filter that refuses what Swift does not implement. Return the files of the proxy."""
+    files = [PROXY_CONF]
+    if "s3api" in proxy_config.get_pipeline(text):
+        folder = node.read(sh(_FIND_MODULES, label="find Swift's modules"), ignore_pending=True).text
+        module = f"{folder}/{proxy_config.S3_FILTER}.py"
+        # First, because the proxy does not start without a filter of its pipeline.
+        node.write_file(module, _S3_FILTER.read_text(encoding="utf-8"), mode="0644", ignore_pending=True)
+        files.append(module)
+    node.write_file(PROXY_CONF, proxy_config.with_s3_filter(text), owner=GROUP, ignore_pending=True)
+    return files
 
 
 def read_proxy(node: Node) -> ProxyState:

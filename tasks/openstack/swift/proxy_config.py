@@ -34,6 +34,7 @@ _FILTERS = (*_AUTHENTICATION, "s3api", "s3token", "swift3")
 # Entry points and modules that have another name than Swift's manual gives to the filter.
 _PROGRAMS = {"auth_token": "authtoken", "s3_token": "s3token"}
 _KEYSTONE_PORT = 5000
+S3_FILTER = "nornir_stack_s3"  # the name of s3_filter.py on a host, and in the pipeline
 Sections = dict[str, dict[str, tuple[str, ...]]]
 
 
@@ -186,6 +187,18 @@ def with_s3(text: str, login: KeystoneLogin) -> str:
     old_filter = f"filter:{filter_names(text)['swift3']}"
     text = _with_filters(text, {"s3api": {"use": ("egg:swift#s3api",)}, "s3token": token})
     return without_section(_with_pipeline(text, s3_pipeline(get_pipeline(text))), old_filter)
+
+
+def with_s3_filter(text: str) -> str:
+    """Return the file with our filter before those of S3 and authentication. Without S3, the file stays as it is."""
+    filters = [name for name in get_pipeline(text) if name != S3_FILTER]
+    if "s3api" not in filters:
+        return text
+    first = next(index for index, name in enumerate(filters) if name in _FILTERS)
+    filters.insert(first, S3_FILTER)
+    grants = get_filter(text, "s3api").get("s3_acl")
+    options = {"paste.filter_factory": (f"{S3_FILTER}:filter_factory",), "s3_acl": (grants,) if grants else ()}
+    return _with_pipeline(_edited(text, {f"filter:{S3_FILTER}": options}), filters)
 
 
 def keystone_pipeline(filters: Sequence[str]) -> tuple[str, ...]:

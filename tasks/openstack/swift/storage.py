@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
-from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF
+from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF, write_proxy_config
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
@@ -99,13 +99,13 @@ def storage_node(task: Task) -> Result[None]:
     configuration: Files = {f"/etc/swift/{kind}-server.conf": {"DEFAULT": common} for kind in SERVERS}
     for path, sections in with_defaults(node, configuration, _DEFAULTS).items():
         edit_config(node, path, sections)
-    _configure_proxy(node, address)
+    proxy_files = _configure_proxy(node, address)
     if len(wanted.devices) > 1:
         _start_rsync(node, sorted({place for _, place, _ in wanted.devices}))
     for name in (*SERVERS, *_BACKGROUND_PROGRAMS):
         _run_unit(node, name)
     node.run_task(restart_if_stale, unit="swift-object-expirer.service", files=[_EXPIRER_CONF, HASHES])
-    node.run_task(restart_if_stale, unit="swift-proxy.service", files=[PROXY_CONF, HASHES])
+    node.run_task(restart_if_stale, unit="swift-proxy.service", files=[*proxy_files, HASHES])
     return node.result()
 
 
@@ -158,7 +158,7 @@ def _set_hash_values(node: Node) -> None:
         edit_config(node, HASHES, {"swift-hash": words}, owner=GROUP)
 
 
-def _configure_proxy(node: Node, address: str) -> None:
+def _configure_proxy(node: Node, address: str) -> list[str]:
     topology = get_topology(node.task.nornir.inventory)
     text = node.read_file(PROXY_CONF, ignore_pending=True)
     if text is None:
@@ -169,4 +169,4 @@ def _configure_proxy(node: Node, address: str) -> None:
     realms = parse_ini(node.read_file(_SYNC_REALMS, ignore_pending=True) or "", dialect="paste")
     if not set(realms) - {"DEFAULT"}:
         new = proxy_config.without_container_sync(new)
-    node.write_file(PROXY_CONF, new, owner=GROUP, ignore_pending=True)
+    return write_proxy_config(node, new)

@@ -34,6 +34,7 @@ admin_password = proxy-word
 use = egg:swift#keystoneauth
 """
 FIRST, SECOND = ([f"{name}: write {PROXY_CONF}", f"{name}: systemctl restart -- {UNIT}"] for name in ("st1", "st2"))
+FILTER = "/usr/lib/python3/dist-packages/nornir_stack_s3.py"
 CHAINS = pytest.mark.parametrize("chain", [fix_endpoint, deploy_s3])
 
 
@@ -49,6 +50,7 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Cloud:
         cloud.listening[name, 8080] = "object-store"
         cloud.site[name].files[PROXY_CONF] = CONF
         cloud.site[name].answer(_READ_STATE, f"{UNIT} loaded active enabled")
+        cloud.site[name].answer("find Swift's modules", "/usr/lib/python3/dist-packages")
         Systemd(cloud.site[name], UNIT)
     keys: list[dict[str, str]] = []
 
@@ -78,7 +80,10 @@ def test_s3_keys_are_created_once(cloud: Cloud) -> None:
     """The proxies change first."""
     assert "There are no S3 keys" in cloud.site.refusal(bind(check_s3), on=hosts("cloud1"))
     assert cloud.site.run(deploy_s3()).ok
-    assert plain_changes(cloud.site) == [*FIRST, *SECOND, "cloud1: create S3 keys for the own user in the own project"]
+    keys = "cloud1: create S3 keys for the own user in the own project"
+    assert plain_changes(cloud.site) == [f"st1: write {FILTER}", *FIRST, f"st2: write {FILTER}", *SECOND, keys]
+    assert "cache nornir_stack_s3 authtoken s3api " in cloud.site["st1"].files[PROXY_CONF]
+    assert "def filter_factory" in cloud.site["st1"].files[FILTER]
     assert cloud.site.run(deploy_s3()).changed == ()
 
 
@@ -87,7 +92,7 @@ def test_a_proxy_that_does_not_return_spares_the_next(cloud: Cloud, chain: Any) 
     """So one proxy still serves."""
     del cloud.listening["st1", 8080]
     assert "st1: Swift's proxy does not answer" in reasons(cloud.site.run(chain()))
-    assert plain_changes(cloud.site) == FIRST
+    assert plain_changes(cloud.site)[-2:] == FIRST
 
 
 @CHAINS
