@@ -20,7 +20,7 @@ from nornir_stack.tasks.openstack.certificates import cloud_authority
 from nornir_stack.tasks.openstack.cloud import CLOUD, read_cloud
 from nornir_stack.tasks.openstack.deployment.api_proxy import SWIFT_GATEWAY_PORT
 from nornir_stack.tasks.openstack.deployment.register import service_entries, swift_host
-from nornir_stack.tasks.openstack.horizon.deploy import remove_default_site
+from nornir_stack.tasks.openstack.horizon.deploy import block_default_site
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, catalog, endpoint
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import CONSOLE_PATH, CONSOLE_PORT
@@ -81,7 +81,7 @@ def https_site(task: Task) -> Result[None]:
         return node.result()
     files = certificate_files(node, topology)
     packages(task, present=("apache2",))
-    remove_default_site(node)
+    block_default_site(node)
     node.write_file(SITE, render_site(task.nornir.inventory, *files, host=node.name), ignore_pending=True)
     node.run_task(restart_if_stale, unit="apache2.service", files=[SITE, *dict.fromkeys(files)])
     return node.result()

@@ -15,6 +15,10 @@ from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
 _APACHE = "/etc/apache2"
+_DEFAULT_SITE = f"{_APACHE}/sites-enabled/default-ssl.conf"
+_NO_SITE = (
+    "# Written by nornir_stack. Without this file, an update of the dashboard enables a site with which Apache cannot start.\n"
+)
 # python3-cryptography works only in the first interpreter of a process (PyO3). Otherwise Horizon answers HTTP 500.
 _WSGI = f"{_APACHE}/conf-enabled/nornir-stack-wsgi.conf"
 # Horizon stores an upload in a file first, so there must be a limit. Apache's default of 1 GiB is less than many images have.
@@ -78,7 +82,7 @@ def deploy_horizon(task: Task) -> Result[None]:
     node.write_file(OWN_SETTINGS, dashboard_settings(topology), ignore_pending=True)
     node.write_file(_WSGI, _WSGI_OPTION + _DOWNLOAD_NAMES, ignore_pending=True)
     share_sessions(node, topology.memcached)
-    remove_default_site(node)
+    block_default_site(node)
     files = [OWN_SETTINGS, SESSIONS, _WSGI]
     if topology.is_redundant:  # the package creates a key on each host, and a session would be valid on only one
         key = Secret(literal=f"SECRET_KEY = {json.dumps(topology.password('horizon').reveal())}\n")
@@ -88,10 +92,15 @@ def deploy_horizon(task: Task) -> Result[None]:
     return node.result()
 
 
-def remove_default_site(node: Node) -> None:
-    """Disable Apache's default site for HTTPS, unless the host has its module.
+def block_default_site(node: Node) -> None:
+    """Keep Apache's default site for HTTPS disabled, unless the host uses it.
 
-    The dashboard's package enables this site, but not the module that the site needs. Apache would not start.
+    Each installation and update of the dashboard's package enables this site, but neither its module nor its certificate exists.
+    Apache would not start. a2ensite does not replace a regular file, so one takes the place of the link.
     """
-    if node.file_state(f"{_APACHE}/mods-enabled/ssl.load", ignore_pending=True) is None:
-        node.remove_file(f"{_APACHE}/sites-enabled/default-ssl.conf")
+    site = node.file_state(_DEFAULT_SITE, ignore_pending=True)
+    if site and node.file_state(f"{_APACHE}/mods-enabled/ssl.load", ignore_pending=True):
+        return
+    if site is None or site.link:  # a link may lead to nothing
+        node.remove_file(_DEFAULT_SITE)
+    node.write_file(_DEFAULT_SITE, _NO_SITE, ignore_pending=True)

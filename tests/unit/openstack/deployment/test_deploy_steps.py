@@ -249,10 +249,11 @@ def test_only_a_wrong_user_of_rabbitmq_changes(controller: Controller, exit_code
 
 @pytest.mark.parametrize("has_module", [True, False])
 def test_a_working_default_site_stays(controller: Controller, has_module: bool) -> None:
-    """Without its module, the site would stop Apache. A second run does not restart Apache."""
+    """Without its module, the site would stop Apache, so a file keeps updates from enabling it. A second run does not restart Apache."""
     controller.host.files |= dict.fromkeys([DEFAULT_SITE, SSL_MODULE] if has_module else [DEFAULT_SITE], "")
     assert controller.run(deploy_horizon).ok
-    assert (DEFAULT_SITE in controller.host.files, controller.site.changes[-1]) == (has_module, RESTART_APACHE)
+    assert controller.site.changes[-1] == RESTART_APACHE
+    assert controller.host.files[DEFAULT_SITE].startswith("# Written by nornir_stack") != has_module
     assert controller.run(deploy_horizon).changed == ()
 
 
