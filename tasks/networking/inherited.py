@@ -101,6 +101,28 @@ def source_blockers(settings: NetworkSettings, inherited: NetworkSettings, now: 
                 )
 
 
+def undefined_device_blockers(settings: NetworkSettings, now: NetworkState, created: Collection[str]) -> Iterator[str]:
+    """Yield the bonds and VLANs that our files would take for NICs, so that the next boot would not create them.
+
+    They work until then, so no rollback would notice it. `created` has the devices whose definitions stay.
+    """
+    for name, link in settings.links.items():
+        state = now.links.get(name)
+        if link.kind != "ethernet" or state is None or name in created:
+            continue
+        if state.kind == "bond":
+            ports = ", ".join(port for port, other in now.links.items() if other.master == name)
+            keys = f"kind: bond, ports: [{ports}], bond_mode: {state.bond_mode}"
+        elif state.kind == "vlan":
+            keys = f"kind: vlan, parent: {state.parent}, vlan: {state.vlan}"
+        else:
+            continue
+        yield (
+            f"{name} is a {state.kind}, and no file would create it at the next boot. "
+            f"Declare it: 'networking: {{links: {{{name}: {{{keys}}}}}}}'."
+        )
+
+
 def _as_route(route: RouteState, link: str) -> Route:
     return Route(
         to=route.target,

@@ -18,7 +18,7 @@ from nornir_stack.tasks.networking.applied_state import (
     stale_routes_and_rules,
 )
 from nornir_stack.tasks.networking.backends import networkd, networkmanager
-from nornir_stack.tasks.networking.backends.base import Backend, FileContent, Files
+from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files
 from nornir_stack.tasks.networking.backends.registry import choose_backend, ovs_blocker
 from nornir_stack.tasks.networking.devices import bonds, offload, ovs_ports, vlans
 from nornir_stack.tasks.networking.devices.interface_names import name_file
@@ -36,6 +36,7 @@ from nornir_stack.tasks.networking.inherited import (
     links_without_ipv6,
     multipath_blockers,
     source_blockers,
+    undefined_device_blockers,
     unreplaced_options,
     with_inherited,
     with_kept_options,
@@ -127,6 +128,9 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
     settings = with_inherited(settings, inherited)
     foreign = backend.foreign_config(node, settings, now)
     files = {**render_files(backend, settings, now, inherited), **foreign.files}
+    for path, lines in foreign.first_lines.items():
+        files[path] = files[path]._replace(text=HEADER + lines + files[path].text.removeprefix(HEADER))
+    _refuse(list(undefined_device_blockers(settings, now, foreign.created_links)), node)
     configured_by_others = None if backend.applies_removals else foreign.configured_links
     _refuse(list(management_blockers(settings, now, applied, configured_by_others)), node)
     if not backend.merges_ports:

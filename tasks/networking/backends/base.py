@@ -37,6 +37,8 @@ class ForeignConfig:
 
     files: Files = field(default_factory=dict)  # those that change, with their new content
     configured_links: Collection[str] = ()  # all links that they configure
+    created_links: Collection[str] = ()  # the bonds and VLANs of others that the next boot still creates
+    first_lines: Mapping[str, str] = field(default_factory=dict)  # by path: what our files keep of theirs, below the header
 
 
 def no_foreign_config(node: Node, settings: NetworkSettings, now: NetworkState) -> ForeignConfig:  # noqa: ARG001  as others

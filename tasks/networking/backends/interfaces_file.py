@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.networking.backends.base import REJECTING, FileContent, ForeignConfig
+from nornir_stack.tasks.networking.backends.interfaces_devices import DEVICE_OPTION, format_stanzas, kept_options
 from nornir_stack.tasks.networking.link_order import heir, is_outside
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState
 from nornir_stack.tasks.networking.settings import AnyAddress, NetworkSettings
@@ -36,6 +37,7 @@ _HOOK = re.compile(r"(pre-|post-)?(up|down)")
 _FOR_HARDWARE = re.compile(r"\b(ethtool|mii-tool|tc|ip link)\b|/sys/class/net/")
 _BEFORE_DEVICE = r"(\s|/conf/|\.conf\.)"  # an argument or a sysctl, but not the name of a file
 _ADDS_ROUTE = re.compile(r"\broute (add|append|prepend)\b")
+_VLAN_NAME = re.compile(r".+\.\d+")  # ifupdown itself creates such a link
 _LIST_SOURCES = read_script("list_sources.sh")
 _SOURCES = {"source", "source-directory", "source-dir"}
 _LINK_LISTS = {"auto", "no-auto-down", "no-scripts"}
@@ -60,7 +62,26 @@ def foreign_config(node: Node, settings: NetworkSettings, now: NetworkState) -> 
     if kept or moved != former:
         lines = [*(moved or [_KEPT_TITLE.rstrip()]), *kept]
         files[kept_file] = FileContent("".join(f"{line}\n" for line in lines), _mode(node, kept_file))
-    return ForeignConfig(files, [name for path in remaining for name in configured_links(found[path])])
+    configured = [name for path in remaining for name in configured_links(found[path])]
+    our_text = node.read_file(OUR_FILE) or ""
+    theirs = _device_options([line for lines in found.values() for line in lines])
+    devices = kept_options(theirs, _device_options(our_text.splitlines()), our_text, settings)
+    stanzas = "".join(f"{line}\n" for line in format_stanzas(devices, settings, now, configured))
+    vlans = [name for name in settings.links if _VLAN_NAME.fullmatch(name)]
+    return ForeignConfig(files, configured, created_links=[*devices, *vlans], first_lines={OUR_FILE: stanzas})
+
+
+def _device_options(lines: Sequence[str]) -> dict[str, dict[str, str]]:
+    """Return the options of bonds, bridges and VLANs, by device. ifupdown takes _ in a name for -."""
+    options: dict[str, dict[str, str]] = {}
+    device = ""
+    for _, words in _logical_lines(lines):
+        keyword = words[0].replace("_", "-") if words else ""
+        if keyword in _STANZAS or keyword.startswith("allow-"):
+            device = _device(words[1:2]) if keyword == "iface" else ""
+        elif device and DEVICE_OPTION.fullmatch(keyword):
+            options.setdefault(device, {})[keyword] = " ".join(words[1:])
+    return options
 
 
 def _read_files(node: Node) -> dict[str, list[str]]:

@@ -6,8 +6,8 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
-from nornir_stack import Command, read_script, sh
-from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, format_ini
+from nornir_stack import Command, Node, read_script, sh
+from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, ForeignConfig, format_ini
 from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
 from nornir_stack.tasks.networking.link_order import (
     bridge_of,
@@ -19,6 +19,7 @@ from nornir_stack.tasks.networking.link_order import (
     rules_of,
     vlans_on,
 )
+from nornir_stack.tasks.networking.observe import NetworkState
 from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 
 _APPLY = read_script("networkd_apply.sh")
@@ -114,12 +115,22 @@ def _reconfigure(names: Sequence[str], _: NetworkSettings | None = None) -> list
     return [sh(_APPLY, *names, label=" ".join(["networkctl reload, reconfigure", *names]))]
 
 
+def _foreign_config(_node: Node, _settings: NetworkSettings, now: NetworkState) -> ForeignConfig:
+    """Name the devices that the .netdev files of others create. Our .network file of such a device does not replace that."""
+    created = []
+    for name, text in now.link_files.items():
+        if name.startswith("netdev ") and not text.startswith(HEADER):
+            created.append(name.removeprefix("netdev "))
+    return ForeignConfig(created_links=created)
+
+
 BACKEND = Backend(
     name="networkd",
     program="systemd-networkd",
     render=lambda settings, _, dns, no_ipv6: render(settings, dns, no_ipv6),
     apply=_reconfigure,
     rollback=_reconfigure,
+    foreign_config=_foreign_config,
     replaced_options=_REPLACED,
     options_file=lambda name, _: file_path(name, "network"),
     uses_networkd=True,

@@ -31,6 +31,14 @@ def test_ifupdown_touches_only_the_named_links(shell: Shell) -> None:
     assert shell.read("run") == {"dhclient.eth0.pid": "10"}
 
 
+def test_ifenslave_does_not_touch_a_running_bond(shell: Shell) -> None:
+    """Its hook would leave the ports down."""
+    shell.write({"sys/class/net/bond0/bonding/slaves": "eth1"})
+    shell.replace("ifquery", "echo bond-slaves: eth1")
+    assert shell.run(shell.move(ifupdown._APPLY, "/sys/class"), "bond0", "bond1").returncode == 0
+    assert shell.calls("ifup") == ["ifup --force --no-scripts bond0", "ifup --force bond1"]
+
+
 def test_a_vlan_is_made_again_on_its_parent(shell: Shell) -> None:
     """The parent is not deleted."""
     assert shell.run(shell.move(vlans._RECREATE, "/sys/class"), "lan", "eth1", "5").returncode == 0
