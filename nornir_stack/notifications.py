@@ -1,4 +1,4 @@
-"""Send the messages of scheduled jobs by mail and to chats, and tell a dead man's switch that a job has run.
+"""Send the messages of scheduled jobs by mail and to chats, and tell a dead man's switch that a job has succeeded.
 
 The settings are `schedule` in defaults.yaml. URLs have tokens and passwords, so they are secrets, and no error shows them.
 """

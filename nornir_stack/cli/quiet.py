@@ -19,6 +19,7 @@ from nornir_stack.errors import Interrupted, InventoryError
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.reports.headline import find_failures
+from nornir_stack.results import Status
 from nornir_stack.text import advised_chain
 
 if TYPE_CHECKING:
@@ -28,12 +29,20 @@ if TYPE_CHECKING:
     from nornir_stack.inventory.common_keys import ScheduleData
     from nornir_stack.results import Report
 
+_WARNINGS = 3  # the exit code
+
 
 class Outcome(NamedTuple):
-    """The problems of a chain, and the exit code of its run."""
+    """The problems of a chain, the exit code of its run, and whether a host did not answer it."""
 
     problems: Problems
     exit_code: int
+    missed_a_host: bool = False
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether work was not done. Warnings and pending changes are results, unless a host is missing from them."""
+        return self.missed_a_host if self.exit_code == _WARNINGS else self.exit_code != 0
 
 
 def run_quietly(args: Namespace) -> int:
@@ -73,7 +82,7 @@ def run_once(args: Namespace, job: str, *, solution: str = "") -> Outcome:
     except Exception as error:  # noqa: BLE001  a bug in a chain must not hide the problems that other chains find
         text = f"The inventory has errors:\n{error}" if isinstance(error, InventoryError) else format_error(error)
         return Outcome(Problems(tuple(text.splitlines()), (command_line(args.command, args.name, args),)), exit_code(error))
-    return Outcome(_problems(report, args, solution), report.exit_code)
+    return Outcome(_problems(report, args, solution), report.exit_code, Status.UNREACHABLE in report.hosts.values())
 
 
 def _problems(report: Report, args: Namespace, solution: str) -> Problems:

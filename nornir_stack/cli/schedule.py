@@ -28,7 +28,7 @@ from nornir_stack.alerts import (
 )
 from nornir_stack.cli.common import require_inventory
 from nornir_stack.cli.output import print_line
-from nornir_stack.cli.quiet import program_path, run_once
+from nornir_stack.cli.quiet import Outcome, program_path, run_once
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
 from nornir_stack.inventory.common_keys import schedule_settings
@@ -159,6 +159,9 @@ def _change_files(folder: Path, changes: FileChanges) -> None:
 def _stop_timers(deleted: Sequence[str]) -> None:
     if timers := [name for name in deleted if name.endswith(".timer")]:
         _systemctl("disable", "--now", *timers)
+    # A failed unit would outlive its file. As a pattern, its name may also match nothing.
+    if services := [f"{name}*" for name in deleted if name.endswith(".service")]:
+        _systemctl("reset-failed", *services)
 
 
 def _start_timers(written: Sequence[str], found: Mapping[str, str]) -> None:
@@ -225,8 +228,7 @@ def _history(site: Site, job: str) -> str:
 def _run(site: Site, args: Namespace) -> int:
     """Run all steps of a job, and report what is new in one message.
 
-    The exit code is 0 if the message was delivered, even if there are problems. Otherwise systemd would have a failed unit, which
-    is another problem for `maintenance.check_health` and stops `maintenance.patch`.
+    If a step has failed, the exit code is 1 and no ping is sent, even if the problem was reported before.
     """
     history = _history(site, args.job)
     loaded = load(site.inventory)
@@ -238,15 +240,17 @@ def _run(site: Site, args: Namespace) -> int:
     if not errors and args.job not in jobs:
         raise UsageError(f"The inventory has no job '{args.job}'. Jobs: {', '.join(jobs)}.")
     with job_lock(history):
+        has_failed = True
         if not errors:
-            found |= _run_steps(site, jobs[args.job], history)
+            problems, has_failed = _run_steps(site, jobs[args.job], history)
+            found |= problems
         parts, send = _named(site, found), partial(deliver, settings)
         if not errors and args.job != _STATUS and _STATUS in jobs and has_new_problems(history, parts):
             parts = _without_incident(site, jobs[_STATUS], jobs[args.job], parts, send)
         alert(history, parts, send)
-        if args.job in settings.ping:
+        if args.job in settings.ping and not has_failed:
             ping(settings.ping[args.job])
-    return 0
+    return 1 if has_failed else 0
 
 
 def _named(site: Site, found: Mapping[str, Problems]) -> dict[str, Problems]:
@@ -261,7 +265,8 @@ def _without_incident(
     That job may not have noticed the incident yet, so its steps run now.
     """
     history = _history(site, status.name)
-    found = _named(site, _run_steps(site, status, history))
+    status_problems, _ = _run_steps(site, status, history)
+    found = _named(site, status_problems)
     if any(problems.is_outage for problems in found.values()):
         alert(history, found, send)
         add_to_outage(history, [part.removeprefix(f"{site.name} ") for part, problems in parts.items() if problems.lines])
@@ -276,25 +281,30 @@ def _without_incident(
     return {part: now for part, now in parts.items() if part in work or not only_repeats(known.get(part), now, found.values())}
 
 
-def _run_steps(site: Site, job: Job, history: str) -> dict[str, Problems]:
+def _run_steps(site: Site, job: Job, history: str) -> tuple[dict[str, Problems], bool]:
+    """Return the problems of each chain, and whether the job has failed."""
     found: dict[str, Problems] = {}
+    has_failed = False
     with _time_limit(job.timeout) as expired:
         for step in job.steps:
             try:
-                problems, exit_code = run_once(_options(site, step), history, solution=step.solution)
+                outcome = run_once(_options(site, step), history, solution=step.solution)
             except KeyboardInterrupt:  # between two runs
                 if not expired.is_set():
                     raise
-                problems, exit_code = Problems(), _INTERRUPTED
+                outcome = Outcome(Problems(), _INTERRUPTED)
+            problems = outcome.problems
             if step.optional:
                 problems = found.get(step.chain, Problems())  # an earlier step may have checked with the same chain
+            elif outcome.has_failed:
+                has_failed = True
             if expired.is_set():
                 text = f"The job was stopped, because it did not end within {format_duration(job.timeout)}."
                 problems = replace(problems, lines=(text, *problems.lines))
             found[step.chain] = problems
-            if expired.is_set() or exit_code == _INTERRUPTED:
-                break
-    return found
+            if expired.is_set() or outcome.exit_code == _INTERRUPTED:
+                return found, True
+    return found, has_failed
 
 
 def _options(site: Site, step: Step) -> Namespace:

@@ -100,7 +100,7 @@ class ScheduleData:
         keep_backups: The number of full backups to keep.
         mail_to: Who gets the messages by this machine's mail server. A crontab sends them without this.
         notify: URLs of Apprise, such as those of Slack, Matrix, Teams or a mail server.
-        ping: A URL for each job, which is requested after the job has run. The service behind it warns if the job stops to run.
+        ping: A URL for each job, which is requested after the job has succeeded. The service behind it warns if the requests stop.
     """
 
     backup_host: Text | None = None

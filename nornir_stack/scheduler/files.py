@@ -73,6 +73,7 @@ def systemd_files(site: Site, jobs: Iterable[Job]) -> dict[str, str]:
     return files
 
 
+# maintenance.check_health and maintenance.patch recognize the unit of a job by its name and its description.
 _SERVICE = """\
 [Unit]
 Description={summary}

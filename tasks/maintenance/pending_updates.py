@@ -16,13 +16,14 @@ from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_ip_status
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.packages import find_package_error
+from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_sections
 from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK, STORAGE
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")
-_PROBE = PRELUDE + "section kernel\n" + KERNEL.script + read_script("pending_updates.sh")
+_PROBE = PRELUDE + FAILED_UNITS + "section kernel\n" + KERNEL.script + read_script("pending_updates.sh")
 _PROBE_SECONDS = 180.0
 # How many hosts of each role keep the cloud working while one of them reboots. Ceph needs a majority.
 _REDUNDANT = ((CONTROLLER, 2), (NETWORK, 2), (STORAGE, 2), (CEPH, 3))

@@ -1,7 +1,7 @@
 # shellcheck shell=sh
-# $1 is the file that drains a member. This follows prelude.sh and kernel.sh. Print the updates, whether the host is drained, whether
-# its boot has ended, its failed units and its running services. Services that a socket or timer starts, such as libvirtd, may end
-# by themselves, so they are not listed.
+# $1 is the file that drains a member. This follows prelude.sh, failed_units.sh and kernel.sh. Print the updates, whether the host is
+# drained, whether its boot has ended, its failed units and its running services. Services that a socket or timer starts, such as
+# libvirtd, may end by themselves, so they are not listed.
 section updates
 if has apt-get; then
     apt-get -q -s -o Debug::NoLocking=1 --with-new-pkgs upgrade </dev/null 2>&1 |
@@ -9,7 +9,7 @@ if has apt-get; then
     sed 's/^/Unreachable /' /var/cache/apt/nornir-stack-unreachable 2>/dev/null
 else dnf -q --cacheonly check-update </dev/null | sed 's/^/newer /'; fi
 section drained; if [ -e "$1" ]; then echo yes; fi
-section failed; systemctl list-units --all --plain --no-legend --no-pager --state=failed,auto-restart | cut -d ' ' -f 1
+section failed; failed_units
 section state; systemctl is-system-running
 section active; systemctl show '*.service' -p Id -p SubState -p TriggeredBy |
     awk -v RS= '/SubState=running/ && !/TriggeredBy=./ && match($0, /Id=[^\n]*/) { print substr($0, RSTART + 3, RLENGTH - 3) }'

@@ -125,7 +125,7 @@ def test_the_advised_command_ends_a_freeze(lab: Lab, declare: Callable[..., Path
     enter(lab, "c1", 'systemd-run --quiet --unit=fill sh -c "$1"', f"{fill}; touch /root/done".replace("$", "$$"))
     wait_for(lambda: "OSD_FULL" in enter(lab, "c1", "ceph health detail"), 300, "a full Ceph")
     assert not can_write(lab, "c1", 10)
-    message = run_command(folder, "schedule run status")
+    message = run_command(folder, "schedule run status", exit_code=1)
     assert message.startswith("Storage down: Ceph is full")
     assert "run ceph.unfreeze" in message
 

@@ -99,11 +99,15 @@ def test_timers_run_the_jobs(lab: Lab) -> None:
     run(lab, f"printf '[Timer]\\nOnActiveSec=0\\nRandomizedDelaySec=0\\n' > /run/systemd/system/{UNIT}.timer.d/now.conf")
     run(lab, f"systemctl daemon-reload; systemctl start {UNIT}.timer")
     run(lab, f"until journalctl -u {UNIT} | grep 'problem since'; do sleep 0.1; done")
-    run(lab, f"systemctl start {UNIT}")
+    run(lab, f"! systemctl start {UNIT} && systemctl is-failed {UNIT}")
     assert sum("problem since" in line for line in journal(lab)) == 1
     assert "broken.service" in "\n".join(journal(lab))
-    run(lab, f"systemctl reset-failed; systemctl start {UNIT}")
+    run(lab, "systemctl reset-failed broken")
+    assert UNIT not in run(lab, "nornir-stack check maintenance.check_health; nornir-stack check maintenance.patch; :")
+    run(lab, f"systemctl start {UNIT}")
     assert "solved after" in "\n".join(journal(lab))
 
+    run(lab, f"systemd-run --unit=broken --wait false; ! systemctl start {UNIT}")
     run(lab, "nornir-stack schedule remove")
+    assert UNIT not in run(lab, "systemctl --failed")
     assert run(lab, FILES) == before

@@ -11,7 +11,7 @@ from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 from nornir_stack import Run, chain
 from nornir_stack.chain import Chain, Check, Plan, Stage, bind
 from nornir_stack.changes import ChangeGate
-from nornir_stack.errors import RefusedError
+from nornir_stack.errors import ConnectError, RefusedError
 from nornir_stack.results import Result
 from nornir_stack.secret import Secret  # noqa: TC001  parameters are inspected
 from nornir_stack.selection import all_hosts, hosts, role
@@ -99,3 +99,13 @@ def status(run: Run, *, file: str) -> None:
     if text := Path(file).read_text("utf-8"):
         run.conclude(f"Service {text.split()[0]}.", is_outage=text.startswith("down"), down=text.split()[2:3])
         run.refuse([text])
+
+
+@chain("warn about silent hosts", hosts=all_hosts)
+def warn_about_silent_hosts(run: Run) -> None:
+    """Read hosts that do not answer, and only warn."""
+
+    def no_answer(task: Task) -> Result[None]:
+        raise ConnectError(f"{task.host.name}: no answer")
+
+    run.warn(run.read(no_answer, all_hosts).missing_problems())

@@ -119,8 +119,9 @@ def test_an_outage_is_one_message_of_all_jobs(folder: Path, tmp_path: Path) -> N
     for job in ("health", "status", "backup", "drift", "restore", "certificates", "updates", "status"):
         command = [sys.executable, "-m", "nornir_stack.cli.main", "schedule", "run", job, "-i", str(folder / "inventory")]
         done = subprocess.run(
-            command, env={"HOME": str(tmp_path), "PATH": os.defpath}, capture_output=True, text=True, check=True
+            command, env={"HOME": str(tmp_path), "PATH": os.defpath}, capture_output=True, text=True, check=False
         )
+        assert (done.returncode, done.stderr) == (1, "")
         messages += [done.stdout] if done.stdout else []
     (message,) = messages
     assert message.startswith("Database may be down")

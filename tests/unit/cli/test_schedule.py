@@ -19,7 +19,9 @@ from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.results import Report, Status
 from nornir_stack.scheduler.files import Site, crontab_files, plan_files, systemd_files
 from nornir_stack.scheduler.jobs import JOBS, Job, Step, fitting_jobs
+from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
 from tests.unit.fleets import fleet
+from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -271,11 +273,11 @@ FORM = "tests.unit.made_up:form"
 
 
 def test_a_job_sends_one_message(made_up_job: Callable[..., None], capsys: pytest.CaptureFixture[str]) -> None:
-    """It has all steps with a problem. A job with problems is not a failed unit, which would be one more problem."""
+    """It has all steps with a problem. The job fails each time."""
     made_up_job(Step("check", FORM), Step("run", "tests.unit.made_up:broken"))
-    assert main(["schedule", "run", "status"]) == 0
+    assert main(["schedule", "run", "status"]) == 1
     assert capsys.readouterr().out.count("problem since") == 2
-    assert main(["schedule", "run", "status"]) == 0
+    assert main(["schedule", "run", "status"]) == 1
     assert capsys.readouterr() == ("", "")
 
 
@@ -308,7 +310,7 @@ def test_a_job_ends_at_its_time_limit(
     """A task that hangs is aborted, and later steps do not start. The message says so."""
     monkeypatch.setattr(schedule, "_ABORT_SECONDS", 0.2)
     made_up_job(Step("run", FORM, (f"until={tmp_path}/never",)), Step("run", "tests.unit.made_up:broken"), timeout=1)
-    assert main(["schedule", "run", "status"]) == 0
+    assert main(["schedule", "run", "status"]) == 1
     (record,) = (tmp_path / "state").rglob("report.json")
     assert Status.CANCELLED in Report.from_json(record.read_text()).hosts.values()
     assert "The job was stopped, because it did not end within 1.0 s." in capsys.readouterr().out
@@ -322,9 +324,9 @@ def test_an_inventory_with_errors_is_reported_once(
     hosts = place / "inventory" / "hosts.yaml"
     good = hosts.read_text()
     hosts.write_text("db1: {hostnam: x}\n")
-    assert main(["schedule", "run", "status"]) == 0
+    assert main(["schedule", "run", "status"]) == 1
     assert "inventory check --inventory" in capsys.readouterr().out
-    assert main(["schedule", "run", "status"]) == 0
+    assert main(["schedule", "run", "status"]) == 1
     assert capsys.readouterr().out == ""
     hosts.write_text(good)
     assert main(["schedule", "run", "status"]) == 0
@@ -332,18 +334,38 @@ def test_an_inventory_with_errors_is_reported_once(
 
 
 def test_a_ping_follows_the_message(made_up_job: Callable[..., None], place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The dead man's switch also warns if messages cannot be delivered. Problems do not stop the ping."""
+    """The dead man's switch also warns if messages cannot be delivered. Pending changes do not stop the ping, but each failure does."""
     done: list[str] = []
     monkeypatch.setattr(schedule, "deliver", lambda _, text: done.append(text.partition(": ")[2].partition(" since")[0]))
     monkeypatch.setattr(schedule, "ping", lambda url: done.append(url.reference))
     defaults = "data: {connection: local, schedule: {ping: {status: !secret 'env:PING'}}}\n"
     (place / "inventory" / "defaults.yaml").write_text(defaults)
     made_up_job(Step("check", "tests.unit.made_up:broken"))
+    assert [main(["schedule", "run", "status"]) for _ in range(2)] == [1, 1]
+    assert done == ["problem"]
+    made_up_job(Step("check", FORM))
     assert main(["schedule", "run", "status"]) == 0
-    assert done == ["problem", "env:PING"]
+    assert done == ["problem", "problem", "env:PING"]
     monkeypatch.setattr(schedule, "alert", lambda *_: 1 / 0)
     assert main(["schedule", "run", "status"]) == 1
-    assert done == ["problem", "env:PING"]
+    assert done.count("env:PING") == 1
+
+
+def test_a_warning_about_a_silent_host_fails_the_job(made_up_job, place) -> None:
+    """The job does not know the state of that host."""
+    made_up_job(Step("check", "tests.unit.made_up:warn_about_silent_hosts"))
+    assert main(["schedule", "run", "status"]) == 1
+
+
+def test_the_failed_unit_of_a_job_is_no_problem_of_its_host(tmp_path) -> None:
+    """So it stops no patch. Other units of the library count."""
+    rows = ["nornir-stack-resume.service loaded failed failed nornir-stack: start what was stopped"]
+    for name, text in systemd_files(SITE, JOBS).items():
+        rows.append(f"{name} loaded failed failed {text.partition('Description=')[2].splitlines()[0]}")
+    shell = Shell(tmp_path)
+    shell.write({"units": "\n".join(rows)})
+    shell.replace("systemctl", "cat units")
+    assert shell.run(f"{FAILED_UNITS}failed_units").stdout == "nornir-stack-resume.service\n"
 
 
 def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
@@ -358,7 +380,7 @@ def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
 
     def message(job: str, text: str) -> str:
         state.write_text(text)
-        assert main(["schedule", "run", job]) == 0
+        assert main(["schedule", "run", job]) == int(job == "backup" or text != "")
         return capsys.readouterr().out
 
     assert message("status", "degraded without db1").startswith("Service degraded. (")
@@ -393,7 +415,7 @@ def test_a_lost_member_has_one_message(
         jobs.append(Job(name, "", (step,), "daily", "@daily", 0, 60))
     monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", tuple(jobs))
     for job in ("other", "status", "other"):
-        assert main(["schedule", "run", job]) == 0
+        main(["schedule", "run", job])
     printed = capsys.readouterr().out
     assert printed.startswith("Service degraded. (")
     assert printed.count("problem since") == messages

@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from nornir_stack import read_script
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.tasks.maintenance.health.trends import format_time
 from nornir_stack.text import parse_pairs
 
+FAILED_UNITS = read_script("failed_units.sh")
 _SHORT_RUN = 60_000_000  # microseconds. Some programs, such as irqbalance, end immediately where they are not useful
 _MONOTONIC = "TimestampMonotonic"
 _PROPERTIES = ",".join(
@@ -91,8 +93,8 @@ def unit_problems(units: tuple[FailedUnit, ...], context: Context) -> Iterator[H
 
 UNITS = HealthCheck(
     name="failed-units",
-    script=f"""\
-set -- $(systemctl list-units --all --plain --no-legend --no-pager --state=failed,auto-restart | cut -d ' ' -f 1) \
+    script=f"""{FAILED_UNITS}
+set -- $(failed_units) \
     $(systemctl list-units --all --plain --no-legend --no-pager --type=service --state=inactive | cut -d ' ' -f 1)
 cut -d ' ' -f 1 /proc/uptime
 [ $# -eq 0 ] || systemctl show --no-pager -p {_PROPERTIES} -- "$@\"""",
