@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
-from nornir_stack import Chain, Run, Secret, Stage, Survey, bind, chain, hosts, shell_hosts
+from nornir.core.inventory import Inventory
+
+from nornir_stack import Chain, Run, Secret, Stage, Survey, bind, chain, hosts, settings_of, shell_hosts
 from nornir_stack.tasks.maintenance.archives.run import (
     clean_up_receiver,
     confirm_archives,
@@ -18,13 +20,16 @@ from nornir_stack.tasks.maintenance.archives.run import (
 )
 from nornir_stack.tasks.maintenance.archives.status import (
     CONFIRM_SECONDS,
+    READ_SECONDS,
     ArchiveStatus,
     archive_name,
     archive_status,
     expired_archives,
+    inspect_archives,
     newest_archive,
+    storage_host_of,
 )
-from nornir_stack.tasks.maintenance.settings import Archive
+from nornir_stack.tasks.maintenance.settings import Archive, Care
 from nornir_stack.tasks.system.transfer import new_tls_identity
 
 _MODE = "600"
@@ -35,30 +40,41 @@ def backup(run: Run) -> None:
     """Archive the configuration, the keys and the VM definitions of all hosts.
 
     The inventory has the hosts that store archives (`maintenance: archive:`). A host gets a new archive only if something changed.
-    Otherwise its newest archive is confirmed, once a night. An archive counts after its verification. Old archives are deleted. Only
-    root can read archives, because they have secrets.
+    Otherwise its newest archive is confirmed, once a night. Each run reads all archives, and a damaged one does not count. Old archives
+    are deleted. Only root can read archives, because they have secrets. The run fails if a host has no current archive at its end.
     """
     list_archives = bind(archive_status, packing=False)
     survey = run.read(list_archives, shell_hosts, name="list archives")
     run.refuse(backup_blockers(survey))
-    run.warn(survey.unreachable_problems())
     _prepare_transport(run, survey)  # this changes /etc, so it comes before the digests
 
-    survey = run.read(archive_status, shell_hosts, name="compare archives")
-    work = hosts_to_archive(survey)
-    fresh = {host: archive_name(host, survey[host]) for host in work if not _is_unchanged(survey, host)}
+    storage_hosts = hosts(*sorted({status.storage_host for status in survey.values() if status.settings}))
+    stores = run.read(bind(inspect_archives).with_timeout(READ_SECONDS), storage_hosts, name="read archives")
+    run.warn(damage_warnings(stores))
+    survey = run.read(bind(archive_status).with_timeout(READ_SECONDS), shell_hosts, name="compare archives")
+    left_out = run.left_out(shell_hosts)
+    work = {host: settings for host, settings in hosts_to_archive(survey, stores).items() if host not in left_out}
+    fresh = {}
+    for host in work:
+        store = stores[survey[host].storage_host]
+        last = newest_archive(store.archives, host)
+        if last is None or last.digest != survey[host].digest:
+            fresh[host] = archive_name(host, survey[host], [*store.archives, *store.damaged])
+        run.warn(
+            [f"{host}: its archive lacks {path}. Correct 'maintenance: archive: paths'." for path in survey[host].left_out]
+        )
     run.explain([f"Hosts with changes: {', '.join(fresh) or 'none'} ({len(fresh)} of {len(work)})."])
-    run.warn(storage_host_warnings(survey))
 
     tls_identity = new_tls_identity()
     for host, name in fresh.items():
         run.include(_archive_host(host, name, survey[host].storage_host, work[host], tls_identity))
-    _confirm_unchanged(run, survey, [host for host in work if host not in fresh])
-    _delete_expired(run, survey, work, fresh)
+    _confirm_unchanged(run, survey, stores, [host for host in work if host not in fresh])
+    _delete_expired(run, survey, stores, work, fresh)
+    problems = unsaved_host_problems(run.inventory, survey, stores, left_out)
     if fresh:
         expected = {host: (survey[host].storage_host, name) for host, name in fresh.items()}
-        stored = run.read(list_archives, shell_hosts, name="verify")
-        run.refuse(archive_problems(stored, expected))
+        problems += archive_problems(run.read(list_archives, shell_hosts, name="verify"), expected)
+    run.refuse(problems)
 
 
 def backup_blockers(survey: Survey[ArchiveStatus]) -> list[str]:
@@ -70,21 +86,38 @@ def backup_blockers(survey: Survey[ArchiveStatus]) -> list[str]:
     ]
 
 
-def hosts_to_archive(survey: Survey[ArchiveStatus]) -> dict[str, Archive]:
+def hosts_to_archive(survey: Survey[ArchiveStatus], stores: Survey[ArchiveStatus]) -> dict[str, Archive]:
     """Return the hosts that have an archive in the inventory and whose storage host answers, with their settings."""
     work = {}
     for host, status in survey.items():
-        if status.settings is not None and status.storage_host in survey:
+        if status.settings is not None and status.storage_host in stores:
             work[host] = status.settings
     return work
 
 
-def storage_host_warnings(survey: Survey[ArchiveStatus]) -> list[str]:
-    """Name the hosts whose storage host does not answer."""
+def unsaved_host_problems(
+    inventory: Inventory, survey: Survey[ArchiveStatus], stores: Survey[ArchiveStatus], left_out: Collection[str]
+) -> list[str]:
+    """Name the hosts that get no archive, because they or their storage hosts cannot be read. `left_out` hosts need none."""
+    problems = []
+    for host in survey.hosts:
+        settings = settings_of(inventory.hosts[host], Care).archive
+        if settings is None or host in left_out:
+            continue
+        storage_host = storage_host_of(host, settings)
+        if host not in survey:
+            problems.append(survey.describe_missing(host))
+        elif storage_host not in stores:
+            problems.append(f"{host}: no backup, because its storage host {storage_host} cannot be read.")
+    return [*problems, *stores.unreachable_problems()] if problems else []
+
+
+def damage_warnings(stores: Survey[ArchiveStatus]) -> list[str]:
+    """Name the damaged archives. They stay, because tar may still get some files out of them."""
     warnings = []
-    for host, status in survey.items():
-        if status.settings is not None and status.storage_host not in survey:
-            warnings.append(f"{host}: no backup, because its storage host {status.storage_host} does not answer.")
+    for host, status in stores.items():
+        for archive in status.damaged:
+            warnings.append(f"{host}: {archive.path} is damaged, and does not count. Check the disk, and delete the file.")
     return warnings
 
 
@@ -105,11 +138,6 @@ def archive_problems(survey: Survey[ArchiveStatus], expected: Mapping[str, tuple
                 f"{storage_host}: {name} has the mode {modes[name]} instead of {_MODE}, so other users may read its secrets."
             )
     return problems
-
-
-def _is_unchanged(survey: Survey[ArchiveStatus], host: str) -> bool:
-    last = newest_archive(survey[survey[host].storage_host].archives, host)
-    return last is not None and last.digest == survey[host].digest
 
 
 def _by_storage_host(survey: Survey[ArchiveStatus], names: Iterable[str]) -> dict[str, list[str]]:
@@ -155,10 +183,12 @@ def _archive_host(host: str, archive: str, storage_host: str, settings: Archive,
     )
 
 
-def _confirm_unchanged(run: Run, survey: Survey[ArchiveStatus], unchanged: Iterable[str]) -> None:
+def _confirm_unchanged(
+    run: Run, survey: Survey[ArchiveStatus], stores: Survey[ArchiveStatus], unchanged: Iterable[str]
+) -> None:
     """Confirm the newest archives of hosts without changes, once a night."""
     for storage_host, names in _by_storage_host(survey, unchanged).items():
-        storage = survey[storage_host]
+        storage = stores[storage_host]
         paths = []
         for host in names:
             last = newest_archive(storage.archives, host)
@@ -169,11 +199,17 @@ def _confirm_unchanged(run: Run, survey: Survey[ArchiveStatus], unchanged: Itera
             run.stage(f"confirm on {storage_host}", [confirming], hosts(storage_host), max_failures=1)
 
 
-def _delete_expired(run: Run, survey: Survey[ArchiveStatus], work: Mapping[str, Archive], fresh: Mapping[str, str]) -> None:
+def _delete_expired(
+    run: Run,
+    survey: Survey[ArchiveStatus],
+    stores: Survey[ArchiveStatus],
+    work: Mapping[str, Archive],
+    fresh: Mapping[str, str],
+) -> None:
     """Delete the archives that are too many. `fresh` has the name of the new archive of each changed host."""
     for storage_host, names in _by_storage_host(survey, work).items():
         keep = {host: work[host].keep for host in names}
-        if paths := expired_archives(survey[storage_host].archives, keep, fresh):
+        if paths := expired_archives(stores[storage_host].archives, keep, fresh):
             new = tuple(f"{work[host].folder}/{host}/{name}" for host, name in fresh.items() if host in keep)
             deleting = bind(delete_archives, paths=tuple(paths), fresh=new)
             run.stage(f"delete on {storage_host}", [deleting], hosts(storage_host), max_failures=1)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,6 +11,7 @@ from nornir_stack.tasks.maintenance.backup import backup
 from nornir_stack.tasks.maintenance.check_health import check_health
 from tests.integration.cloud_lab import enter, well
 from tests.integration.conftest import nornir
+from tests.integration.harm import HARMS, harm_file
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -85,7 +87,6 @@ def test_two_nights(lab: Lab) -> None:
     assert enter(lab, "keep1", SHELF) == before
     assert "backup of node1" not in looked(lab)
     for number in range(2):
-        enter(lab, "node1", "sleep 1")  # names order the archives only by the second, and a run can be faster
         enter(lab, "node1", 'echo "$1" >/etc/changed', str(number))
         well(run(lab))
     assert len(archives(lab)) == 2
@@ -129,3 +130,29 @@ def test_storage_host_cannot_write(lab: Lab) -> None:
     assert "node1: its new archive is missing on keep1" in report.to_json()
     assert lab.enter("keep1", "test", "-e", "/var/backups/site/.coming").returncode == 1
     well(run(lab))
+
+
+def test_archives_in_one_second(lab: Lab) -> None:
+    """The clock of the host stands still, and the last content is that of the first archive."""
+    frozen = f'#!/bin/sh\ncase $2 in +now*) set -- -d @{int(time.time())} "$@" ;; esac\nexec /usr/bin/date "$@"\n'
+    enter(lab, "node1", 'printf %s "$1" >/usr/local/bin/date; chmod +x /usr/local/bin/date', frozen)
+    for content in ("first", "second", "first"):
+        enter(lab, "node1", 'echo "$1" >/etc/changed; touch -d @0 /etc/changed', content)
+        well(run(lab))
+        assert enter(lab, "keep1", f'tar -xzOf "$({NEWEST})" etc/changed') == f"{content}\n"
+    enter(lab, "node1", "rm /usr/local/bin/date")
+
+
+@pytest.mark.parametrize("harm", HARMS)
+def test_a_harmed_archive_is_replaced(lab: Lab, harm: str, seed: int) -> None:
+    """After the run, the newest archive has the content of the host. A damaged one is named."""
+    enter(lab, "node1", 'echo "$1" >/etc/changed', harm)
+    well(run(lab))
+    newest = archives(lab)[-1]
+    harm_file(lab.container("keep1").root / newest[1:], harm, seed)
+    report = well(run(lab))
+    assert enter(lab, "keep1", f'tar -xzOf "$({NEWEST})" etc/changed') == f"{harm}\n"
+    if harm != "remove":
+        assert (report.exit_code, f"{newest} is damaged" in report.to_json()) == (3, True)
+        enter(lab, "keep1", 'rm "$1"', newest)
+    assert run(lab).exit_code == 0

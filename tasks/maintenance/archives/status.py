@@ -1,27 +1,33 @@
 """The archives of `maintenance.backup`: which exist, which are needed, and which expire.
 
 An archive is named HOST-TIME-DIGEST.tar.gz. The digest is that of the packed content. So if nothing changed, the newest archive is
-only confirmed, by the time of its file.
+only confirmed, by the time of its file. Each run reads all stored archives, so that a damaged one does not count.
 """
 
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta, timezone
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, settings_of, sh
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
 
 DIGITS = 12
 CONFIRM_SECONDS = 12 * 3600  # confirm an archive only once a night
 _NAME = re.compile(r"(?P<node>.+)-(?P<time>\d{8}T\d{6}Z)-(?P<digest>[0-9a-f]{12})\.tar\.gz", re.ASCII)
-CONTENT = read_script("content.sh")
+_TIME = "%Y%m%dT%H%M%SZ"
+ARCHIVE_FORMAT = StoredFormat("the archive")
+CONTENT = f"format={shlex.quote(ARCHIVE_FORMAT.format_text(''))}\n" + read_script("content.sh")
+_INSPECT = read_script("inspect.sh")
+READ_SECONDS = 3600.0
 _STATUS = CONTENT + read_script("status.sh")
-_STATUS_SECONDS = 300.0
 
 
 @dataclass(frozen=True)
@@ -39,7 +45,13 @@ class StoredArchive:
 
 @dataclass(frozen=True)
 class ArchiveStatus:
-    """The digest of what a host would archive now, empty without an archive in the inventory, and the archives that it stores."""
+    """What a host would archive now, and the archives that it stores.
+
+    Attributes:
+        digest: That of the content. Empty without an archive in the inventory.
+        left_out: The paths that the archive would lack, each with the reason.
+        damaged: The stored archives that cannot be read. `archives` does not have them.
+    """
 
     now: float
     time: str
@@ -47,6 +59,8 @@ class ArchiveStatus:
     archives: tuple[StoredArchive, ...] = ()
     settings: Archive | None = None
     storage_host: str = ""
+    left_out: tuple[str, ...] = ()
+    damaged: tuple[StoredArchive, ...] = ()
 
 
 def archive_status(task: Task, *, packing: bool = True) -> Result[ArchiveStatus]:
@@ -65,9 +79,30 @@ def archive_status(task: Task, *, packing: bool = True) -> Result[ArchiveStatus]
             *(tar_paths(wanted) if packing else ()),
             label="list the archives",
         ),
-        timeout=_STATUS_SECONDS,
+        timeout=READ_SECONDS,
     ).stdout
     return node.result(parse_archive_status(output, wanted, storage_host_of(node.name, wanted)))
+
+
+def inspect_archives(task: Task) -> Result[ArchiveStatus]:
+    """Read the archives on a host completely. Each gets the digest of its real content, since a name proves nothing.
+
+    Raises:
+        LaterFormatError: A later release wrote one.
+    """
+    node = Node(task)
+    status = archive_status(task, packing=False).value
+    paths = [archive.path for archive in status.archives]
+    lines = node.read(sh(_INSPECT, *paths, label="read the archives"), timeout=READ_SECONDS).lines if paths else []
+    whole, damaged = [], []
+    for archive, line in zip(status.archives, lines, strict=True):
+        digest, _, version = line.partition(" ")
+        if digest == "damaged":
+            damaged.append(archive)
+        else:
+            ARCHIVE_FORMAT.parse_text(version, where=archive.path)
+            whole.append(replace(archive, digest=digest[:DIGITS]))
+    return node.result(replace(status, archives=tuple(whole), damaged=tuple(damaged)))
 
 
 def tar_paths(settings: Archive | None) -> list[str]:
@@ -97,25 +132,43 @@ def expected_backups(inventory: Inventory, storage_host: str) -> dict[str, Backu
 def parse_archive_status(text: str, settings: Archive | None, storage_host: str) -> ArchiveStatus:
     """Parse the output of the script. Files with other names are ignored."""
     now, time, digest, kept = 0.0, "", "", []
+    left_out = []
     for line in text.splitlines():
         word, _, rest = line.partition(" ")
         if word == "now":
             now, time = float(rest.split()[0]), rest.split()[1]
         elif word == "digest":
             digest = rest.split()[0][:DIGITS]
+        elif word == "absent" and rest not in Archive().paths:
+            left_out.append(f"{rest}, which does not exist")
+        elif word == "mount" and _is_skipped_mount(rest, settings):
+            left_out.append(f"{rest}, which is another file system")
         elif word == "kept":
             confirmed, size, mode, path = rest.split(" ", 3)
             if found := _NAME.fullmatch(path.rpartition("/")[2]):
                 made = (found["node"], found["time"], found["digest"])
                 kept.append(StoredArchive(path, *made, float(confirmed), int(size), mode))
-    return ArchiveStatus(
-        now, time, digest, tuple(sorted(kept, key=lambda one: (one.time, one.confirmed))), settings, storage_host
-    )
+    archives = tuple(sorted(kept, key=lambda one: (one.time, one.confirmed)))
+    return ArchiveStatus(now, time, digest, archives, settings, storage_host, left_out=tuple(left_out))
 
 
-def archive_name(host: str, status: ArchiveStatus) -> str:
-    """Return the name of an archive with the current content of a host."""
-    return f"{host}-{status.time}-{status.digest}.tar.gz"
+def _is_skipped_mount(mount: str, settings: Archive | None) -> bool:
+    """Tell whether a mounted folder is below an archived path, and is not such a path itself. tar does not enter it."""
+    paths = [f"/{path}" for path in tar_paths(settings)]
+    return mount not in paths and any(mount.startswith(f"{path}/") for path in paths)
+
+
+def archive_name(host: str, status: ArchiveStatus, stored: Iterable[StoredArchive]) -> str:
+    """Return the name of an archive with the current content of a host.
+
+    Names give the order. So its time is after that of the stored archives, even in the same second or after the clock was set back.
+    """
+    time = status.time
+    latest = max((archive.time for archive in stored if archive.host == host), default="")
+    if latest >= time:
+        after = datetime.strptime(latest, _TIME).replace(tzinfo=timezone.utc) + timedelta(seconds=1)
+        time = after.strftime(_TIME)
+    return f"{host}-{time}-{status.digest}.tar.gz"
 
 
 def newest_archive(archives: Iterable[StoredArchive], host: str) -> StoredArchive | None:

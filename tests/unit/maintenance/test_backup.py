@@ -16,13 +16,14 @@ from nornir_stack.tasks.maintenance.archives.status import (
     CONTENT,
     ArchiveStatus,
     StoredArchive,
+    archive_name,
     archives_stored_on,
     expected_backups,
     expired_archives,
     parse_archive_status,
     tar_paths,
 )
-from nornir_stack.tasks.maintenance.backup import archive_problems, backup_blockers, hosts_to_archive, storage_host_warnings
+from nornir_stack.tasks.maintenance.backup import archive_problems, backup_blockers
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
 
 if TYPE_CHECKING:
@@ -54,11 +55,18 @@ def test_oldest_archives_are_deleted() -> None:
     assert expired_archives(archives, {"net": 1}) == []
 
 
-def test_host_without_its_storage_host_is_a_warning() -> None:
-    """The others are archived."""
-    survey = Survey({"ctl": sight(), "net": sight(DIGEST, ON, "net")})
-    assert storage_host_warnings(survey) == ["ctl: no backup, because its storage host keep1 does not answer."]
-    assert hosts_to_archive(survey) == {"net": ON}
+def test_a_new_archive_comes_after_all_others() -> None:
+    """The clock is in the second of the newest archive, or before it."""
+    names = [archive_name("ctl", sight(), [kept("ctl", day), kept("net", 30)]) for day in (28, 29, 30)]
+    assert [name.split("-")[1] for name in names] == [TIME, "20261129T030001Z", "20261130T030001Z"]
+
+
+def test_paths_that_an_archive_lacks() -> None:
+    """Not each host has the default paths. A mounted folder is packed if it is declared itself."""
+    settings = Archive(paths=("/root/.ssh", "/srv/", "/srv/own", "/opt/app"))
+    text = "absent /root/.ssh\nabsent /opt/app\nmount /\nmount /srv\nmount /srv/own\nmount /srv/data\nmount /srv2\n"
+    left_out = parse_archive_status(text, settings, "keep1").left_out
+    assert left_out == ("/opt/app, which does not exist", "/srv/data, which is another file system")
 
 
 def test_inventory_without_archives_is_refused() -> None:

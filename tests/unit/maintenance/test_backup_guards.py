@@ -18,6 +18,7 @@ from nornir_stack.tasks.system.firewall import firewall
 from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import Systemd, operands, run_script, stand_in
+from tests.unit.script_shell import Shell
 from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ class Archives:
         Systemd(self.site["keep"])
         self.site["ctl"].answer("list the archives", lambda _: self._status("ctl"))
         self.site["keep"].answer("list the archives", lambda _: self._status("keep"))
+        self.site["keep"].answer("read the archives", self._inspect)
         self.site["keep"].answer(STORE, self._store)
         self.site["keep"].answer("find the new archives", self._find_missing)
         self.site["keep"].answer("find unfinished archives")
@@ -65,6 +67,9 @@ class Archives:
         lines = [f"now {NOW} 202611{TODAY}T030000Z", f"digest {self.digests[host]}  -"]
         paths = [path for path in self.site[host].files if path.endswith(".tar.gz")]
         return "\n".join([*lines, *(f"kept {NOW - self.age} 2000 {self.mode} {path}" for path in paths)])
+
+    def _inspect(self, command: Command) -> str:
+        return "\n".join(self.files[path] or path[-19:-7] for path in command.argv[4:])
 
     def _store(self, command: Command) -> None:
         _, name, folder = command.argv[4:]
@@ -102,7 +107,7 @@ def test_only_the_newest_archive_counts(archives: Archives) -> None:
     archives.files[archive("ctl", 1, NEW_DIGEST)] = ""
     report = archives.site.run(backup())
     transfer = [f"ctl/{name}" for name in ("pack", "receive", "send", "store", "clean up")]
-    start = ["list archives", "install socat", "prepare keep", "compare archives"]
+    start = ["list archives", "install socat", "prepare keep", "read archives", "compare archives"]
     assert [stage.name for stage in report.stages] == [*start, *transfer, "delete on keep", "verify"]
     assert report.stage("compare archives").decided == ("Hosts with changes: ctl (1 of 2).",)
 
@@ -111,18 +116,54 @@ def test_host_that_stores_its_own_archives_sends_nothing(archives: Archives) -> 
     """It needs neither socat nor an open port. Without older archives, nothing is deleted."""
     archives.site.nr.inventory.hosts["ctl"].data["maintenance"] = {"archive": {}}
     report = archives.site.run(backup(), dry_run=True)
-    assert [stage.name for stage in report.stages] == ["list archives", "compare archives", "ctl/pack", "ctl/store", "verify"]
+    assert [stage.name for stage in report.stages] == [
+        "list archives",
+        "read archives",
+        "compare archives",
+        "ctl/pack",
+        "ctl/store",
+        "verify",
+    ]
 
 
-def test_unreachable_host_is_a_warning(archives: Archives) -> None:
-    """The others are archived. A skipped host gives no warning."""
+def test_unreachable_host_fails_the_run(archives: Archives) -> None:
+    """The others are archived. A skipped host is no failure."""
     archives.site["ctl"].reachable = False
     archives.digests["keep"] = NEW_DIGEST
-    (warning,) = archives.site.run(backup()).stage("list archives").warnings
-    assert warning.startswith("No answer from ctl: ")
+    report = archives.site.run(backup())
+    assert (report.exit_code, "No answer from ctl: " in reasons(report)) == (1, True)
     assert archive("keep", TODAY, NEW_DIGEST) in archives.files
     archives.site.nr.inventory.hosts["ctl"].data["skip"] = "a new disk"
-    assert archives.site.run(backup()).stage("list archives").warnings == ()
+    assert archives.site.run(backup()).exit_code == 0
+
+
+def test_a_host_that_cannot_read_its_files_fails_the_run(archives: Archives) -> None:
+    """It answers the first question, which needs no files."""
+    archives.site["ctl"].answer("var/spool/cron", Reply(exit_code=1, err="tar: etc/shadow: Input/output error"))
+    assert "Input/output error" in archives.site.refusal(backup())
+
+
+def test_a_damaged_archive_does_not_count(archives: Archives) -> None:
+    """Its host gets a new one, and the last whole one stays."""
+    archives.digests["ctl"] = OLD_DIGEST
+    archives.files |= {archive("ctl", 2): "damaged", archive("ctl", 1): NEW_DIGEST}
+    report = archives.site.run(backup())
+    assert (report.exit_code, f"{archive('ctl', 2)} is damaged" in report.to_json()) == (3, True)
+    assert (archive("ctl", TODAY) in archives.files, archives.deleted()) == (True, [])
+
+
+def test_an_archive_of_a_later_release_is_refused(archives: Archives) -> None:
+    archives.files[archive("ctl", 1)] = f"{OLD_DIGEST} format 2"
+    assert f"{archive('ctl', 1)}: the archive has format 2" in archives.site.refusal(backup())
+
+
+@pytest.mark.parametrize(("failing", "exit_code"), [("none", 0), ("list", 1), ("dumpxml", 1), ("pool-list", 0)])
+def test_a_silent_libvirt_is_not_an_empty_one(tmp_path: Path, failing: str, exit_code: int) -> None:
+    """The host has a VM, and no pool."""
+    shell = Shell(tmp_path, "tar", "dpkg-query")
+    shell.write({"etc/libvirt/qemu/ctl.xml": ""})
+    shell.replace("virsh", f"case $2 in {failing}) exit 1 ;; list) echo ctl ;; esac")
+    assert shell.run(shell.move(_PACK, "/etc/libvirt"), "/work", "a.tar.gz", "etc").returncode == exit_code
 
 
 def test_inventory_without_archives_is_refused(archives: Archives) -> None:
