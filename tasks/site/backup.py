@@ -8,20 +8,29 @@ from dataclasses import replace
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
-from nornir_stack.tasks.maintenance.health.checks.cloud_backup import ELSEWHERE, LAST_BACKUP, ON_THE_MACHINE
+from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP, LastBackup, format_record
 from nornir_stack.tasks.maintenance.redundancy import is_one_spare_machine, machine_of
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
-from nornir_stack.tasks.site.backups.catalog import MANIFEST, Identity, Manifest, abandoned_parts, describe_backup
+from nornir_stack.tasks.site.backups.catalog import (
+    MANIFEST,
+    SEAL,
+    Identity,
+    Manifest,
+    StoreContents,
+    abandoned_parts,
+    describe_backup,
+)
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_disks, remove_snapshots, save_disks, snapshot_disks
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files, service_paths
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
+from nornir_stack.tasks.site.backups.integrity import unreadable_problems
 from nornir_stack.tasks.site.backups.resources import (
     Resource,
     cloud_contents,
@@ -33,7 +42,6 @@ from nornir_stack.tasks.site.backups.resources import (
 )
 from nornir_stack.tasks.site.backups.space import require_space
 from nornir_stack.tasks.site.backups.store import (
-    READ_CONTENTS,
     SAVED_HOSTS,
     Store,
     get_store,
@@ -41,15 +49,17 @@ from nornir_stack.tasks.site.backups.store import (
     read_from,
     require_whole_cloud,
     run_restic,
+    store_contents,
 )
 from nornir_stack.tasks.site.backups.store_access import open_store
-from nornir_stack.tasks.site.list_backups import has_failed_check
+from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS
 from nornir_stack.text import join_words, shorten_list
 
 _NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them
 _SAVE_MANIFEST = 'printf %s "$2" | restic backup --tag "$1" --stdin --stdin-filename manifest.json'
+_SAVE_SEAL = 'echo complete | restic backup --tag "$1" --stdin --stdin-filename seal'
 _EXPIRE = 'restic forget --tag "$1" --group-by "" --keep-within "$2" --keep-weekly "$3"'
 
 
@@ -74,20 +84,26 @@ def backup(run: Run) -> None:
         _require_grown_rings(run, states.missing)
         run.warn(silent_host_warnings(states.missing, inventory))
 
-    if open_store(run, hosts(*states)) is None:
+    contents = open_store(run, hosts(*states))
+    if contents is None:
         run.refuse(vanished_store_blockers(store, states))
         run.stage("new store", [create_store], hosts(store.manager))
+    else:
+        run.refuse(unreadable_problems(store, contents))  # restic would fail, and the expiry would misjudge their backups
     run.include(_save_cloud(states, store, controllers[0]))
 
-    backups = run.read(READ_CONTENTS, hosts(store.manager), name="result").get(store.manager)
+    # restic does not send data again that its index lists, so damage in the store reaches new backups too.
+    run.stage("check", [check_structure], hosts(store.manager))
+    if read_from(run, store.manager, failed_check, name="last check"):
+        run.refuse([f"The last check of {store} has failed, so this backup may be damaged too. Run site.verify_backups."])
+    saved = (read_from(run, store.manager, store_contents, name="result") or StoreContents()).complete
     is_elsewhere = _is_elsewhere(run, store)
     if not is_elsewhere:
         run.warn([f"{store} is lost with the machine. Set 'host' or 'bucket' under 'site_backup' in the inventory."])
-    if run.read(has_failed_check, hosts(store.manager), name="last check").get(store.manager):
-        run.warn([f"The last check of {store} has failed, so this backup may be damaged too. Run site.verify_backups."])
-    run.stage("record", [bind(record_backup, is_elsewhere=is_elsewhere)], hosts(*controllers))
-    if backups:
-        run.conclude(f"The cloud is saved in {store} as {describe_backup(backups[-1])}.")
+    record = LastBackup(is_elsewhere=is_elsewhere, store=str(store), label=saved[-1].label if saved else "")
+    run.stage("record", [bind(record_backup, record=record)], hosts(*states))
+    if saved:
+        run.conclude(f"The cloud is saved in {store} as {describe_backup(saved[-1])}.")
 
 
 def silent_host_blockers(states: Survey[HostState], inventory: Inventory, store: Store) -> list[str]:
@@ -142,10 +158,10 @@ def unready_blockers(states: Mapping[str, HostState], controller: str) -> list[s
 
 def vanished_store_blockers(store: Store, states: Mapping[str, HostState]) -> list[str]:
     """Refuse to create a store where one has been. Its disk may not be mounted."""
-    controllers = [host for host, state in states.items() if state.last_store == str(store)]
-    if not controllers:
+    witnesses = [host for host, state in states.items() if state.last_store == str(store)]
+    if not witnesses:
         return []
-    remedy = f"Mount its disk. To begin a new store, delete {LAST_BACKUP} on {join_words(controllers)}."
+    remedy = f"Mount its disk. To begin a new store, delete {LAST_BACKUP} on {join_words(witnesses)}."
     return [f"{store} had backups, but is empty now. {remedy}"]
 
 
@@ -247,13 +263,15 @@ def save_manifest(task: Task, *, identity: Identity, manifest: Manifest) -> Resu
         RefusedError: The store does not have the backup.
     """
     node = Node(task)
-    stored = [backup for backup in read_backups(node) or () if backup.label == identity.label]
+    contents = read_backups(node) or StoreContents()
+    stored = [backup for backup in contents.backups if backup.label == identity.label]
     if not (stored or node.dry_run):
         raise RefusedError(
             f"{node.name}: the parts of {identity.label} have disappeared from the store. Run site.backup again."
         )
     complete = replace(manifest, parts=[part for backup in stored for part in backup.parts])
     run_restic(node, _SAVE_MANIFEST, identity.tags(MANIFEST), complete.as_json(), description="save the manifest")
+    run_restic(node, _SAVE_SEAL, identity.tags(SEAL), description="seal the backup")
     return node.result()
 
 
@@ -264,16 +282,29 @@ def delete_expired(task: Task, *, origin: str) -> Result[None]:
     rules = (f"part={MANIFEST},origin={origin}", f"{settings.keep_days}d", str(settings.keep_weeks))
     # A killed run leaves its lock. `unlock` removes only locks whose process has ended.
     run_restic(node, f"restic unlock && {_EXPIRE}", *rules, description="let old backups expire")
-    if not node.dry_run and (parts := abandoned_parts(read_backups(node) or (), origin)):
+    contents = None if node.dry_run else read_backups(node)
+    if contents and (parts := abandoned_parts(contents.backups, origin)):
         run_restic(node, 'restic forget --prune -- "$@"', *parts, description="free the space of expired backups")
     return node.result()
 
 
-def record_backup(task: Task, *, is_elsewhere: bool) -> Result[None]:
-    """Note on the controller when the last backup was, for `maintenance.check_health`."""
+def check_structure(task: Task) -> Result[None]:
+    """Let restic check that the store has all files of its backups, with their lengths. This reads no disks and no objects.
+
+    Raises:
+        RefusedError: The check has failed.
+    """
     node = Node(task)
-    place = ELSEWHERE if is_elsewhere else ON_THE_MACHINE
+    try:
+        run_restic(node, "restic check", description="check the files of the store")
+    except CommandError as error:
+        raise RefusedError(f"{node.name}: {error}\nThe new backup may be damaged. {DAMAGE_REMEDY}") from None
+    return node.result()
+
+
+def record_backup(task: Task, *, record: LastBackup) -> Result[None]:
+    """Note the last backup, for `maintenance.check_health`, and so that its loss does not go unnoticed."""
+    node = Node(task)
     node.make_directory(LAST_BACKUP.rpartition("/")[0])
-    if not node.write_file(LAST_BACKUP, f"{place} {get_store(task.nornir.inventory)}\n", ignore_pending=True):
-        node.change("touch", LAST_BACKUP, description="note the time of the backup", idempotent=True)
+    node.write_file(LAST_BACKUP, format_record(record), ignore_pending=True)
     return node.result()

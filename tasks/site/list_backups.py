@@ -1,87 +1,106 @@
-"""`site.list_backups` and `site.verify_backups`: what the store has, and whether it can be read."""
+"""`site.list_backups` and `site.verify_backups`: read the store."""
 
 from __future__ import annotations
 
 from nornir.core.task import Task
 
-from nornir_stack import CommandError, Node, RefusedError, Result, Run, bind, chain, hosts
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
-from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, describe_backup
-from nornir_stack.tasks.site.backups.host_state import host_state
-from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, backup_manifest, get_store, read_from, run_restic
+from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, chain, hosts
+from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.tasks.site.backups.catalog import StoreContents, describe_backup
+from nornir_stack.tasks.site.backups.host_state import HostState, host_state
+from nornir_stack.tasks.site.backups.integrity import (
+    backup_problems,
+    interruption_warnings,
+    loss_problems,
+    manifest_problems,
+    refuse_with_alternative,
+)
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, get_store, read_from, run_restic
 from nornir_stack.tasks.site.backups.store_access import open_store
 
+DAMAGE_REMEDY = "If the data of the store are damaged, move the store aside, and run site.backup to begin a new one."
 _FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store
+_FORMAT = StoredFormat("the note of a failed check")
 
 
 @chain("site.list_backups", hosts=SAVED_HOSTS)
 def list_backups(run: Run) -> None:
-    """List the backups of the cloud, oldest first.
+    """List the backups of the cloud, oldest first. Fail if one has lost a part.
 
     Only one machine and the store must answer. A new machine gets restic and its access to the store first.
     """
-    store = _find_store(run)
-    backups = read_complete_backups(run, store)
-    run.explain([describe_backup(backup) for backup in backups])
-    run.conclude(f"The newest backup in {store} is {backups[-1].label}.")
+    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    store = get_store(run.inventory, down=states.missing)
+    contents = read_contents(run, store)
+    problems = _store_problems(store, contents, states)
+    for backup in contents.complete:
+        lost = backup_problems(run, store, backup, unneeded=backup.parts)
+        problems += lost
+        if not lost:
+            run.explain([describe_backup(backup)])
+    run.refuse(problems, run="site.verify_backups")
+    run.warn(interruption_warnings(contents))
+    run.conclude(f"The newest backup in {store} is {contents.complete[-1].label}.")
 
 
 @chain("site.verify_backups", hosts=SAVED_HOSTS)
 def verify_backups(run: Run) -> None:
-    """Read and decrypt all data in the store, and check that the newest backup has all its parts.
+    """Read and decrypt all data in the store, and check that each backup has all its parts.
 
-    This transfers the whole store to one machine. The weekly job `restore` runs it.
+    This transfers the whole store to one machine. After a failure, it names the newest backup that can still be restored. The weekly
+    job `restore` runs it.
     """
-    store = _find_store(run)
-    newest = read_complete_backups(run, store)[-1]
-    read_manifest(run, store, newest)
+    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    store = get_store(run.inventory, down=states.missing)
+    contents = read_contents(run, store)
+    problems = _store_problems(store, contents, states)
+    for backup in contents.complete:
+        problems += backup_problems(run, store, backup, unneeded=backup.parts)
     run.stage("read all data", [check_store], hosts(store.manager))
-    run.conclude(f"All data in {store} can be read. The newest backup is {newest.label}.")
+    if not run.dry_run and (failure := read_from(run, store.manager, failed_check, name="result")):
+        problems.append(f"{failure}\n{DAMAGE_REMEDY}")
+    if problems:
+        refuse_with_alternative(run, store, problems, contents.complete)
+    run.warn(interruption_warnings(contents))
+    run.conclude(f"All data in {store} can be read. The newest backup is {contents.complete[-1].label}.")
 
 
-def _find_store(run: Run) -> Store:
-    """Return the store, with a manager that answers."""
-    return get_store(run.inventory, down=run.read(host_state, CLOUD_CEPH, name="machines").missing)
+def _store_problems(store: Store, contents: StoreContents, states: Survey[HostState]) -> list[str]:
+    problems = [*loss_problems(store, contents, states), *manifest_problems(contents.backups)]
+    return list(dict.fromkeys(problems))
 
 
-def read_complete_backups(run: Run, store: Store) -> list[Backup]:
-    """Return the complete backups, oldest first. Refuse if there is none."""
-    backups = [backup for backup in open_store(run, hosts(store.manager)) or () if backup.is_complete]
-    if not backups:
-        raise RefusedError(
-            f"{store} has no backup. Check 'site_backup' in the inventory and the store's disk, or run site.backup."
-        )
-    return backups
-
-
-def read_manifest(run: Run, store: Store, backup: Backup) -> Manifest:
-    """Return the manifest of a backup. Refuse if the store has lost one of its parts."""
-    manifest = read_from(run, store.manager, bind(backup_manifest, snapshot=backup.parts[MANIFEST]), name="manifest")
-    if missing := [part for part in manifest.parts if part not in backup.parts]:
-        raise RefusedError(f"The backup {backup.label} has lost {', '.join(missing)}. Use an earlier one, or take a new one.")
-    return manifest
+def read_contents(run: Run, store: Store) -> StoreContents:
+    """Return what the store has. Refuse if it has no complete backup."""
+    contents = open_store(run, hosts(store.manager))
+    remedy = "Check 'site_backup' in the inventory and the store's disk, or run site.backup."
+    if contents is None:
+        raise RefusedError(f"{store} has no backup, or it has lost its file 'config'. {remedy}")
+    if not contents.complete:
+        run.refuse(loss_problems(store, contents, {}))
+        raise RefusedError(f"{store} has no backup. {remedy}")
+    return contents
 
 
 def check_store(task: Task) -> Result[None]:
-    """Let restic read and check all data.
-
-    Raises:
-        RefusedError: The check has failed.
-    """
+    """Let restic read and check all data. Note a failure on this host, because later backups do not send damaged data again."""
     node = Node(task)
     try:
         run_restic(node, "restic unlock && restic check --read-data", description="read all data of the store")
     except CommandError as error:
         node.make_directory(_FAILED_CHECK.rpartition("/")[0])
-        node.write_file(_FAILED_CHECK, str(get_store(task.nornir.inventory)))
-        remedy = "If its data are damaged, move the store aside, and run site.backup to begin a new one."
-        raise RefusedError(f"{node.name}: {error}\n{remedy}") from None
+        node.write_file(_FAILED_CHECK, _FORMAT.format_text(f"{get_store(task.nornir.inventory)}\n{error}"))
+        return node.result()
     if not node.dry_run:  # it has checked nothing
         node.remove_file(_FAILED_CHECK)
     return node.result()
 
 
-def has_failed_check(task: Task) -> Result[bool]:
-    """Show whether the last check of the store has failed. Later backups do not send damaged data again."""
+def failed_check(task: Task) -> Result[str]:
+    """Show the error of the last check of the store, or '' if it has passed."""
     node = Node(task)
-    return node.result(node.read_file(_FAILED_CHECK) == str(get_store(task.nornir.inventory)))
+    note = _FORMAT.parse_text(node.read_file(_FAILED_CHECK, ignore_pending=True) or "", where=_FAILED_CHECK)
+    store, _, error = note.partition("\n")
+    if store != str(get_store(task.nornir.inventory)):
+        return node.result("")
+    return node.result(error or f"The check of {store} has failed.")  # release 0.1.0 noted only the store

@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.deployment.ovn_sync import forget_old_database
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.nova.identity import restore_identity
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology
-from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, Backup, Manifest, choose_backup, describe_backup
+from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
 from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, fetch_databases, restore_files
 from nornir_stack.tasks.site.backups.host_state import (
@@ -27,6 +27,12 @@ from nornir_stack.tasks.site.backups.host_state import (
     host_state,
     mark_restore,
     unmark_restore,
+)
+from nornir_stack.tasks.site.backups.integrity import (
+    backup_problems,
+    interruption_warnings,
+    loss_problems,
+    refuse_with_alternative,
 )
 from nornir_stack.tasks.site.backups.resources import Resource, cloud_contents, lost_resources
 from nornir_stack.tasks.site.backups.restore_plan import (
@@ -39,10 +45,10 @@ from nornir_stack.tasks.site.backups.restore_plan import (
     running_warnings,
     stopped_warnings,
 )
-from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, get_store, read_from, require_whole_cloud
+from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, read_from, require_whole_cloud
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.cloud import check_site, deploy_machines, deploy_services, deploy_storage
-from nornir_stack.tasks.site.list_backups import read_complete_backups, read_manifest
+from nornir_stack.tasks.site.list_backups import read_contents
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 
@@ -57,7 +63,8 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
 
     The chain needs the inventory, the secret of the cloud and the store. Users, projects, networks, floating IPs, images, volumes
     and instances come back with their IDs, and the instances that ran start again. Hosts and disks that have survived keep their newer
-    data. The chain refuses if the controller or the database still has data. At the end it lists what it could not restore. After a
+    data. The chain refuses if the controller or the database still has data. It first reads all data that it needs. If some are
+    missing or damaged, it refuses, and names the newest backup that is whole. At the end it lists what it could not restore. After a
     failure, run it again: it continues where it ended. An instance with an error gets a hard reboot, even if it had that error before.
 
     Args:
@@ -71,8 +78,8 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     states = run.read(host_state, SAVED_HOSTS, name="hosts")
     run.refuse(alive_blockers(states, _CORE.resolve(inventory)))
     untried_kvm = check_site(run, confirm)
-    chosen = choose_backup(read_complete_backups(run, store), backup or begun_label(states))
-    manifest = read_manifest(run, store, chosen)
+    chosen = _choose_whole_backup(run, states, backup or begun_label(states))
+    manifest = read_from(run, store.manager, bind(backup_manifest, backup=chosen), name="manifest")
     _check_hosts(run, states, chosen, manifest)
     run.explain([f"Restore from {store} the backup {describe_backup(chosen)}."])
 
@@ -86,6 +93,35 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     _check_resources(run, manifest)
     run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
     run.conclude(f"The cloud is restored from the backup {chosen.label}. Run site.backup when you have checked it.")
+
+
+def _choose_whole_backup(run: Run, states: Mapping[str, HostState], label: str) -> Backup:
+    """Return the backup with this label, or the newest one, after all needed data were read. Never take an older one instead."""
+    store = get_store(run.inventory)
+    contents = read_contents(run, store)
+    unneeded = _unneeded_parts(run, states, contents.complete)
+    if label not in [backup.label for backup in contents.complete]:
+        if problems := loss_problems(store, contents, states):
+            refuse_with_alternative(run, store, problems, contents.complete, unneeded=unneeded)
+        run.warn(interruption_warnings(contents))
+    chosen = choose_backup(contents.backups, label)
+    if problems := backup_problems(run, store, chosen, unneeded=unneeded):
+        others = [backup for backup in contents.complete if backup != chosen and backup.origin == chosen.origin]
+        refuse_with_alternative(run, store, problems, others, unneeded=unneeded)
+    return chosen
+
+
+def _unneeded_parts(run: Run, states: Mapping[str, HostState], backups: Sequence[Backup]) -> set[str]:
+    """Return the parts that the restore leaves in the store: the disks that Ceph has, or all if the data are in place."""
+    controller = states.get(get_topology(run.inventory).controller)
+    if controller and controller.restore_phase == HAS_DATABASES:
+        return {part for backup in backups for part in backup.parts}
+    manager = get_store(run.inventory).manager
+    if manager not in states or not (states[manager].is_deployed or states[manager].restore_label):
+        return set()
+    # If Ceph does not answer, all disks are read.
+    disks = run.read(list_disks, hosts(manager), name="disks in Ceph").get(manager, ())
+    return {DISK + disk for disk in disks}
 
 
 def _check_hosts(run: Run, states: Mapping[str, HostState], backup: Backup, manifest: Manifest) -> None:

@@ -15,6 +15,9 @@ dangerous:
   tasks/site/list_backups.py:
     danger: Decides whether a backup can be restored.
     tests: [tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]
+  tasks/site/backups/integrity.py:
+    danger: Decides whether a backup is whole.
+    tests: [tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]
   tasks/site/backups/catalog.py:
     danger: Chooses the backup to restore, and the snapshots to delete.
     tests: [tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]

@@ -1,7 +1,7 @@
 """What a store contains. No host is contacted.
 
-A backup consists of several snapshots of restic, its parts, which have the same label among their tags. Its manifest is stored last
-and deleted first, so a backup with a manifest is complete.
+A backup consists of several snapshots of restic, its parts, which have the same label among their tags. Its manifest lists the
+parts, so it is stored after them. A seal follows, by which a lost manifest differs from a backup that was interrupted.
 """
 
 from __future__ import annotations
@@ -12,11 +12,12 @@ from dataclasses import asdict, dataclass
 from itertools import groupby
 
 from nornir_stack import RefusedError
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size, shorten_list
 
-MANIFEST, DATABASES = "manifest", "databases"
+MANIFEST, SEAL, DATABASES = "manifest", "seal", "databases"
 FILES, SYSTEM, DISK = "files:", "system:", "disk:"  # followed by a host, or by the pool and the name of a disk
-_FORMAT = 1
+_FORMAT = StoredFormat("the backup")  # in its manifest, and in a tag of each part
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -35,7 +36,7 @@ class Identity:
 
     def tags(self, part: str) -> str:
         """Return the tags of a part, as restic takes them."""
-        return f"label={self.label},origin={self.origin},timeline={self.timeline},part={part}"
+        return f"label={self.label},origin={self.origin},timeline={self.timeline},format={_FORMAT.version},part={part}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,20 +47,39 @@ class Backup(Identity):
         parts: The name of each part, and the ID of its snapshot.
         size: Bytes of all data.
         added: Bytes by which the store grew.
+        is_sealable: False for a backup of release 0.1.0, which has neither a seal nor a format among its tags.
     """
 
     parts: Mapping[str, str]
     size: int
     added: int
+    is_sealable: bool
 
     @property
     def is_complete(self) -> bool:
         return MANIFEST in self.parts
 
     @property
+    def has_lost_manifest(self) -> bool:
+        return SEAL in self.parts and not self.is_complete
+
+    @property
     def disks(self) -> dict[str, str]:
         """Each disk as POOL/NAME, and the ID of its snapshot."""
         return {name.removeprefix(DISK): snapshot for name, snapshot in self.parts.items() if name.startswith(DISK)}
+
+
+@dataclass(frozen=True)
+class StoreContents:
+    """All backups in a store, oldest first, and the IDs of the snapshots that restic cannot read."""
+
+    backups: tuple[Backup, ...] = ()
+    unreadable: tuple[str, ...] = ()
+
+    @property
+    def complete(self) -> list[Backup]:
+        """The backups that have a manifest."""
+        return [backup for backup in self.backups if backup.is_complete]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -83,22 +103,27 @@ class Manifest:
     instances: Mapping[str, str]
 
     def as_json(self) -> str:
-        return json.dumps({"format": _FORMAT, **asdict(self)}, indent=2) + "\n"
+        return _FORMAT.format_json(asdict(self), indent=2)
 
 
-def parse_manifest(text: str) -> Manifest:
-    """Parse a manifest. Raise RefusedError if its format is unknown."""
-    data = json.loads(text)
-    if data.pop("format") != _FORMAT:
-        raise RefusedError("The backup is from a later release of nornir-stack. Install that release.")
-    return Manifest(**data)
+def parse_manifest(text: str, *, where: str = "manifest.json") -> Manifest:
+    """Parse a manifest. Raise LaterFormatError if a later release wrote it."""
+    return Manifest(**_FORMAT.parse_json(text, where=where))
 
 
 def parse_backups(text: str) -> tuple[Backup, ...]:
-    """Parse the output of `restic snapshots --json`, oldest backup first. Snapshots of others are left out."""
+    """Parse the output of `restic snapshots --json`, oldest backup first. Snapshots of others are left out.
+
+    Raises:
+        LaterFormatError: A later release has stored a backup.
+    """
     by_identity: dict[Identity, list[tuple[str, str, dict[str, int]]]] = {}
+    sealable = set()
     for snapshot in json.loads(text):
         tags = dict(tag.partition("=")[::2] for tag in snapshot.get("tags", ()))
+        if "label" in tags and tags.get("format", "").isdecimal():
+            _FORMAT.check_version(int(tags["format"]), where=tags["label"])
+            sealable.add(tags["label"])
         if {"label", "origin", "timeline", "part"} <= set(tags):
             identity = Identity(label=tags["label"], origin=tags["origin"], timeline=tags["timeline"])
             by_identity.setdefault(identity, []).append((tags["part"], snapshot["id"], snapshot["summary"]))
@@ -108,6 +133,7 @@ def parse_backups(text: str) -> tuple[Backup, ...]:
             parts={name: snapshot for name, snapshot, _ in parts},
             size=sum(summary["total_bytes_processed"] for _, _, summary in parts),
             added=sum(summary["data_added_packed"] for _, _, summary in parts),
+            is_sealable=identity.label in sealable,
         )
         for identity, parts in by_identity.items()
     ]

@@ -6,9 +6,10 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
+from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP, parse_record
 from nornir_stack.tasks.openstack.cloud import CLOUD_DB
 from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
@@ -16,6 +17,7 @@ from nornir_stack.text import parse_lists
 
 RESTORE_MARKER = "/var/lib/nornir-stack/site-restore"
 BEGUN, HAS_FILES, HAS_DATABASES = "begun", "files", "databases"
+_MARKER_FORMAT = StoredFormat("the marker of a restore")
 _READ = read_script("read_host.sh")
 
 
@@ -27,7 +29,8 @@ class HostState:
         is_deployed: It has a controller, a database, a compute node or Swift's rings.
         restore_label: The backup of a restore that has begun here and has not ended, or ''.
         restore_phase: How far that restore is: BEGUN, HAS_FILES or HAS_DATABASES.
-        last_store: Where the last backup of this controller went, or ''.
+        last_store: Where the last backup of this host went, or ''.
+        last_label: The label of that backup, or ''.
         compute_id: The UUID under which Nova knows this compute node, or ''.
         running: The UUIDs of the running VMs and instances.
     """
@@ -36,6 +39,7 @@ class HostState:
     restore_label: str = ""
     restore_phase: str = ""
     last_store: str = ""
+    last_label: str = ""
     compute_id: str = ""
     mounts: tuple[str, ...] = ()
     running: tuple[str, ...] = ()
@@ -54,12 +58,14 @@ def host_state(task: Task) -> Result[HostState]:
         signs.append(f"{settings_of(task.host, Galera).datadir}/grastate.dat")
     output = node.read(sh(_READ, RESTORE_MARKER, LAST_BACKUP, COMPUTE_ID, *signs, label="read the state of the host"))
     values = parse_lists(output.stdout)
-    label, _, phase = "".join(values["restore"]).partition(" ")
+    label, phase = parse_restore_marker("\n".join(values["restore"]))
+    last_backup = parse_record("\n".join(values["backup"]))
     state = HostState(
         is_deployed=bool(values["deployed"]),
         restore_label=label,
         restore_phase=phase,
-        last_store="".join(values["backup"]).partition(" ")[2],
+        last_store=last_backup.store,
+        last_label=last_backup.label,
         compute_id="".join(values["compute"]),
         mounts=tuple(values["mount"]),
         running=tuple(values["running"]),
@@ -67,11 +73,23 @@ def host_state(task: Task) -> Result[HostState]:
     return node.result(state)
 
 
+def parse_restore_marker(text: str) -> tuple[str, str]:
+    """Return the label and the phase of a restore. Both are empty without a marker.
+
+    Raises:
+        RefusedError: The marker is damaged.
+    """
+    label, _, phase = _MARKER_FORMAT.parse_text(text, where=RESTORE_MARKER).strip().partition(" ")
+    if text and phase not in {BEGUN, HAS_FILES, HAS_DATABASES}:
+        raise RefusedError(f"{RESTORE_MARKER} is damaged, so the state of the restore is unknown. Install this host again.")
+    return label, phase
+
+
 def mark_restore(task: Task, *, label: str, phase: str) -> Result[None]:
     """Note how far a restore is on this host, so that the next run continues it."""
     node = Node(task)
     node.make_directory(RESTORE_MARKER.rpartition("/")[0])
-    node.write_file(RESTORE_MARKER, f"{label} {phase}\n", ignore_pending=True)
+    node.write_file(RESTORE_MARKER, _MARKER_FORMAT.format_text(f"{label} {phase}\n"), ignore_pending=True)
     return node.result()
 
 

@@ -9,6 +9,7 @@ from collections.abc import Collection
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run
+from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.resources import POOLS
 from nornir_stack.tasks.site.backups.store import Store, get_store, read_from, store_contents
 from nornir_stack.text import format_size
@@ -21,8 +22,8 @@ def require_space(run: Run, store: Store, disks: Collection[str]) -> None:
     """Refuse a backup whose new disks do not fit into its folder."""
     if store.bucket:
         return
-    backups = read_from(run, store.manager, store_contents, name="saved disks") or ()
-    saved = {disk for backup in backups for disk in backup.disks}
+    contents = read_from(run, store.manager, store_contents, name="saved disks") or StoreContents()
+    saved = {disk for backup in contents.backups for disk in backup.disks}
     sizes = read_from(run, store.manager, disk_sizes, name="sizes")
     new = sum(sizes.get(disk, 0) for disk in disks if disk not in saved)
     run.refuse(space_blockers(store, free=read_from(run, store.host, free_space, name="free space"), new=new))

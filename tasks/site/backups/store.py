@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import TypeVar
@@ -31,7 +32,7 @@ from nornir_stack.tasks.galera.settings import BackupBucket
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, get_topology
-from nornir_stack.tasks.site.backups.catalog import Backup, Manifest, parse_backups, parse_manifest
+from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, StoreContents, parse_backups, parse_manifest
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
@@ -44,6 +45,7 @@ SSH_CONFIG = f"{SSH_FOLDER}/ssh_config"
 _RESTIC = read_script("restic.sh")
 _READ = "restic --no-lock --no-cache"  # it writes nothing, so a dry run may use it
 _NO_REPOSITORY, _WRONG_PASSWORD = 10, 12  # restic's manual, "Exit codes"
+_UNREADABLE = re.compile(r'^Ignoring "([0-9a-f]{64})"', re.MULTILINE)  # `restic snapshots` prints this, and ends with 0
 _NO_COMMAND = 127  # of the shell, in a dry run
 _READ_SECONDS = 120.0  # restic itself would try again for 15 minutes
 _ANSWER_SECONDS = 300.0  # for all reads of a task. A large cloud has many disks to list
@@ -113,8 +115,8 @@ def run_restic(node: Node, script: str, *values: str, description: str) -> None:
     node.change(restic(node, script, *values, label=description), description=description, timeout=DAY_SECONDS, idempotent=True)
 
 
-def read_backups(node: Node) -> tuple[Backup, ...] | None:
-    """List the backups, oldest first, also the incomplete ones. None: the store does not exist.
+def read_backups(node: Node) -> StoreContents | None:
+    """List the backups, also the incomplete ones. None: the store does not exist.
 
     Raises:
         RefusedError: The host cannot read the store.
@@ -129,7 +131,7 @@ def read_backups(node: Node) -> tuple[Backup, ...] | None:
         return None
     if not output.ok:
         raise RefusedError(f"{node.name}: {_describe_failure(store, output)}")
-    return parse_backups(output.stdout)
+    return StoreContents(parse_backups(output.stdout), tuple(_UNREADABLE.findall(output.stderr)))
 
 
 def _describe_failure(store: Store, output: Output) -> str:
@@ -137,8 +139,9 @@ def _describe_failure(store: Store, output: Output) -> str:
         return "restic is not installed yet."
     if output.exit_code == _WRONG_PASSWORD:
         return (
-            f"the backups in {store} are from a cloud with another secret. To restore them, set openstack.secret to any secret that"
-            " their cloud has had. For the backups of a new cloud, name another place under 'site_backup'."
+            f"the backups in {store} are from a cloud with another secret, or the file in its folder keys is damaged. To restore"
+            " them, set openstack.secret to any secret that their cloud has had."
+            " For the backups of a new cloud, name another place under 'site_backup'."
         )
     reason = (output.stderr.strip() or "no answer").splitlines()[0]
     if reason.startswith("{"):  # otherwise it is from ssh
@@ -160,17 +163,28 @@ def read_from(run: Run, host: str, task: Callable[..., Result[T]] | BoundTask[T]
     return answers[host]
 
 
-def store_contents(task: Task) -> Result[tuple[Backup, ...] | None]:
+def store_contents(task: Task) -> Result[StoreContents | None]:
     """List the backups, as this host sees them. None: the store does not exist."""
     node = Node(task)
     return node.result(read_backups(node))
 
 
-def backup_manifest(task: Task, *, snapshot: str) -> Result[Manifest]:
-    """Read the manifest of a backup."""
+def backup_manifest(task: Task, *, backup: Backup) -> Result[Manifest]:
+    """Show the manifest of a backup."""
     node = Node(task)
-    dump = restic(node, f'{_READ} dump "$1" /manifest.json', snapshot, label="read the manifest")
-    return node.result(parse_manifest(node.read(dump, timeout=_READ_SECONDS).stdout))
+    return node.result(read_manifest(node, backup))
+
+
+def read_manifest(node: Node, backup: Backup) -> Manifest:
+    """Read the manifest of a backup."""
+    dump = restic(node, f'{_READ} dump "$1" /manifest.json', backup.parts[MANIFEST], label="read the manifest")
+    return parse_manifest(node.read(dump, timeout=_READ_SECONDS).stdout, where=backup.label)
+
+
+def read_part(node: Node, backup: Backup, part: str) -> None:
+    """Read and decrypt all data of a part. restic compares each piece with its checksum. Raise CommandError if that fails."""
+    dump = restic(node, f'{_READ} dump "$1" / >/dev/null', backup.parts[part], label=f"read the part {part}")
+    node.read(dump, timeout=DAY_SECONDS)
 
 
 READ_CONTENTS = bind(store_contents).with_timeout(_ANSWER_SECONDS)

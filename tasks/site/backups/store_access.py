@@ -16,7 +16,7 @@ from nornir_stack.tasks.galera.backups.observe import product_blockers
 from nornir_stack.tasks.openstack.ssh_keys import derive_public_key, write_private_key
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password
-from nornir_stack.tasks.site.backups.catalog import Backup
+from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SSH_CONFIG, SSH_FOLDER, get_store, read_from
 from nornir_stack.tasks.system.packages import packages
 
@@ -39,7 +39,7 @@ Host store
 """
 
 
-def open_store(run: Run, clients: Selector) -> tuple[Backup, ...] | None:
+def open_store(run: Run, clients: Selector) -> StoreContents | None:
     """Let hosts reach the store, and return its backups. None: the store does not exist yet."""
     store = get_store(run.inventory)
     run.refuse(product_blockers(run.inventory))

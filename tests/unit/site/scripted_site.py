@@ -40,6 +40,7 @@ MANIFEST = Manifest(
     instances={"s1": "host1"},
 )
 READ_HOST, LIST_BACKUPS = "read the state of the host", "list the backups in"
+UNREADABLE = f'Ignoring "{"1f" * 32}": failed to load snapshot 1f1f1f1f\n'
 
 
 def snapshots(identity: Identity, *parts: str) -> list[dict[str, Any]]:
@@ -90,6 +91,7 @@ class SavedCloud:
             host.answer("stat -f", "ext2/ext3\n")
             host.answer(LIST_BACKUPS, lambda _: Reply(exit_code=10) if self.stored is None else json.dumps(self.stored))
             host.answer("read the manifest", lambda _: self.manifest.as_json())
+            host.answer("read the part")
             host.answer("list the disks", lambda _: "".join(f"{disk}\n" for disk in self.disks))
             host.answer("find the snapshots of a backup")
             host.answer("find them in the trash")

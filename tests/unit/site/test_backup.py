@@ -32,7 +32,7 @@ from tests import ROOT
 from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.test_deploy import Rings
 from tests.unit.scripted import Reply, reasons
-from tests.unit.site.scripted_site import LIST_BACKUPS, NEW, OLD, PARTS, READ_HOST, SavedCloud, complete, snapshots
+from tests.unit.site.scripted_site import LIST_BACKUPS, NEW, OLD, PARTS, READ_HOST, UNREADABLE, SavedCloud, complete, snapshots
 from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
@@ -107,7 +107,8 @@ def test_the_manifest_comes_last_and_names_all_parts(new_cloud: NewCloud) -> Non
     assert sorted(manifest.parts) == sorted(PARTS)
     assert (manifest.compute_ids, manifest.instances) == ({"host1": "c1"}, {"s1": "host1"})
     assert manifest.mounts == {"host1": [], "control1": ["/srv/node/d1"]}
-    assert cloud.site["control1"].files[LAST_BACKUP] == "elsewhere vault:/var/backups/cloud/shop\n"
+    assert cloud.changes("seal", "check") == ["host1: seal the backup", "host1: check the files of the store"]
+    assert cloud.site["host1"].files[LAST_BACKUP] == f"format 1\nelsewhere vault:/var/backups/cloud/shop\n{NEW.label}\n"
 
 
 def test_a_dry_run_changes_nothing(new_cloud: NewCloud) -> None:
@@ -193,14 +194,14 @@ def test_percona_is_refused(new_cloud: NewCloud) -> None:
 
 
 def test_the_second_run_only_saves(new_cloud: NewCloud) -> None:
-    """The hosts have their access to the store by then. The health check reads the time of the record."""
+    """The hosts have their access to the store by then."""
     cloud = new_cloud(host="vault")
     cloud.site["vault"].folders.add("/var/backups/cloud/shop")
     cloud.site.run(site.backup())
-    assert ("User cloud-backup" in cloud.site["control1"].files[SSH_CONFIG], cloud.changes("note the time")) == (True, [])
+    assert "User cloud-backup" in cloud.site["control1"].files[SSH_CONFIG]
     cloud.site.changes.clear()
     cloud.site.run(site.backup())
-    assert cloud.changes("vault:", "/backup/", "note the time") == ["control1: note the time of the backup"]
+    assert cloud.changes("vault:", "/backup/") == []
 
 
 def test_only_abandoned_parts_of_this_cloud_are_deleted(new_cloud: NewCloud) -> None:
@@ -300,15 +301,49 @@ def test_the_drill(new_cloud: NewCloud) -> None:
     """It finds damaged data, and a backup that has lost a part."""
     cloud = new_cloud()
     assert cloud.site.run(site.verify_backups()).exit_code == 0
-    cloud.site["host1"].answer("restic check", Reply(exit_code=1, err="repository contains errors"))
-    assert "move the store aside" in reasons(cloud.site.run(site.verify_backups()))
-    assert "may be damaged too" in cloud.site.run(site.backup()).to_json()
+    cloud.site["host1"].answer("--read-data", Reply(exit_code=1, err="repository contains errors"))
+    refusal = reasons(cloud.site.run(site.verify_backups()))
+    assert ("move the store aside" in refusal, f"backup={OLD.label}" in refusal) == (True, True)
+    assert "may be damaged too" in reasons(cloud.site.run(site.backup()))
     cloud.site["host1"].answer("restic check")
     assert _FAILED_CHECK not in cloud.site.run(site.verify_backups(), dry_run=True).to_json()
     assert cloud.site.run(site.verify_backups()).exit_code == 0
     assert "may be damaged too" not in cloud.site.run(site.backup()).to_json()
     cloud.stored = complete(OLD)[1:]
     assert "has lost databases" in reasons(cloud.site.run(site.verify_backups()))
+
+
+@pytest.mark.parametrize("command", [site.verify_backups, site.list_backups])
+@pytest.mark.parametrize(("lost", "reason"), [("databases", "has lost databases"), ("manifest", "has lost its manifest")])
+def test_each_backup_is_checked(new_cloud: NewCloud, command: Any, lost: str, reason: str) -> None:
+    """The newest one is whole."""
+    cloud = new_cloud()
+    cloud.stored = [*snapshots(OLD, *{*PARTS, "manifest", "seal"} - {lost}), *complete(NEW)]
+    assert f"{OLD.label} {reason}" in reasons(cloud.site.run(command()))
+
+
+@pytest.mark.parametrize("command", [site.verify_backups, site.list_backups])
+def test_an_interrupted_backup_is_named(new_cloud: NewCloud, command: Any) -> None:
+    cloud = new_cloud()
+    cloud.stored = [*complete(OLD), *snapshots(NEW, "databases")]
+    assert cloud.site.run(command()).exit_code == 3
+
+
+def test_no_backup_expires_while_a_snapshot_is_unreadable(new_cloud: NewCloud) -> None:
+    """It may be a manifest, whose parts would count as abandoned."""
+    cloud = new_cloud()
+    for name in ("host1", "control1"):
+        cloud.site[name].answer(LIST_BACKUPS, Reply("[]", err=UNREADABLE))
+    assert "is damaged" in reasons(cloud.site.run(site.backup()))
+    assert "is damaged" in reasons(cloud.site.run(site.list_backups()))
+    assert cloud.changes("expire") == []
+
+
+def test_a_backup_in_a_damaged_store_does_not_count(new_cloud: NewCloud) -> None:
+    cloud = new_cloud()
+    cloud.site["host1"].answer("restic check", Reply(exit_code=1, err="pack 1f does not exist"))
+    assert "pack 1f does not exist" in reasons(cloud.site.run(site.backup()))
+    assert LAST_BACKUP not in cloud.site["control1"].files
 
 
 def test_a_backup_can_do_without_a_compute_node(tmp_path: Path) -> None:
@@ -336,7 +371,7 @@ def test_one_of_three_machines_may_be_down(new_cloud: NewCloud, monkeypatch: pyt
     manifest = saved_manifest(cloud, "host2")
     assert manifest.compute_ids == {"host1": "c1"}
     assert {"databases", "files:control3", "disk:vms/s1_disk"} <= set(manifest.parts)
-    cloud.manifest = manifest
+    cloud.manifest, cloud.stored = manifest, snapshots(NEW, *manifest.parts, "manifest")
     assert cloud.site.run(site.verify_backups()).exit_code == 0
 
 

@@ -24,10 +24,13 @@ from tests.unit.scripted import Reply, reasons
 from tests.unit.site.scripted_site import (
     DISKS,
     INSTANCE,
+    LIST_BACKUPS,
     MANIFEST,
     NEW,
     OLD,
+    PARTS,
     READ_HOST,
+    UNREADABLE,
     VOLUME,
     SavedCloud,
     complete,
@@ -72,7 +75,8 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> 
 def host_state(cloud: SavedCloud, name: str, _: Command) -> str:
     marker = cloud.site[name].files.get(RESTORE_MARKER)
     is_running = name == "host1" and "vms/s1_disk" in cloud.disks
-    return (f"deployed yes\nrestore {marker}" if marker else "") + ("running s1\n" if is_running else "")
+    lines = ["deployed yes", *(f"restore {line}" for line in marker.splitlines())] if marker else []
+    return "\n".join([*lines, "running s1" if is_running else ""])
 
 
 def test_all_data_are_in_place_before_a_service_starts(cloud: SavedCloud) -> None:
@@ -195,13 +199,16 @@ def test_an_interrupted_restore_continues_with_its_backup(cloud: SavedCloud, pha
 def test_a_failed_restore_keeps_its_marker(cloud: SavedCloud) -> None:
     cloud.site["control1"].answer("restore the files", Reply(exit_code=1))
     assert cloud.site.run(site.restore()).exit_code == 1
-    assert (cloud.site["control1"].files[RESTORE_MARKER], cloud.changes("deploy_services")) == (f"{OLD.label} begun\n", [])
+    assert (cloud.site["control1"].files[RESTORE_MARKER], cloud.changes("deploy_services")) == (
+        f"format 1\n{OLD.label} begun\n",
+        [],
+    )
 
 
 def test_the_databases_are_marked_before_a_service_starts(cloud: SavedCloud) -> None:
     cloud.site["host1"].answer("list the disks", lambda _: Reply(exit_code=1 if cloud.changes("deploy_services") else 0))
     assert cloud.site.run(site.restore()).exit_code == 1
-    assert cloud.site["control1"].files[RESTORE_MARKER] == f"{OLD.label} databases\n"
+    assert cloud.site["control1"].files[RESTORE_MARKER] == f"format 1\n{OLD.label} databases\n"
 
 
 def test_a_part_of_the_cloud_is_not_restored(cloud: SavedCloud) -> None:
@@ -249,6 +256,56 @@ def test_losses_are_listed(cloud: SavedCloud) -> None:
     ]
 
 
+@pytest.mark.parametrize("loss", ["data", "part", "manifest", "unreadable", "all", "manifest of 0.1.0"])
+def test_a_damaged_backup_is_refused_with_the_newest_whole_one(cloud: SavedCloud, loss: str) -> None:
+    """Nothing is deployed. The operator can then choose the older backup."""
+    host = cloud.site["host1"]
+    parts = {"part": [*PARTS[1:], "manifest"], "manifest": [*PARTS, "seal"], "data": [*PARTS, "manifest"]}
+    cloud.stored = [*complete(OLD), *snapshots(NEW, *parts.get(loss, ()))]
+    if loss == "data":
+        host.answer(f"{NEW.label}/disk:vms", Reply(exit_code=1, err="ciphertext verification failed"))
+    elif loss == "unreadable":
+        host.answer(LIST_BACKUPS, Reply(json.dumps(cloud.stored), err=UNREADABLE))
+    elif loss == "all":
+        host.answer(READ_HOST, f"backup elsewhere host1:/var/backups/cloud/shop\nbackup {NEW.label}\nrunning s1\n")
+    elif loss == "manifest of 0.1.0":
+        cloud.stored += json.loads(json.dumps(snapshots(NEW, *PARTS)).replace('"format=1", ', ""))
+    assert f"give site.restore backup={OLD.label}" in reasons(cloud.site.run(site.restore()))
+    assert cloud.changes("deploy_", *DATA) == []
+    assert cloud.site.run(site.restore(backup=OLD.label)).exit_code == 0
+
+
+def test_a_backup_that_was_interrupted_is_named(cloud: SavedCloud) -> None:
+    cloud.stored = [*complete(OLD), *snapshots(NEW, "databases")]
+    report = cloud.site.run(site.restore())
+    assert (report.exit_code, f"{NEW.label} has not ended" in report.to_json()) == (3, True)
+
+
+def test_only_needed_data_must_be_readable(cloud: SavedCloud) -> None:
+    """Ceph has survived with its disks."""
+    cloud.site["host1"].answer("read the part disk:", Reply(exit_code=1))
+    assert "No other backup can be restored" in reasons(cloud.site.run(site.restore()))
+    cloud.site["host1"].answer(READ_HOST, "deployed yes\nrunning s1\n")
+    cloud.disks = list(DISKS)
+    assert cloud.site.run(site.restore()).exit_code == 0
+
+
+@pytest.mark.parametrize("place", ["tags", "manifest"])
+def test_a_backup_of_a_later_release_is_not_skipped(cloud: SavedCloud, place: str) -> None:
+    if place == "tags":
+        cloud.stored = [*complete(OLD), {"id": "1f", "tags": [f"label={NEW.label}", "format=2"]}]
+    else:
+        cloud.stored = [*complete(OLD), *complete(NEW)]
+        cloud.site["host1"].answer(f"{NEW.label}/manifest", '{"format": 2}')
+    assert f"{NEW.label}: the backup has format 2" in reasons(cloud.site.run(site.restore()))
+
+
+def test_a_damaged_marker_skips_no_step(cloud: SavedCloud) -> None:
+    cloud.site["control1"].files[RESTORE_MARKER] = f"{OLD.label} beg"
+    assert f"{RESTORE_MARKER} is damaged" in reasons(cloud.site.run(site.restore()))
+    assert cloud.changes(*DATA) == []
+
+
 def choose(*backups: list[dict[str, Any]], label: str = "") -> str:
     return choose_backup(parse_backups(json.dumps([snapshot for backup in backups for snapshot in backup])), label).label
 
@@ -282,5 +339,5 @@ def test_a_doubtful_backup_is_refused(backups: list[Any], label: str, reason: st
 
 
 def test_a_manifest_of_a_later_release_is_refused() -> None:
-    with pytest.raises(RefusedError, match="later release"):
+    with pytest.raises(RefusedError, match="the backup has format 2"):
         parse_manifest('{"format": 2}')

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.tasks.maintenance.health.trends import DAY
 from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.text import format_days
 
-LAST_BACKUP = "/var/lib/nornir-stack/last-site-backup"  # one of these two words, and the store
+LAST_BACKUP = "/var/lib/nornir-stack/last-site-backup"
+_FORMAT = StoredFormat("the record of the last backup")
 ELSEWHERE, ON_THE_MACHINE = "elsewhere", "on-the-machine"
 _MAX_DAYS = 2  # one night without a backup has its own alert, from the job
 _SCRIPT = f"""\
@@ -23,9 +25,23 @@ stat -c %Y {LAST_BACKUP} 2>/dev/null && cat {LAST_BACKUP} || echo 0
 class LastBackup:
     """The last complete backup of the cloud. `time` is in seconds since 1970, or 0 if there is none."""
 
-    time: int
+    time: int = 0
     is_elsewhere: bool = False
     store: str = ""
+    label: str = ""
+
+
+def format_record(backup: LastBackup) -> str:
+    """Return the content of the record. The time is that of its file."""
+    place = ELSEWHERE if backup.is_elsewhere else ON_THE_MACHINE
+    return _FORMAT.format_text(f"{place} {backup.store}\n{backup.label}\n")
+
+
+def parse_record(text: str) -> LastBackup:
+    """Parse the content of the record. Release 0.1.0 wrote no label."""
+    first, _, label = _FORMAT.parse_text(text, where=LAST_BACKUP).strip().partition("\n")
+    place, _, store = first.partition(" ")
+    return LastBackup(is_elsewhere=place == ELSEWHERE, store=store, label=label)
 
 
 def parse_last_backup(text: str) -> LastBackup | None:
@@ -33,8 +49,7 @@ def parse_last_backup(text: str) -> LastBackup | None:
     if not text.strip():
         return None
     time, _, record = text.strip().partition("\n")
-    place, _, store = record.partition(" ")
-    return LastBackup(int(time), is_elsewhere=place == ELSEWHERE, store=store)
+    return replace(parse_record(record), time=int(time))
 
 
 def cloud_backup_problems(backup: LastBackup | None, context: Context) -> Iterator[HealthProblem]:
