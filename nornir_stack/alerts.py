@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
-import json
 import re
 import sys
 import time
@@ -24,6 +23,7 @@ from nornir_stack.paths import state_folder
 from nornir_stack.redaction import redact_fields
 from nornir_stack.reports.formatting import format_duration
 from nornir_stack.results import Report, Status
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from nornir_stack.results import StageReport
 
 MAX_LINES = 12
+_FORMAT = StoredFormat("the state of a job", version=2)  # in format 1, the names of the parts are the keys
 _NONE_ANSWERS = "None of these hosts answers. If the network of this computer is down, the service may well work."
 # A number that is a measurement, such as `86`, `1.5K` or `12:30`. Not one in a name or an address: db1, 10.0.0.5. How long the
 # library waited for an answer differs, too: a router or the kernel can report earlier that a host is down.
@@ -285,7 +286,8 @@ def _changing_state(job: str) -> Iterator[dict[str, Incident]]:
         yield state
         if state != known:
             temporary = path.with_suffix(".part")
-            temporary.write_text(json.dumps({part: asdict(one) for part, one in state.items()}, indent=1), encoding="utf-8")
+            incidents = [[part, asdict(incident)] for part, incident in state.items()]
+            temporary.write_text(_FORMAT.format_json({"incidents": incidents}), encoding="utf-8")
             temporary.replace(path)
 
 
@@ -296,8 +298,9 @@ def open_incidents(job: str) -> dict[str, Incident]:
 
 def _read_state(path: Path) -> dict[str, Incident]:
     try:
-        data = json.loads(path.read_text(encoding="utf-8"))
-        return {part: _parse_incident(one) for part, one in data.items()}
+        fields = _FORMAT.parse_json(path.read_text(encoding="utf-8"), where=str(path))
+        incidents = fields["incidents"] if isinstance(fields.get("incidents"), list) else fields.items()
+        return {part: _parse_incident(incident) for part, incident in incidents}
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return {}  # the first run. After a damaged file the problems are reported again
 

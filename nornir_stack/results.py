@@ -19,8 +19,9 @@ from nornir.core.task import Result as NornirResult
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
-from nornir_stack.errors import ConnectReason, NornirStackError, RefusedError, UsageError
+from nornir_stack.errors import ConnectReason, LaterFormatError, NornirStackError, RefusedError, UsageError
 from nornir_stack.redaction import redact, redact_data, redact_fields
+from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 REPORT_VERSION = 1
+_FORMAT = StoredFormat("the report", REPORT_VERSION)
 
 
 class Status(str, Enum):
@@ -463,12 +465,12 @@ class Report(_Printable):
         """
         try:
             data = json.loads(text)
-            version = data["version"]
+            _FORMAT.check_version(data["version"], where=str(data.get("run", "The file")))
             report: Report = TypeAdapter(cls).validate_python(data)
         except (ValueError, KeyError, TypeError) as error:
             raise UsageError(f"The file is not the report of a run: {error!r}") from None
-        if version != REPORT_VERSION:
-            raise UsageError(f"The report has version {version}, but only version {REPORT_VERSION} can be read.")
+        except LaterFormatError as error:
+            raise UsageError(str(error)) from None
         return report
 
 

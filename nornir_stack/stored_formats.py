@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 _KEY = "format"
-_FIRST_LINE = re.compile(rf"{_KEY} (\d+)(?:\n|\Z)", re.ASCII)
+_FIRST_LINE = re.compile(rf"(?:# )?{_KEY} (\d+)(?:\n|\Z)", re.ASCII)
 _UNMARKED = 1  # release 0.1.0 wrote most files without a version
 
 
@@ -68,9 +68,9 @@ class StoredFormat:
         self.check_version(fields.pop(_KEY, _UNMARKED), where=where)
         return fields
 
-    def format_text(self, text: str) -> str:
-        """Return a text below the line with the version."""
-        return f"{_KEY} {self.version}\n{text}"
+    def format_text(self, text: str, *, as_comment: bool = False) -> str:
+        """Return a text below the line with the version. `as_comment` is for files that other programs read too."""
+        return f"{'# ' if as_comment else ''}{_KEY} {self.version}\n{text}"
 
     def parse_text(self, text: str, *, where: str) -> str:
         """Return a text without the line with its version.

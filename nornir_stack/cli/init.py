@@ -15,6 +15,7 @@ from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
 from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
+from nornir_stack.inventory.yaml_source import INVENTORY_FORMAT
 from nornir_stack.scheduler.files import crontab_files
 from nornir_stack.scheduler.jobs import fitting_jobs
 
@@ -85,6 +86,7 @@ def _write_folder(folder: Path, inventory: Mapping[str, str]) -> LoadedInventory
     site = site_of(folder / "inventory")
     crontab = f"cron.d/{site.crontab}"  # its jobs depend on the roles, so it gets its content last
     files = {f"inventory/{name}": text for name, text in inventory.items()} | tools() | {crontab: ""}
+    files["inventory/groups.yaml"] = INVENTORY_FORMAT.format_text(inventory.get("groups.yaml", ""), as_comment=True)
     if (folder / _EDITOR_FILE).exists():  # of another project in the same folder
         del files[_EDITOR_FILE]
     write_new_files(folder, files)

@@ -18,6 +18,7 @@ from nornir_stack.connections.client import Client
 from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.errors import NornirStackError, RefusedError
 from nornir_stack.paths import state_folder
+from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -32,6 +33,7 @@ _STOP_SECONDS = 120.0
 _CONNECT_SECONDS = 10.0
 _PAUSE = 0.5
 _EARLIER = "earlier-identities.json"  # exists from the start of a run until it is cleaned up
+_FORMAT = StoredFormat("the list of projects and users", version=2)  # format 1 is a plain list
 
 
 @dataclass(frozen=True)
@@ -85,7 +87,7 @@ class TempestClient(Client[None]):
 
     def configure(self, files: Mapping[str, str], identities: Sequence[str]) -> None:
         """Replace the folder of the last run by one with these files. `identities` are the cloud's projects and users."""
-        files = {**files, _EARLIER: json.dumps(list(identities))}
+        files = {**files, _EARLIER: _FORMAT.format_json({"identities": list(identities)})}
 
         def write() -> None:
             try:
@@ -102,7 +104,7 @@ class TempestClient(Client[None]):
     def read_earlier_identities(self) -> set[str] | None:
         """Return the IDs of the projects and users before the last run, or None if that run was cleaned up."""
         file = self.folder / _EARLIER
-        return set(json.loads(file.read_text())) if file.exists() else None
+        return parse_identities(file.read_text(), where=str(file)) if file.exists() else None
 
     def forget_earlier_identities(self) -> None:
         """Note that the last run was cleaned up. Later projects of Tempest belong to the runs of others."""
@@ -161,3 +163,8 @@ def _stop(workers: Sequence[subprocess.Popen[bytes]]) -> None:
         except subprocess.TimeoutExpired:
             worker.kill()
             worker.wait()
+
+
+def parse_identities(text: str, *, where: str) -> set[str]:
+    """Return the IDs in the file that `configure` has written."""
+    return set(json.loads(text) if text.startswith("[") else _FORMAT.parse_json(text, where=where)["identities"])

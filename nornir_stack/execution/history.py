@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import secrets
@@ -21,6 +20,7 @@ from pydantic_core import to_jsonable_python
 from nornir_stack.errors import UsageError
 from nornir_stack.paths import state_folder
 from nornir_stack.results import Report
+from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 MAX_RUNS = 500  # and as many dry runs, and as many runs of each scheduled job
 _CHAIN_BYTES = 100  # the name of a folder has at most 255 bytes, with the time and the job
 _INVENTORY = "inventory"  # the file with the folder of the inventory
+_EVENT_FORMAT = StoredFormat("an event")
 _STAMP = re.compile(r"\d{8}T\d{6}")  # the start of a run's name
 _KIND = re.compile(r"-[0-9a-f]{4}((?:-dry)?(?:@[^@]*)?)$")  # the end of a run's name, after its token
 
@@ -56,9 +57,11 @@ class RunRecord:
 
     def listener(self, event: Event) -> None:
         """Write an event. Any thread may call this, since a line is one write."""
-        line = json.dumps(to_jsonable_python(event, fallback=repr))  # the event has redacted its texts
+        line = _EVENT_FORMAT.format_json(
+            to_jsonable_python(event, fallback=repr), indent=None
+        )  # the event has redacted its texts
         with self.tolerate_disk_errors("the events"), self._lock:
-            os.write(self._events, f"{line}\n".encode())
+            os.write(self._events, line.encode())
 
     def close(self, report: Report) -> None:
         """Write the report atomically."""
@@ -149,7 +152,7 @@ def read_events(run: str) -> list[dict[str, Any]]:
     found = []
     for line in path.read_text(encoding="utf-8").splitlines() if path.exists() else ():
         try:
-            found.append(json.loads(line))
+            found.append(_EVENT_FORMAT.parse_json(line, where=str(path)))
         except ValueError:
             break
     return found

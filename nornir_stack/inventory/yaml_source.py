@@ -16,8 +16,9 @@ from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, ScalarNode, SequenceNode
 from ruamel.yaml.resolver import VersionedResolver
 
-from nornir_stack.errors import SecretError
+from nornir_stack.errors import LaterFormatError, SecretError
 from nornir_stack.secret import Secret
+from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -36,6 +37,7 @@ _LATE_ERRORS = ("while scanning a simple key", "while scanning a quoted scalar",
 _LEADING_ZERO = re.compile(r"0[0-9]+")
 _KEY = re.compile(r"[^#]*:(\s|$)")
 _MAY_BE_SECRET = re.compile(r"pass|pw|secret|token|key|auth|credential|\S{40}", re.IGNORECASE)
+INVENTORY_FORMAT = StoredFormat("the inventory")
 
 
 @dataclass(frozen=True)
@@ -94,10 +96,11 @@ def read_source(path: Path, is_foreign: Callable[[DataPath], bool] = lambda _: F
     text = ""
     try:
         text = path.read_text(encoding="utf-8")
+        INVENTORY_FORMAT.parse_text(text, where=path.name)
         root = _compose(text)
     except MarkedYAMLError as error:
         return _unreadable(source, *describe_yaml_error(error, text.splitlines()))
-    except (OSError, ValueError, YAMLError) as error:  # ValueError: bytes that are not UTF-8
+    except (OSError, ValueError, YAMLError, LaterFormatError) as error:  # ValueError: bytes that are not UTF-8
         return _unreadable(source, 0, f"cannot read the file: {error}")
     if root is None:
         return source

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import shlex
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -11,6 +12,7 @@ from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.paths import HOST_FOLDER
 from nornir_stack.redaction import contains_secret, redact_lines, redacted_diff
 from nornir_stack.secret import Secret, reveal
+from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -21,7 +23,8 @@ if TYPE_CHECKING:
 _SET_ATTRIBUTES = read_script("set_attributes.sh")
 _MAKE_DIRECTORY = read_script("make_directory.sh")
 _READ_STATE = read_script("store.sh", "read_state.sh")
-_WRITE = read_script("store.sh", "write.sh")
+_RECORD_FORMAT = StoredFormat("the record of its checksum")
+_WRITE = f"format={shlex.quote(_RECORD_FORMAT.format_text('', as_comment=True))}\n" + read_script("store.sh", "write.sh")
 _REMOVE = read_script("store.sh", "remove.sh")
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
 _OTHERS = 0o007
@@ -98,6 +101,7 @@ def parse_state(out: bytes, limit: int | None = None) -> FileState | None:
         return None
     head, _, content = out.partition(b"\n")
     kind, mode, owner, group, size, link, store, written, checksum, path = head.decode("utf-8", "surrogateescape").split("|", 9)
+    written = _RECORD_FORMAT.parse_text(written.replace(";", "\n"), where=path)
     known = content if kind.startswith("regular") and (limit is None or int(size) <= limit) else None
     (owner, _, uid), (group, _, gid) = owner.partition(":"), group.partition(":")
     return FileState(path, kind, mode, owner, group, int(size), known, bool(link), store, written, checksum, uid, gid)

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154  # store.sh sets $store and $path
+# shellcheck shell=sh disable=SC2154  # store.sh sets $store and $path, and files.py $format
 # Replace the file $1 by stdin. $2: mode, $3: owner, $4: where a copy of the old file goes, or nothing, $5: number of bytes,
 # $6: the checksum of the new content, $7: the folder of the records. A later run sees by the record whether others changed the file.
 # The temporary file is in the same folder, so the rename is atomic. If anything fails, such as on a full disk, the old file
@@ -32,7 +32,7 @@ keep_copy "$path" "$4"
 find_store "$7"
 record=$store/written$path.sha256
 # If there is no space for it, the next change only keeps a copy too many.
-(umask 077 && { [ -d "${record%/*}" ] || mkdir -p -- "${record%/*}"; } && printf '%s  %s\n' "$6" "$path" >"$record") 2>/dev/null || :
+(umask 077 && { [ -d "${record%/*}" ] || mkdir -p -- "${record%/*}"; } && printf '%s%s  %s\n' "$format" "$6" "$path" >"$record") 2>/dev/null || :
 mv -f -- "$new" "$path" || {
     if mountpoint -q -- "$path" 2>/dev/null; then echo "$path is a mount point. Change the file that is mounted there, or unmount it." >&2; fi
     case $(lsattr -d -- "$path" 2>/dev/null | cut -d' ' -f1) in

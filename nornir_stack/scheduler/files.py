@@ -1,6 +1,6 @@
 """Write scheduled jobs as systemd units or as a crontab.
 
-The first line of each file has a checksum of the others. So a file that somebody else wrote or changed is never replaced.
+Each file begins with its format, and a checksum of the other lines. So a file that somebody else wrote or changed is never replaced.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import UsageError
+from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -24,6 +25,7 @@ UNITS = Path("/etc/systemd/system")
 CRONTABS = Path("/etc/cron.d")
 # After the timeout the job stops its running steps, and then aborts them. systemd kills what is left.
 STOP_SECONDS = 300
+_FORMAT = StoredFormat("the scheduled job")
 _FIRST_LINE = re.compile(
     r"# Written by `nornir-stack schedule install` for (?P<inventory>.+), checksum (?P<sum>[0-9a-f]{16})\."
 )
@@ -137,7 +139,8 @@ def crontab_files(site: Site, jobs: Iterable[Job]) -> dict[str, str]:
 
 
 def _signed(site: Site, text: str) -> str:
-    return f"# Written by `nornir-stack schedule install` for {site.inventory}, checksum {_checksum(text)}.\n{text}"
+    signature = f"# Written by `nornir-stack schedule install` for {site.inventory}, checksum {_checksum(text)}.\n"
+    return _FORMAT.format_text(signature + text, as_comment=True)
 
 
 def _checksum(text: str) -> str:
@@ -152,7 +155,7 @@ def is_own(site: Site, text: str) -> bool:
 
 def owner(text: str) -> str:
     """Return the inventory for which `schedule install` wrote a file, or '' if somebody else wrote or changed it."""
-    first, _, rest = text.partition("\n")
+    first, _, rest = _FORMAT.parse_text(text, where="schedule").partition("\n")
     found = _FIRST_LINE.fullmatch(first)
     return found["inventory"] if found and found["sum"] == _checksum(rest) else ""
 
@@ -189,4 +192,6 @@ def read_files(site: Site, folder: Path) -> dict[str, str]:
         for path in sorted(folder.glob("nornir-stack-*"))
         if path.is_file() and (path.name.startswith(site.crontab) or os.access(path, os.R_OK))
     }
+    for name, text in texts.items():
+        _FORMAT.parse_text(text, where=str(folder / name))
     return {name: text for name, text in texts.items() if name.startswith(site.crontab) or is_own(site, text)}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal, TypeAlias
@@ -10,6 +9,7 @@ from typing import Literal, TypeAlias
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
 from nornir_stack.tasks.openstack.services.registry import all_units
 from nornir_stack.tasks.system.facts import get_family
@@ -18,6 +18,7 @@ from nornir_stack.tasks.system.services import list_running
 Group: TypeAlias = Literal["services", "web", "messages", "balancer"]
 GROUPS: tuple[Group, ...] = ("services", "web", "messages", "balancer")
 STATE_FILE = "/var/lib/nornir-stack/at-rest.json"
+_FORMAT = StoredFormat("the list of stopped services")
 # For Debian and Red Hat. Apache stops after the services, because it runs some of them.
 _UNITS: Mapping[str, tuple[str, ...]] = {
     "web": ("apache2.service", "httpd.service"),
@@ -68,10 +69,10 @@ def parse_stopped_services(text: str | None) -> dict[str, tuple[str, ...]]:
     Raises:
         RefusedError: The file is damaged.
     """
-    if not text:
+    if text is None:
         return {}
     try:
-        return {group: tuple(those) for group, those in json.loads(text).items()}
+        return {group: tuple(those) for group, those in _FORMAT.parse_json(text, where=STATE_FILE).items()}
     except (ValueError, AttributeError, TypeError):
         raise RefusedError(f"{STATE_FILE} is damaged. Start the services of this host by hand, then delete the file.") from None
 
@@ -86,4 +87,4 @@ def merge_stopped_services(now: ServiceState, group: str) -> dict[str, list[str]
 
 
 def format_stopped_services(note: Mapping[str, list[str]]) -> str:
-    return json.dumps(note, indent=1, sort_keys=True) + "\n"
+    return _FORMAT.format_json(dict(sorted(note.items())))

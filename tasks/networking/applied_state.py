@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
 from pydantic import TypeAdapter
 
+from nornir_stack import RefusedError
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.networking.diff import format_rule, has_route
 from nornir_stack.tasks.networking.link_order import ip_route, ip_rule, ip_version, kernel_devices, link_of_route
 from nornir_stack.tasks.networking.observe import NetworkState
 from nornir_stack.tasks.networking.settings import NetworkSettings, Route
 
 APPLIED_STATE_FILE = "/etc/nornir-stack/network.json"
+_FORMAT = StoredFormat("the applied network")
 
 
 @dataclass(frozen=True)
@@ -39,16 +41,25 @@ class AppliedState:
 def format_applied_state(settings: NetworkSettings, files: Sequence[str], inherited: NetworkSettings) -> str:
     """Return the content of the state file."""
     dump = partial(TypeAdapter(NetworkSettings).dump_python, mode="json", exclude_defaults=True)
-    return json.dumps({"files": list(files), "settings": dump(settings), "inherited": dump(inherited)}, indent=1) + "\n"
+    return _FORMAT.format_json({"files": list(files), "settings": dump(settings), "inherited": dump(inherited)})
 
 
 def parse_applied_state(text: str | None) -> AppliedState:
-    """Parse the state file. Without a file, the state is empty."""
-    if not text:
+    """Parse the state file. Without a file, the state is empty.
+
+    Raises:
+        RefusedError: The file is damaged, or a later release wrote it.
+    """
+    if text is None:
         return AppliedState()
-    found = json.loads(text)
     load = TypeAdapter(NetworkSettings).validate_python
-    return AppliedState(tuple(found["files"]), load(found["settings"]), load(found.get("inherited", {})))
+    try:
+        fields = _FORMAT.parse_json(text, where=APPLIED_STATE_FILE)
+        return AppliedState(tuple(fields["files"]), load(fields["settings"]), load(fields.get("inherited", {})))
+    except (ValueError, KeyError, TypeError):
+        raise RefusedError(
+            f"{APPLIED_STATE_FILE} is damaged. Put back a copy. Or delete it, and remove by hand the links that you no longer declare."
+        ) from None
 
 
 def stale_routes_and_rules(applied: AppliedState, settings: NetworkSettings, now: NetworkState) -> list[str]:

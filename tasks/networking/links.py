@@ -141,7 +141,10 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
         ports = [f"{nic}: still a port of {master}" for nic, master in released_ports(applied, settings, state).items()]
         return [*problems(settings, state), *carrier_problems(settings, state), *stale, *ports]
 
-    steps = [*_write_steps(node, files), *_removal_steps(node, files, applied)]
+    outdated = dict(files)
+    if files[APPLIED_STATE_FILE].text == format_applied_state(applied.settings, applied.files, applied.inherited):
+        del outdated[APPLIED_STATE_FILE]  # an older format alone does not touch the network
+    steps = [*_write_steps(node, outdated), *_removal_steps(node, files, applied)]
     if any(link.tx_checksum_offload is False for link in settings.links.values()):
         packages(node.task, present=("ethtool",))
     reasons = remaining_problems(now)

@@ -5,18 +5,24 @@ from __future__ import annotations
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Secret
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.topology import cloud_secret, derive_password
 
 RECORD = "/etc/nornir-stack/cloud-secret-check"
+_FORMAT = StoredFormat("the record of the secret")
 
 
 def _fingerprint(secret: Secret) -> Secret:
     return derive_password(secret, "fingerprint")
 
 
+def _read_fingerprint(node: Node) -> str:
+    return _FORMAT.parse_text(node.read_file(RECORD, ignore_pending=True) or "", where=RECORD)
+
+
 def require_same_secret(node: Node, *secrets: Secret) -> None:
     """Raise RefusedError if the cloud on this controller has none of these secrets."""
-    recorded = node.read_file(RECORD, ignore_pending=True)
+    recorded = _read_fingerprint(node)
     if recorded and all(recorded != _fingerprint(secret).reveal() for secret in secrets):
         raise RefusedError(
             f"{node.name}: this cloud has another secret than openstack.secret. Put the current one back, from your copy or from"
@@ -35,6 +41,7 @@ def record_secret(task: Task) -> Result[None]:
     """Note on the controller which secret the cloud has."""
     node = Node(task)
     node.make_directory(RECORD.rpartition("/")[0])
-    fingerprint = _fingerprint(cloud_secret(task.nornir.inventory))
-    node.write_file(RECORD, fingerprint, mode="0600", owner="root:root", ignore_pending=True)
+    fingerprint = _fingerprint(cloud_secret(task.nornir.inventory)).reveal()
+    if _read_fingerprint(node) != fingerprint:
+        node.write_file(RECORD, _FORMAT.format_text(fingerprint), mode="0600", owner="root:root", ignore_pending=True)
     return node.result()

@@ -11,7 +11,9 @@ import hmac
 import secrets
 
 from nornir_stack import Secret, UsageError
+from nornir_stack.stored_formats import StoredFormat
 
+_FORMAT = StoredFormat("the secret")  # format 1 has no line with a version, because people copy the secret
 _FIRST = "+first="
 # Users see values that are derived from the secret, such as the key of the CA. So they can test guesses as fast as they like.
 _MIN_LENGTH, _MIN_DISTINCT = 24, 10
@@ -19,7 +21,8 @@ _RANDOM_BYTES = 32
 
 
 def require_strong(secret: Secret) -> None:
-    """Raise UsageError if a secret is short or repeats a few characters."""
+    """Raise UsageError if a secret is short or repeats a few characters, and LaterFormatError if it has a later format."""
+    _FORMAT.parse_text(secret.reveal(), where=secret.where or "The inventory")
     current = secret.reveal().partition(_FIRST)[0]
     if len(current) < _MIN_LENGTH or len(set(current)) < _MIN_DISTINCT:
         raise UsageError(

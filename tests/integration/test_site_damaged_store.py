@@ -26,7 +26,7 @@ from tests.unit.scripted import reasons
 
 HOST = hosts("c1")
 OLD, NEW = "20261101T013000Z", "20261102T013000Z"
-BALANCER = {"listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
+BALANCER = {"virtual_address": "10.77.0.100", "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
 FETCHED = "The test ends after the data."
 SHARED = ("config", "keys")  # all backups need these files
 KINDS = (*SHARED, "index", "data", "tree", DATABASES, "manifest", "seal")  # the last three are snapshots
@@ -46,9 +46,17 @@ class SavedHost:
     """A host with two backups. `files` has the files of each kind that the newer one needs."""
 
     def __init__(self, lab, folder) -> None:
-        roles = {role: ["c1"] for role in ("controller", "db", "loadbalancer", "ceph")}
+        roles = {role: ["c1"] for role in ("controller", "db", "loadbalancer", "compute", "network", "ceph")}
         self.lab, self.copy = lab, folder / "store"
-        self.nr = cloud(lab, folder, roles, {"defaults": {"openstack": SETTINGS}, "loadbalancer": {"loadbalancer": BALANCER}})
+        self.nr = cloud(
+            lab,
+            folder,
+            roles,
+            {
+                "defaults": {"openstack": SETTINGS, "ceph": {"secret": SETTINGS["secret"], "file_size": "20G"}},
+                "loadbalancer": {"loadbalancer": BALANCER},
+            },
+        )
         self.store = lab.container("c1").root / get_store(self.nr.inventory).folder[1:]
         well(new_store().run(self.nr))
         self.save(OLD)

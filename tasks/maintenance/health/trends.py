@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import fcntl
-import json
 import os
 import re
 import time
@@ -16,6 +15,7 @@ from pathlib import Path
 from statistics import median
 
 from nornir_stack import state_folder
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
 
 DAY = 86400.0
@@ -24,6 +24,7 @@ _MIN_GAP, _RECENT, _MAX_AGE = DAY / 48, 2 * DAY, 400 * DAY
 _WINDOWS = (3 * DAY, 14 * DAY)
 _MIN_POINTS, _MIN_SPAN = 3, DAY / 4
 _DROP = 0.05  # A larger drop is a clean-up. The growth before it says nothing about the future.
+_FORMAT = StoredFormat("a measurement")
 _UNSAFE = re.compile(r"[^A-Za-z0-9.-]")
 
 Point = tuple[float, float]
@@ -69,14 +70,18 @@ def append_sample(host: str, machine_id: str, sample: Sample) -> tuple[Sample, .
         before = parse_samples(file.read())
         kept = downsample([*before, sample])
         if len(kept) == len(before) + 1:
-            file.write(("\n" if before else "") + json.dumps(asdict(sample)))
+            file.write(("\n" if before else "") + _format_sample(sample))
         else:
             # In place and under the lock, because another run that waits for the lock has this file open.
             file.truncate(0)
-            file.write("\n".join(json.dumps(asdict(one)) for one in kept))
+            file.write("\n".join(map(_format_sample, kept)))
         file.flush()
         os.fsync(file.fileno())
     return kept
+
+
+def _format_sample(sample: Sample) -> str:
+    return _FORMAT.format_json(asdict(sample), indent=None).rstrip()
 
 
 def read_history(host: str, machine_id: str) -> tuple[Sample, ...]:
@@ -90,7 +95,7 @@ def parse_samples(text: str) -> tuple[Sample, ...]:
     found = []
     for line in text.splitlines():
         try:
-            found.append(Sample(**json.loads(line)))
+            found.append(Sample(**_FORMAT.parse_json(line, where=str(history_folder()))))
         except (ValueError, TypeError):
             continue
     return tuple(sorted(found, key=lambda sample: sample.when))

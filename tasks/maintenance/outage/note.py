@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import getpass
-import json
 import posixpath
 import shlex
 import sys
@@ -13,9 +12,11 @@ from pathlib import Path
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.outage.plan import Outage
 
 NOTE_FILE = "/var/lib/nornir-stack/outage.json"
+_FORMAT = StoredFormat("the note of an outage")
 UNIT = "nornir-stack-resume.service"
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
 # With Type=oneshot the boot would wait for this unit, which waits for the end of the boot. Scheduled jobs may have the lock.
@@ -46,7 +47,7 @@ def read_note(task: Task) -> Result[Outage | None]:
     node = Node(task)
     text = node.read_file(NOTE_FILE)
     try:
-        return node.result(Outage(**json.loads(text)) if text else None)
+        return node.result(Outage(**_FORMAT.parse_json(text, where=NOTE_FILE)) if text is not None else None)
     except (ValueError, TypeError):
         raise RefusedError(f"{NOTE_FILE} is damaged. Delete it, run maintenance.startup, and start the instances.") from None
 
@@ -55,7 +56,7 @@ def write_note(task: Task, *, outage: Outage) -> Result[None]:
     """Store what is about to stop."""
     node = Node(task)
     node.make_directory(posixpath.dirname(NOTE_FILE))
-    node.write_file(NOTE_FILE, json.dumps(asdict(outage), indent=1) + "\n")
+    node.write_file(NOTE_FILE, _FORMAT.format_json(asdict(outage)))
     return node.result()
 
 

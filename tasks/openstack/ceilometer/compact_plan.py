@@ -7,18 +7,19 @@ interruption, the next run continues from the state that it finds.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Literal, TypeAlias
 
 from nornir_stack import RefusedError
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
 
 Step: TypeAlias = Literal["stop", "dump", "verify", "drop", "restore", "start", "done"]
 Phase: TypeAlias = Literal["", "stopped", "dumped", "verified", "dropping", "restoring", "restored", "finished"]
 STEPS: tuple[Step, ...] = ("stop", "dump", "verify", "drop", "restore", "start")
 RECORD_FILE = "compact.json"
+_FORMAT = StoredFormat("the record of a compaction")
 
 _RESERVE = 1 << 30
 _DUMP_FACTOR = 1.05  # a dump's BSON files are slightly larger than the server's own size of the data
@@ -177,7 +178,7 @@ def check_dump(record: CompactRecord, dumped: Mapping[str, int], counts: Mapping
 
 
 def format_record(record: CompactRecord) -> str:
-    return json.dumps(asdict(record), indent=1, sort_keys=True) + "\n"
+    return _FORMAT.format_json(asdict(record))
 
 
 def parse_record(text: str | None, database: str) -> CompactRecord:
@@ -189,7 +190,7 @@ def parse_record(text: str | None, database: str) -> CompactRecord:
     if not text:
         return CompactRecord(database)
     try:
-        data = json.loads(text)
+        data = _FORMAT.parse_json(text, where=RECORD_FILE)
         record = CompactRecord(
             **{**data, "services": tuple(data["services"]), "ttl_collections": tuple(data["ttl_collections"])}
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from nornir.core.task import Task
 
 from nornir_stack import Chain, Check, MongoClient, Node, Result, Run, Stage, Survey, bind, chain, hosts, role
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import Phase
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact, compact_phase, invalidate_dump
 from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import mongodb_size
@@ -16,6 +17,7 @@ from nornir_stack.tasks.system.services import list_running
 CONTROLLER = role("controller")
 # Stopped units, one in each line. A reboot removes the file, and systemd then starts the units by itself.
 STOPPED_UNITS = "/run/nornir-stack-ceilometer-stopped"
+_FORMAT = StoredFormat("the list of stopped units")
 
 
 def compact_mongodb(*, node: str, drop: bool = False) -> Chain:
@@ -85,16 +87,20 @@ def stop_writers(task: Task) -> Result[None]:
     """Stop Ceilometer, and record on the host which units ran."""
     node = Node(task)
     if running := _list_running(node):
-        recorded = (node.read_file(STOPPED_UNITS) or "").splitlines()
-        node.write_file(STOPPED_UNITS, "".join(f"{unit}\n" for unit in dict.fromkeys((*recorded, *running))))
+        units = dict.fromkeys((*_read_stopped(node), *running))
+        node.write_file(STOPPED_UNITS, _FORMAT.format_text("".join(f"{unit}\n" for unit in units)))
         node.change("systemctl", "stop", "--", *running, idempotent=True)
     return node.result()
+
+
+def _read_stopped(node: Node) -> list[str]:
+    return _FORMAT.parse_text(node.read_file(STOPPED_UNITS) or "", where=STOPPED_UNITS).splitlines()
 
 
 def start_writers(task: Task) -> Result[None]:
     """Start the units that `stop_writers` stopped."""
     node = Node(task)
-    if units := (node.read_file(STOPPED_UNITS) or "").splitlines():
+    if units := _read_stopped(node):
         node.change("systemctl", "start", "--", *units, idempotent=True)
         node.remove_file(STOPPED_UNITS)
     return node.result()

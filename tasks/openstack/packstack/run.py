@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import re
+import shlex
 from dataclasses import dataclass
 from typing import ClassVar
 
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Survey, read_script, settings_of, sh
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.packstack.answers import format_answer_file, get_answers
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
 from nornir_stack.text import shorten_list
@@ -19,7 +21,8 @@ FOLDER = "/etc/nornir-stack/packstack"
 ANSWERS = f"{FOLDER}/answers.txt"
 STATE = "/var/lib/nornir-stack/packstack"
 _OUTPUT_LINES = 12
-_RUN = read_script("run_packstack.sh")
+_FORMAT = StoredFormat("the result of packstack")
+_RUN = f"format={shlex.quote(_FORMAT.format_text(''))}\n" + read_script("run_packstack.sh")
 _START = read_script("start_packstack.sh")
 _READ = read_script("read_progress.sh")
 _STEP = re.compile(r"^(?P<name>.*?)\s*\[ (?P<state>DONE|ERROR) \]$")
@@ -121,7 +124,7 @@ def parse_progress(text: str) -> Progress:
     steps = [found for line in output if (found := _STEP.match(line.strip()))]
     done = tuple(found["name"].rstrip(":") for found in steps if found["state"] == "DONE")
     failed = tuple(found["name"].rstrip(":") for found in steps if found["state"] == "ERROR")
-    exit_code, _, sha256 = next(iter(find("ended")), "").partition(" ")
+    exit_code, _, sha256 = _FORMAT.parse_text("\n".join(find("ended")), where=f"{STATE}/status").partition(" ")
     applying = [line.removeprefix("Applying ") for line in output if line.startswith("Applying ")]
     current = [name for name in applying if name not in {*done, *failed}]
     return Progress(

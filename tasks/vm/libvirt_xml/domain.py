@@ -11,6 +11,7 @@ from xml.etree import ElementTree as ET
 from jinja2 import Environment, StrictUndefined
 
 from nornir_stack import RefusedError
+from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.vm.capacity import Reservation, Sizes
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.naming import is_nova_name, mac_of
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 # The metadata of every VM that this library creates. It stays the same, or existing VMs are no longer recognized.
 NAMESPACE = "https://nornir-stack.example/machine"
 _METADATA = f"{{{NAMESPACE}}}machine"
+_FORMAT = StoredFormat("the metadata of the VM")
 _HOST_KEY, _MIGRATION = f"{{{NAMESPACE}}}host_key", f"{{{NAMESPACE}}}arrived"
 _NOVA_NAMESPACE = "http://openstack.org/xmlns/libvirt/nova/"
 # A running q35 VM accepts a device only if a PCI port is free (libvirt's pci-hotplug.html).
@@ -132,6 +134,7 @@ def domain_xml(spec: DomainSpec) -> str:
     nics = [nic_xml(spec.name, network) for network in spec.nics]
     return environment.from_string(template).render(
         namespace=NAMESPACE,
+        format=_FORMAT.version,
         name=spec.name,
         uuid=spec.uuid,
         host_key=spec.host_key,
@@ -184,12 +187,21 @@ def reservations(domains: Mapping[str, DomainState]) -> list[Reservation]:
 
 def host_key_of(xml: str) -> str:
     """Return the public SSH host key that a VM was created with, or '' if this library did not create it."""
-    return parse_xml(xml).findtext(f"metadata/{_METADATA}/{_HOST_KEY}", "").strip()
+    return _read_metadata(xml, _HOST_KEY)
 
 
 def migration_id_of(xml: str) -> str:
     """Return the ID that `relocated_xml` wrote, or '' for a VM that was not copied from another hypervisor."""
-    return parse_xml(xml).findtext(f"metadata/{_METADATA}/{_MIGRATION}", "").strip()
+    return _read_metadata(xml, _MIGRATION)
+
+
+def _read_metadata(xml: str, tag: str) -> str:
+    domain = parse_xml(xml)
+    metadata = domain.find(f"metadata/{_METADATA}")
+    if metadata is None:
+        return ""
+    _FORMAT.check_version(int(metadata.get("format", "1")), where=domain.findtext("name", ""))
+    return metadata.findtext(tag, "").strip()
 
 
 def disk_targets(xml: str) -> dict[str, str]:

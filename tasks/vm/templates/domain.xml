@@ -2,7 +2,7 @@
   <name>{{ name }}</name>
   <uuid>{{ uuid }}</uuid>
   <metadata>
-    <stack:machine xmlns:stack="{{ namespace }}">
+    <stack:machine xmlns:stack="{{ namespace }}" format="{{ format }}">
       <stack:host_key>{{ host_key }}</stack:host_key>
     </stack:machine>
   </metadata>

@@ -83,8 +83,9 @@ def test_the_schedule_runs(folder: Path, tmp_path: Path) -> None:
     command = re.sub(r"sleep \$\(.*?\)", "true", line.split(maxsplit=6)[6])
     environment = {"HOME": str(tmp_path), "PATH": os.defpath}
     first, second = (
-        subprocess.run(["sh", "-c", command], env=environment, capture_output=True, text=True, check=True) for _ in range(2)
+        subprocess.run(["sh", "-c", command], env=environment, capture_output=True, text=True, check=False) for _ in range(2)
     )
+    assert (first.returncode, second.returncode) == (1, 1)
     assert first.stdout.startswith("Database may be down: no member could be read. (my-cloud galera.status: problem since")
     assert "If the network of this computer is down" in first.stdout.splitlines()[1]
     assert (second.stdout, second.stderr) == ("", "")
