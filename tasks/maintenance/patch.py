@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from typing import TypeVar
 
 from nornir_stack import (
     Chain,
     Cluster,
     OpenStackClient,
     RefusedError,
+    Result,
     Run,
     Stage,
     Survey,
@@ -53,6 +55,8 @@ from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
 from nornir_stack.tasks.vm.deploy import VMS
 from nornir_stack.text import did_you_mean, shorten_list
+
+T = TypeVar("T")
 
 
 @chain("maintenance.patch", hosts=shell_hosts, needs=[OpenStackClient])
@@ -130,12 +134,12 @@ def _patch_all(
     if others := [host for host in compute_nodes if host not in redundant]:
         machines += _reboot_compute_nodes(run, others, stoppable, clusters)
     if may_reboot and (local := [host for host, updates in pending.items() if updates.is_this_machine]):
-        run.warn(manual_work_warnings(run.read(pending_updates, hosts(*local), name="this machine")))
+        run.warn(manual_work_warnings(_read_patched(run, pending_updates, local, name="this machine")))
     if not may_reboot:
-        now = {**survey, **run.read(pending_updates, hosts(*order), name="pending reboots")} if order else survey
-        run.warn(pending_reboot_warnings(now, nodes))
+        updated = _read_patched(run, pending_updates, order, name="pending reboots")
+        run.warn(pending_reboot_warnings({**survey, **updated}, nodes))
     # Read them before an outage, because this machine cannot ask afterwards.
-    leftovers = dict(run.read(read_leftovers, hosts(*order), name="what is left")) if order and not run.dry_run else {}
+    leftovers = {} if run.dry_run else _read_patched(run, read_leftovers, order, name="what is left")
     booting: set[str] = set()
     if machines:
         booting = reboot_machines(run, machines, survey, agreed=machines if reboot else stoppable, clusters=clusters)
@@ -143,6 +147,15 @@ def _patch_all(
         run.warn(describe_leftovers(host, replace(left, services=()) if host in booting else left))
     if patched := list(dict.fromkeys([*order, *(host for host in machines if host in booting)])):
         run.conclude(f"Patched {shorten_list(patched)}.")
+
+
+def _read_patched(run: Run, task: Callable[..., Result[T]], names: Sequence[str], *, name: str) -> dict[str, T]:
+    """Ask hosts what the patch has left to do. Warn about those that do not tell."""
+    if not names:
+        return {}
+    answers = run.read(task, hosts(*names), name=name)
+    run.warn(answers.unreachable_problems())
+    return dict(answers)
 
 
 def refresh_lists() -> Chain:
@@ -174,6 +187,7 @@ def _read_drained_members(run: Run, answers: Survey[Outage | None]) -> set[str]:
     if len(members) <= 1 or not balancers.resolve(run.inventory):
         return set()
     states = run.read(backend_status, balancers, name="load balancers")
+    run.warn(states.unreachable_problems())
     return {name for state in states.values() for name in state.drained if name in members}
 
 

@@ -7,9 +7,13 @@ if has apt-get; then
     apt-get -q -s -o Debug::NoLocking=1 --with-new-pkgs upgrade </dev/null 2>&1 |
         awk '/^[^ ]/ { kept = /kept back:$/ } kept && /^ / { print "Kept" $0 } /^(Inst|E:) /'
     sed 's/^/Unreachable /' /var/cache/apt/nornir-stack-unreachable 2>/dev/null
-else dnf -q --cacheonly check-update </dev/null | sed 's/^/newer /'; fi
+else
+    # dnf ends with 100 if there are updates.
+    newer=$(dnf -q --cacheonly check-update </dev/null) || [ $? = 100 ] || echo "E: dnf check-update has failed"
+    printf '%s\n' "$newer" | sed 's/^/newer /'
+fi
 section drained; if [ -e "$1" ]; then echo yes; fi
-section failed; failed_units
+section failed; failed_units || exit
 section state; systemctl is-system-running
 section active; systemctl show '*.service' -p Id -p SubState -p TriggeredBy |
     awk -v RS= '/SubState=running/ && !/TriggeredBy=./ && match($0, /Id=[^\n]*/) { print substr($0, RSTART + 3, RLENGTH - 3) }'

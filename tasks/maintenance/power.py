@@ -43,7 +43,7 @@ _DATABASE_HOSTS = DB | (LOADBALANCER - _SKIPPED)
 _VM_STOP_SECONDS = 300.0  # for a VM to switch off. systemd gives each of its services 90 seconds.
 # Runs a command that cuts the connection. By default a timer may be a minute late.
 AFTER_ANSWER = ("systemd-run", "--quiet", "--on-active=3", "--timer-property=AccuracySec=1s")
-_LIST_VMS = "if command -v virsh >/dev/null; then timeout 30 virsh -q -c qemu:///system list --name </dev/null; fi; :"
+_LIST_VMS = "if command -v virsh >/dev/null; then timeout 30 virsh -q -c qemu:///system list --name </dev/null; fi"
 
 
 @chain("maintenance.shutdown", hosts=shell_hosts | _DATABASE_HOSTS)

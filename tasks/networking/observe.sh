@@ -106,7 +106,7 @@ fi
 if command -v ovs-vsctl >/dev/null; then
     for table in Bridge Port Interface; do
         section "ovs-$table"
-        ovs-vsctl --timeout=5 --format=json list "$table" 2>/dev/null
+        ovs-vsctl --timeout=5 --format=json list "$table" || ! systemctl -q is-active openvswitch-switch openvswitch || exit
     done
 fi
 :

@@ -84,7 +84,10 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     deploy_services(run)
     if instances:
         run.include(deploy_instances())
-    for access in run.read(read_access, CLOUD, name="result").values():
+    clouds = run.read(read_access, CLOUD, name="result")
+    if not run.dry_run:
+        clouds.require_all()
+    for access in clouds.values():
         run.conclude(describe_access(access))
 
 

@@ -26,6 +26,7 @@ def refuse_lost_controllers(run: Run) -> None:
             " To begin a new cloud without the old instances and volumes, install all machines again."
         )
         run.refuse([blocker], run="site.restore")
+    run.refuse([nodes.describe_missing(host, "It may have the instances of an earlier cloud.") for host in nodes.unreachable])
 
 
 def has_file(task: Task, *, path: str) -> Result[bool]:

@@ -114,6 +114,7 @@ def _end_maintenance(run: Run, machine: str) -> None:
     if members:
         run.include(Chain("return to service", *map(return_to_service, members)))
     flags = run.read(has_noout, hosts(machine) & CLOUD_CEPH, name="flags of Ceph")
+    run.warn(flags.unreachable_problems())
     if any(flags.values()):
         run.warn(
             ["Ceph has the flag noout, so it never gives up a dead disk. Unless you need that, run `ceph osd unset noout`."]

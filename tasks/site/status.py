@@ -70,6 +70,7 @@ def status(run: Run, *, textfile: str = "") -> None:
     notes = run.read(read_note, hosts(*found), name="maintenance")
     resting = [host for host, outage in notes.items() if outage]
     problems += [f"{host} is out of service. Run maintenance.resume, unless another run is at work." for host in resting]
+    problems += notes.missing_problems()
     remedy = _choose_remedy(found, resting) if problems else ""
     is_outage = not all(part.works for part in parts)
     if not is_outage:  # otherwise the question would only wait for its timeout
@@ -108,7 +109,9 @@ def _ask_neighbours(run: Run, answering: Selector) -> list[str]:
     neighbours = select_neighbours(run.inventory) & answering
     if not neighbours.resolve(run.inventory):
         return []
-    return public_address_problems(run.read(reaches_public_address, neighbours, name="public address"))
+    answers = run.read(reaches_public_address, neighbours, name="public address")
+    run.warn(answers.missing_problems())
+    return public_address_problems(answers)
 
 
 def _choose_remedy(found: Survey[HostParts], resting: Sequence[str]) -> str:

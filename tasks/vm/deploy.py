@@ -36,11 +36,17 @@ def deploy(run: Run, *, restart: Sequence[str] = (), timeout: float = 600.0) -> 
         timeout: Seconds for new VMs to answer by SSH.
     """
     run.stage("hypervisors", [libvirt, bind(networks, restart=restart), pools, create_images], HYPERVISORS)
-    run.refuse(misplaced_vms(run.read(list_domains, HYPERVISORS, name="vms")))
+    hypervisors = run.read(list_domains, HYPERVISORS, name="vms")
+    run.refuse(misplaced_vms(hypervisors))
+    if not run.dry_run:  # which has not installed libvirt
+        run.warn([hypervisors.describe_missing(host, "It may have these VMs too.") for host in hypervisors.unreachable])
     run.stage("create", [create], HYPERVISORS, after=ssh_check(VMS, timeout=timeout))
 
     # In a dry run, new VMs do not run yet.
-    running = _running_vms(run.read(status, HYPERVISORS, name="guests"))
+    domains = run.read(status, HYPERVISORS, name="guests")
+    if not run.dry_run:
+        run.warn([domains.describe_missing(host, "Its VMs were not configured.") for host in domains.unreachable])
+    running = _running_vms(domains)
     run.explain([f"running VMs: {', '.join(sorted(running)) or 'none'}"])
     guests = VMS & Selector("running", lambda host: host.name in running)
     run.stage("nics", [configure_new_nics], guests)

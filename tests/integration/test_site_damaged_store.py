@@ -54,6 +54,7 @@ class SavedHost:
             roles,
             {
                 "defaults": {"openstack": SETTINGS, "ceph": {"secret": SETTINGS["secret"], "file_size": "20G"}},
+                "db": {"galera": {"cluster_name": "cloud"}},
                 "loadbalancer": {"loadbalancer": BALANCER},
             },
         )

@@ -67,6 +67,7 @@ class Readings:
     Attributes:
         values: Name of a check to its result. `get` returns it with its type.
         timed_out: Programs that did not answer in time.
+        unanswered: Programs that have failed, so that their empty answers mean nothing.
     """
 
     now: float
@@ -74,6 +75,7 @@ class Readings:
     machine_id: str = ""
     values: Mapping[str, Any] = field(default_factory=dict)
     timed_out: tuple[str, ...] = ()
+    unanswered: tuple[str, ...] = ()
 
     def get(self, check: HealthCheck[T]) -> T:
         """Return the result of a check."""

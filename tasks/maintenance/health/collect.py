@@ -13,6 +13,7 @@ from nornir_stack.tasks.maintenance.health.checks.logs import LOGS
 from nornir_stack.tasks.maintenance.health.checks.memory import MEMORY
 from nornir_stack.tasks.maintenance.health.trends import Sample
 from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.text import parse_lists
 
 PRELUDE = read_script("prelude.sh")
 # The arguments are the name and the argument of each check. A check sees only its own argument, as $1.
@@ -38,12 +39,14 @@ def parse_readings(out: str, err: str, *, sent: float, received: float) -> Readi
     """Parse the output of all checks. The checks also get the sections `sent` and `received`, times by this machine's clock."""
     sections = parse_sections(out)
     sections |= {"sent": str(sent), "received": str(received)}
+    programs = parse_lists(err)
     return Readings(
         now=float(sections["end"]),
         boot_id=sections["boot-id"].strip(),
         machine_id=sections["machine-id"].strip(),
         values={check.name: check.parse(sections) for check in CHECKS},
-        timed_out=tuple(line.removeprefix("timed-out ") for line in err.splitlines() if line.startswith("timed-out ")),
+        timed_out=tuple(programs["timed-out"]),
+        unanswered=tuple(programs["unanswered"]),
     )
 
 
@@ -67,4 +70,6 @@ def find_problems(
     context = Context(readings, care, history, cluster_units)
     found = [problem for check in CHECKS for problem in check.find_problems(readings.get(check), context)]
     found += [HealthProblem("warning", "timeout", f"{program} did not answer in time.") for program in readings.timed_out]
+    for program in readings.unanswered:
+        found.append(HealthProblem("warning", program, f"{program} gave no answer, so its check is missing."))
     return tuple(sorted(found, key=lambda problem: problem.severity != "severe"))

@@ -159,7 +159,10 @@ def forget_rabbitmq_member(task: Task, *, member: str) -> Result[None]:
     node = Node(task)
     status = node.read(sh(_READ, label="read the cluster of RabbitMQ"), timeout=_READ_SECONDS, ignore_pending=True).text
     name = f"rabbit@{member}"
-    if name in json.loads(status.partition("\n")[2] or "{}").get("disk_nodes", ()):
+    answer = status.partition("\n")[2]
+    if not (answer or node.dry_run):
+        raise RefusedError(f"{node.name}: RabbitMQ does not tell whether {member} is still a member. Run the command again.")
+    if name in json.loads(answer or "{}").get("disk_nodes", ()):
         node.change("rabbitmqctl", "--quiet", "forget_cluster_node", name, description=f"forget the lost member {member}")
     return node.result()
 

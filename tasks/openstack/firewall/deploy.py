@@ -49,6 +49,7 @@ from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
 from nornir_stack.tasks.system.packages import packages
 
 RULES = "/etc/nornir-stack/ports.nft"
+_UNKNOWN_RULES = "Its rules may admit the new addresses. Run openstack.deploy_firewall when it answers."
 UNIT = "nornir-stack-ports.service"
 _UNIT_FILE, _UNIT_LINK = f"/etc/systemd/system/{UNIT}", f"/etc/systemd/system/sysinit.target.wants/{UNIT}"
 _UNIT_SOURCE = Path(__file__).with_name("templates") / "ports.service"
@@ -118,6 +119,7 @@ def update_firewall(run: Run) -> None:
     if run.has_included(deploy_firewall()):  # a dry run would show the same changes again
         return
     outdated = run.read(has_old_rules, CLOUD_HOSTS, name="firewall rules")
+    run.warn([outdated.describe_missing(host, _UNKNOWN_RULES) for host in outdated.unreachable])
     if any(outdated.values()):
         run.include(deploy_firewall())
 

@@ -12,7 +12,7 @@ from nornir_stack import Node, bind, hosts
 from nornir_stack.tasks import ceph, system
 from nornir_stack.tasks.ceph.parts import clients, monitors
 from tests.unit.ceph.model import GIB, CephModel, large_disk
-from tests.unit.scripted import reasons
+from tests.unit.scripted import lose_answer, reasons
 from tests.unit.system.disks import EXT4, UNUSABLE, WITH_DATA, disk, token_in
 
 if TYPE_CHECKING:
@@ -190,3 +190,9 @@ def test_a_pool_is_created_once(scripted: Script) -> None:
     for host in model.hosts.values():
         host.units.running_units.clear()
     assert "do not answer" in model.site.refusal(bind(ceph.pool, pool="other"))
+
+
+def test_a_deployment_without_a_last_answer_fails(scripted, monkeypatch) -> None:
+    model = CephModel(scripted, c1=FILE)
+    lose_answer(monkeypatch, "result", "c1")
+    assert model.site.run(ceph.deploy()).exit_code == 1

@@ -363,9 +363,9 @@ def test_the_failed_unit_of_a_job_is_no_problem_of_its_host(tmp_path) -> None:
     for name, text in systemd_files(SITE, JOBS).items():
         rows.append(f"{name} loaded failed failed {text.partition('Description=')[2].splitlines()[0]}")
     shell = Shell(tmp_path)
-    shell.write({"units": "\n".join(rows)})
+    shell.write({"units": "\n".join(rows), "run/systemd/system/booted": ""})
     shell.replace("systemctl", "cat units")
-    assert shell.run(f"{FAILED_UNITS}failed_units").stdout == "nornir-stack-resume.service\n"
+    assert shell.run(shell.move(FAILED_UNITS, "/run/systemd/system") + "failed_units").stdout == "nornir-stack-resume.service\n"
 
 
 def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(

@@ -113,6 +113,7 @@ def test_one_problem(check: HealthCheck[Any], value: object, severity: str, subj
 def test_a_program_without_an_answer() -> None:
     """What it would have printed is unknown, so this is a warning."""
     assert told(replace(reading(), timed_out=("df",))) == [("warning", "timeout", "df did not answer in time.")]
+    assert told(replace(reading(), unanswered=("dnf",))) == [("warning", "dnf", "dnf gave no answer, so its check is missing.")]
 
 
 def test_a_healthy_host() -> None:

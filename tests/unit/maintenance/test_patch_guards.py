@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNo
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, stand_in
-from tests.unit.scripted import reasons
+from tests.unit.scripted import lose_answer, reasons
 from tests.unit.vm.hypervisors import KEY
 
 if TYPE_CHECKING:
@@ -442,3 +442,10 @@ def test_a_harmful_update_reaches_no_second_load_balancer(scripted: Script) -> N
     balancers.updates["lb2"].after_upgrade["active"] = ""
     assert "cron.service stopped" in reasons(balancers.site.run(patch()))
     assert balancers.site.changes == on("lb2", *BALANCER_STEPS)
+
+
+@pytest.mark.parametrize("step", ["pending reboots", "what is left"])
+def test_a_host_that_does_not_tell_what_is_left_is_named(scripted, monkeypatch, step) -> None:
+    site, *_ = two_hosts(scripted)
+    sentence = lose_answer(monkeypatch, step, "web1")
+    assert sentence in site.run(patch(reboot=False)).stage(step).warnings

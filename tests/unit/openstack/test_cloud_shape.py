@@ -297,6 +297,8 @@ def test_rabbitmq_forgets_only_an_earlier_member(nr: Nornir, scripted: Script, i
     site["control1"].answer("read the cluster of RabbitMQ", f"data\n{json.dumps({'disk_nodes': members})}")
     assert site.run(bind(forget_rabbitmq_member, member="control2"), on=hosts("control1")).ok
     assert site.changes == (["control1: forget the lost member control2"] if is_listed else [])
+    site["control1"].answer("read the cluster of RabbitMQ", "data")
+    assert "does not tell" in site.refusal(bind(forget_rabbitmq_member, member="control2"), on=hosts("control1"))
 
 
 @pytest.mark.parametrize(("address", "reason"), [(CONTROLLER, "until OVN_Northbound has removed"), (f"{CONTROLLER}1", "")])

@@ -333,3 +333,9 @@ def test_a_silent_member_keeps_its_rules(own_database: Site) -> None:
 def test_a_member_whose_read_fails_is_refused(own_database: Site) -> None:
     own_database["db1"].answer("read addresses and routes", Reply("", 1, "ip: not found"))
     assert "ip: not found" in own_database.refusal(deploy_firewall())
+
+
+def test_a_silent_host_may_have_old_rules(site) -> None:
+    site["control1"].reachable = False
+    report = site.run(chain(hosts=CLOUD)(update_firewall)())
+    assert (report.exit_code, "Its rules may admit" in report.to_json()) == (3, True)

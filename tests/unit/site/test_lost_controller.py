@@ -34,3 +34,9 @@ def test_a_lost_cloud_is_restored(scripted: Script, tmp_path: Path, files: dict[
         site[host].files[path] = "1"
     report = site.run(check())
     assert (report.ok, "but not on host2. Run site.restore." in reasons(report)) == (not is_refused, is_refused)
+
+
+def test_a_silent_compute_node_may_have_survived(scripted, tmp_path) -> None:
+    site = scripted(open_cloud(tmp_path))
+    site["host2"].reachable = False
+    assert "instances of an earlier cloud" in site.refusal(chain(hosts=hosts("host1"))(refuse_lost_controllers)())

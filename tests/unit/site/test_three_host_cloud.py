@@ -24,7 +24,7 @@ from nornir_stack.tasks.openstack.firewall.ports import host_ports
 from nornir_stack.tasks.site.status import ApiAnswer, check_apis, status
 from tests import ROOT
 from tests.unit.maintenance.models import stand_in
-from tests.unit.scripted import reasons
+from tests.unit.scripted import lose_answer, reasons
 from tests.unit.site.test_growth import ALL_PARTS
 
 if TYPE_CHECKING:
@@ -148,3 +148,15 @@ def test_the_routes_of_the_public_address_move_with_it(nr: Nornir) -> None:
     routes = render_keepalived(pair, "eth1", "eth3").partition("virtual_routes {")[2].partition("}")[0]
     assert "192.168.1.0/24 dev eth3 table 4443" in routes
     assert "0.0.0.0/0 via 192.168.1.1 dev eth3 table 4443" in routes
+
+
+@pytest.mark.parametrize("step", ["maintenance", "public address"])
+def test_the_status_names_a_host_that_stops_to_answer(nr, scripted, monkeypatch, step) -> None:
+    site = scripted(nr)
+    stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(ALL_PARTS, {})))
+    stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
+    for name in MACHINES:
+        site[name].answer("python3", json.dumps([["192.168.1.193", 443, ""]]))
+    sentence = lose_answer(monkeypatch, step, "host2")
+    report = site.run(status())
+    assert (report.exit_code != 0, sentence in report.to_json()) == (True, True)

@@ -16,7 +16,7 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import nic_xml
 from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.tasks.vm.pools import pools
 from nornir_stack.tasks.vm.settings import Image
-from tests.unit.scripted import Reply, reasons
+from tests.unit.scripted import Reply, lose_answer, reasons
 from tests.unit.vm.hypervisors import HV1, ROOT_DISK, declare
 from tests.unit.vm.rollbacks import accept_network_change, saved_files, sent_script
 
@@ -172,3 +172,11 @@ def test_image_scripts_delete_only_old_rests_of_the_same_image(tmp_path: Path, s
     environment = {"PATH": f"{programs}:{os.environ['PATH']}"}
     subprocess.run(["sh", "-c", script, "sh", *arguments], input=b"", env=environment, capture_output=True, check=False)
     assert sorted(path.name for path in pool.iterdir()) == kept
+
+
+@pytest.mark.parametrize("step", ["vms", "guests"])
+def test_a_hypervisor_that_does_not_list_its_vms_is_named(site, hv1, monkeypatch, step) -> None:
+    hv1.shell.answer("read the ports of the bridges")
+    hv1.shell.answer("look for /pool/")
+    lose_answer(monkeypatch, step, "hv1")
+    assert "No answer from hv1" in site.run(deploy(timeout=10)).stage(step).warnings[0]

@@ -24,7 +24,7 @@ OVS_PORTS = HealthCheck(
     name="ovs-ports",
     script="""\
 if has ovs-vsctl && systemctl is-active --quiet openvswitch-switch.service openvswitch.service; then
-    limit 10 ovs-vsctl --timeout=8 --no-headings --format=csv --columns=name,error find Interface 'error!=[]'
+    ask 10 ovs-vsctl --timeout=8 --no-headings --format=csv --columns=name,error find Interface 'error!=[]'
 fi""",
     parse=lambda sections: parse_broken_ports(sections["ovs-ports"]),
     find_problems=port_problems,

@@ -10,6 +10,6 @@ if has apt-get; then
     limit_all 60 apt-get -qq -s -o Debug::NoLocking=1 dist-upgrade | grep -e '^Inst ' -e '^E: '
 elif has dnf; then
     echo "refreshed $(stat -c %Y /var/cache/dnf/*/repodata/*primary.xml* 2>/dev/null | sort -rn | head -n 1)"
-    limit 100 dnf -q --cacheonly updateinfo list --security | sed 's/^/advisory /'
+    ask 100 dnf -q --cacheonly updateinfo list --security | sed 's/^/advisory /'
     limit_all 100 dnf -q --cacheonly check-update | sed 's/^Error: /E: /; t; /^Ignoring repositories: /d; s/^/newer /'
 fi

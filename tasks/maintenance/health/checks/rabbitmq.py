@@ -88,7 +88,7 @@ RABBITMQ = HealthCheck(
     script="""\
 systemctl is-active --quiet rabbitmq-server.service || exit
 echo active; limit 40 rabbitmqctl -q --formatter json cluster_status
-section queues; limit 40 rabbitmqctl -q --formatter json list_queues name messages consumers""",
+section queues; ask 40 rabbitmqctl -q --formatter json list_queues name messages consumers""",
     parse=lambda sections: parse_rabbitmq(sections["rabbitmq"], sections["queues"]),
     find_problems=rabbitmq_problems,
 )

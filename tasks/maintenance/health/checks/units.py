@@ -94,7 +94,7 @@ def unit_problems(units: tuple[FailedUnit, ...], context: Context) -> Iterator[H
 UNITS = HealthCheck(
     name="failed-units",
     script=f"""{FAILED_UNITS}
-set -- $(failed_units) \
+set -- $(failed_units || unanswered systemctl) \
     $(systemctl list-units --all --plain --no-legend --no-pager --type=service --state=inactive | cut -d ' ' -f 1)
 cut -d ' ' -f 1 /proc/uptime
 [ $# -eq 0 ] || systemctl show --no-pager -p {_PROPERTIES} -- "$@\"""",

@@ -1,0 +1,62 @@
+"""A program that fails is not taken for one that has nothing to list."""
+
+import pytest
+
+from nornir_stack import RefusedError
+from nornir_stack.tasks.maintenance.health.checks.ovs_ports import OVS_PORTS
+from nornir_stack.tasks.maintenance.health.checks.rabbitmq import RABBITMQ
+from nornir_stack.tasks.maintenance.health.checks.units import UNITS
+from nornir_stack.tasks.maintenance.health.collect import PRELUDE
+from nornir_stack.tasks.maintenance.pending_updates import _PROBE, parse_pending_updates
+from nornir_stack.tasks.maintenance.power import _LIST_VMS
+from tests import ROOT
+from tests.unit.script_shell import Shell
+
+
+def read(path: str) -> str:
+    return (ROOT / "tasks" / path).read_text()
+
+
+@pytest.fixture
+def shell(tmp_path):
+    shell = Shell(tmp_path, "systemctl", "apt-get", "ip", "pvs", "vgs", "lvs", "dpkg", "ethtool", "nmcli", "modprobe")
+    shell.write({"run/systemd/system/booted": ""})
+    return shell
+
+
+def run(shell, script):
+    return shell.run(script.replace("/run/systemd/system", f"{shell.folder}/run/systemd/system"))
+
+
+@pytest.mark.parametrize(
+    ("program", "script"),
+    [
+        ("virsh", _LIST_VMS),
+        ("pvs", read("storage/lvm_probe.sh")),
+        ("lvs", read("storage/lvm_probe.sh")),
+        ("dpkg-query", read("system/package_managers/query_dpkg.sh")),
+        ("ovs-vsctl", read("networking/observe.sh")),
+        ("systemctl", _PROBE),
+    ],
+    ids=lambda value: value if " " not in value else "",
+)
+def test_the_script_fails_with_its_program(shell, program, script) -> None:
+    shell.replace(program, "")
+    assert run(shell, script).returncode == 0
+    shell.replace(program, "exit 2")
+    assert run(shell, script).returncode != 0
+
+
+@pytest.mark.parametrize(("program", "check"), [("ovs-vsctl", OVS_PORTS), ("rabbitmqctl", RABBITMQ), ("systemctl", UNITS)])
+def test_a_health_check_names_its_silent_program(shell, program, check) -> None:
+    shell.replace(program, "exit 1")
+    assert f"unanswered {program}" in run(shell, PRELUDE + check.script).stderr
+
+
+def test_a_broken_dnf_is_not_up_to_date(shell) -> None:
+    script = _PROBE.replace("has apt-get", "false")
+    shell.replace("dnf", "echo sudo.x86_64 1.9 baseos; exit 100")
+    assert parse_pending_updates(run(shell, script).stdout).packages == ("sudo 1.9",)
+    shell.replace("dnf", "exit 1")
+    with pytest.raises(RefusedError, match="cannot list updates"):
+        parse_pending_updates(run(shell, script).stdout)
