@@ -52,7 +52,7 @@ from nornir_stack.tasks.site.backups.store import (
     store_contents,
 )
 from nornir_stack.tasks.site.backups.store_access import open_store
-from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, failed_check
+from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS
 from nornir_stack.text import join_words, shorten_list
@@ -253,6 +253,8 @@ def create_store(task: Task) -> Result[None]:
     """Create restic's repository."""
     node = Node(task)
     run_restic(node, "restic init", description=f"create the store {get_store(task.nornir.inventory)}")
+    if not node.dry_run:
+        node.remove_file(FAILED_CHECK)  # of the store that was here before
     return node.result()
 
 

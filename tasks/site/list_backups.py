@@ -19,7 +19,7 @@ from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, get_store,
 from nornir_stack.tasks.site.backups.store_access import open_store
 
 DAMAGE_REMEDY = "If the data of the store are damaged, move the store aside, and run site.backup to begin a new one."
-_FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store
+FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store
 _FORMAT = StoredFormat("the note of a failed check")
 
 
@@ -88,18 +88,18 @@ def check_store(task: Task) -> Result[None]:
     try:
         run_restic(node, "restic unlock && restic check --read-data", description="read all data of the store")
     except CommandError as error:
-        node.make_directory(_FAILED_CHECK.rpartition("/")[0])
-        node.write_file(_FAILED_CHECK, _FORMAT.format_text(f"{get_store(task.nornir.inventory)}\n{error}"))
+        node.make_directory(FAILED_CHECK.rpartition("/")[0])
+        node.write_file(FAILED_CHECK, _FORMAT.format_text(f"{get_store(task.nornir.inventory)}\n{error}"))
         return node.result()
     if not node.dry_run:  # it has checked nothing
-        node.remove_file(_FAILED_CHECK)
+        node.remove_file(FAILED_CHECK)
     return node.result()
 
 
 def failed_check(task: Task) -> Result[str]:
     """Show the error of the last check of the store, or '' if it has passed."""
     node = Node(task)
-    note = _FORMAT.parse_text(node.read_file(_FAILED_CHECK, ignore_pending=True) or "", where=_FAILED_CHECK)
+    note = _FORMAT.parse_text(node.read_file(FAILED_CHECK, ignore_pending=True) or "", where=FAILED_CHECK)
     store, _, error = note.partition("\n")
     if store != str(get_store(task.nornir.inventory)):
         return node.result("")

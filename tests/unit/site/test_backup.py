@@ -26,7 +26,7 @@ from nornir_stack.tasks.site.backups.files import WORK
 from nornir_stack.tasks.site.backups.resources import compute_ids
 from nornir_stack.tasks.site.backups.store import SSH_CONFIG, get_store
 from nornir_stack.tasks.site.backups.store_access import with_login
-from nornir_stack.tasks.site.list_backups import _FAILED_CHECK
+from nornir_stack.tasks.site.list_backups import FAILED_CHECK
 from nornir_stack.tasks.system.master_secret import next_secret
 from tests import ROOT
 from tests.unit.maintenance.models import note_task, stand_in
@@ -254,7 +254,8 @@ def test_a_store_is_created_only_where_none_has_been(new_cloud: NewCloud) -> Non
     assert "had backups, but is empty now" in reasons(cloud.site.run(site.backup()))
     assert cloud.changes("create the store") == []
     cloud.site["control1"].answer(READ_HOST, "deployed yes\nbackup elsewhere vault:/old\n")
-    cloud.site.run(site.backup())
+    cloud.site["host1"].files[FAILED_CHECK] = STORE
+    assert cloud.site.run(site.backup()).ok
     assert cloud.changes("create the store") == [f"host1: create the store {STORE}"]
 
 
@@ -306,7 +307,7 @@ def test_the_drill(new_cloud: NewCloud) -> None:
     assert ("move the store aside" in refusal, f"backup={OLD.label}" in refusal) == (True, True)
     assert "may be damaged too" in reasons(cloud.site.run(site.backup()))
     cloud.site["host1"].answer("restic check")
-    assert _FAILED_CHECK not in cloud.site.run(site.verify_backups(), dry_run=True).to_json()
+    assert FAILED_CHECK not in cloud.site.run(site.verify_backups(), dry_run=True).to_json()
     assert cloud.site.run(site.verify_backups()).exit_code == 0
     assert "may be damaged too" not in cloud.site.run(site.backup()).to_json()
     cloud.stored = complete(OLD)[1:]
