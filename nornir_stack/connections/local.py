@@ -10,7 +10,7 @@ from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.connections.shell.session import Sudo
-from nornir_stack.connections.ssh_errors import reason_of
+from nornir_stack.connections.socket_errors import reason_of_socket_error
 from nornir_stack.errors import ConnectError
 
 if TYPE_CHECKING:
@@ -66,7 +66,8 @@ class LocalTransport:
             if connection:
                 connection.close()
             address = target if isinstance(target, str) else f"{target[0]}:{target[1]}"
-            raise ConnectError(f"{self.name}: no answer at {address}: {error.strerror or error}", reason_of(error)) from None
+            reason = reason_of_socket_error(error)
+            raise ConnectError(f"{self.name}: no answer at {address}: {error.strerror or error}", reason) from None
         return connection
 
     def close(self) -> None:

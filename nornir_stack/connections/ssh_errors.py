@@ -11,16 +11,8 @@ from pathlib import Path
 
 import asyncssh
 
+from nornir_stack.connections.socket_errors import ERRNO_REASONS, reason_of_socket_error
 from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason, HostKeyError
-
-_REASONS = {
-    errno.ECONNREFUSED: ConnectReason.CLOSED,
-    errno.ENOENT: ConnectReason.CLOSED,  # a Unix socket
-    errno.EHOSTUNREACH: ConnectReason.NO_ROUTE,
-    errno.ENETUNREACH: ConnectReason.NO_ROUTE,
-    errno.EHOSTDOWN: ConnectReason.NO_ROUTE,
-    errno.ETIMEDOUT: ConnectReason.TIMEOUT,
-}
 
 
 @dataclass(frozen=True)
@@ -42,23 +34,16 @@ class LoginAttempt:
     learned_keys: Path | None = None
 
 
-def reason_of_errno(code: int | None) -> ConnectReason:
-    """Return the reason for an errno of connect(2)."""
-    return _REASONS.get(code or 0, ConnectReason.OTHER)
-
-
 def reason_of(error: BaseException) -> ConnectReason:
     """Return the reason for an exception of a connection attempt."""
     if isinstance(error, asyncssh.ChannelOpenError):
         if error.code == asyncssh.OPEN_ADMINISTRATIVELY_PROHIBITED:
             return ConnectReason.FORBIDDEN
         # sshd sends the errno only as text, in the words of strerror(3)
-        return next((reason for code, reason in _REASONS.items() if os.strerror(code) in error.reason), ConnectReason.OTHER)
-    if isinstance(error, socket.gaierror):
-        return ConnectReason.NAME
-    if isinstance(error, (asyncio.TimeoutError, TimeoutError)):
-        return ConnectReason.TIMEOUT
-    return reason_of_errno(error.errno if isinstance(error, OSError) else None)
+        for code, reason in ERRNO_REASONS.items():
+            if os.strerror(code) in error.reason:
+                return reason
+    return reason_of_socket_error(error)
 
 
 def to_connection_error(error: Exception, attempt: LoginAttempt) -> ConnectError:

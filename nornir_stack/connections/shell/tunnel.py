@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.commands import read_script
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.connections.shell.protocol import nonce, replace_shell_script
-from nornir_stack.connections.ssh_errors import reason_of_errno
+from nornir_stack.connections.socket_errors import reason_of_errno
 from nornir_stack.errors import ConnectError, ConnectReason
 from nornir_stack.redaction import redacted_end
 

@@ -49,6 +49,11 @@ def test_a_command_does_not_import_what_it_does_not_use(line: str, code: int, un
     assert [name for name in unused if name in imported] == []
 
 
+def test_a_local_connection_does_not_import_an_ssh_client():
+    code = "import sys, nornir_stack.connections.local; sys.exit('asyncssh' in sys.modules)"
+    assert subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=False).returncode == 0
+
+
 def test_the_source_has_the_summary_of_the_function() -> None:
     """`list` reads the source, and `list --all` imports it."""
     own = [entry for entry in entries() if entry.domain]
