@@ -13,7 +13,13 @@ from typing import Any
 def entry_points(*, group: str) -> list[metadata.EntryPoint]:
     """List the entry points of a group. The packages are read again only if a folder of `sys.path` has changed."""
     folders = tuple((name, Path(name).stat().st_mtime_ns) for name in sys.path if os.access(name, os.R_OK))
-    return list(_read_packages(folders).select(group=group))
+    return list(_select(folders, group))
+
+
+@lru_cache(maxsize=8)
+def _select(folders: tuple[tuple[str, int], ...], group: str) -> tuple[metadata.EntryPoint, ...]:
+    """Search all entry points. With OpenStack's clients installed there are thousands."""
+    return tuple(_read_packages(folders).select(group=group))
 
 
 @lru_cache(maxsize=1)

@@ -21,7 +21,13 @@ if TYPE_CHECKING:
 
 FILES = ("hosts.yaml", "groups.yaml", "defaults.yaml", "clouds.yaml")
 IMAGE_URL = "https://cloud.debian.org/images/cloud/trixie/latest/debian-13-genericcloud-amd64.qcow2"
-_TEMPLATES = Path(__file__).with_name("templates")
+_TEMPLATES = Environment(
+    loader=FileSystemLoader(Path(__file__).with_name("templates")),
+    undefined=StrictUndefined,
+    trim_blocks=True,
+    keep_trailing_newline=True,
+    autoescape=False,  # noqa: S701  YAML
+)
 # In the folder itself, so that it also holds if the root of the repository is further up.
 _IGNORE_ALL = "\n# Passwords and keys do not belong in git. Keep a copy in another place.\n*\n"
 _NAME_SERVER = "9.9.9.9"
@@ -61,13 +67,6 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
         image: The path of the image for instances.
         public_key: The SSH key for VMs and instances.
     """
-    templates = Environment(
-        loader=FileSystemLoader(_TEMPLATES),
-        undefined=StrictUndefined,
-        trim_blocks=True,
-        keep_trailing_newline=True,
-        autoescape=False,  # noqa: S701  YAML
-    )
     addresses = list(machine.uplink.own or machine.networks["public"].hosts())
     inside = [addresses[1], *reversed(addresses)]  # the virtual IP, the floating IP of instance1, and those below it
     first = Hypervisor(
@@ -95,7 +94,7 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
         "image_url": IMAGE_URL,
         "public_key": public_key,
     }
-    return {name: templates.get_template(f"cloud-{name}.j2").render(values) for name in FILES}
+    return {name: _TEMPLATES.get_template(f"cloud-{name}.j2").render(values) for name in FILES}
 
 
 def _is_outside(address: str, machine: CloudMachine) -> bool:
