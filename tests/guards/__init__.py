@@ -6,6 +6,7 @@ Each YAML file of this folder lists the modules of one domain:
       tasks/galera/backups/verify.py:
         danger: Deletes expired backups.
         tests: [tests/unit/galera/test_backup_guards.py]
+        rules: [is_expired]              # functions that only decide. Each of their conditions is mutated
         survivors:                       # mutants that no test can notice, as `python -m tests.guards` prints them
           "expire: always: if expired": The command does nothing without arguments.
     harmless:
@@ -30,12 +31,14 @@ class DangerousModule:
         path: From the top of the checkout.
         danger: What the module can destroy, stop or cut.
         tests: Files of `scripts/test` that run the module.
+        rules: Functions, or `Class.method`, in which every decision is a safety rule.
         survivors: Label of a mutant to the reason why no test notices it.
     """
 
     path: str
     danger: str
     tests: list[str]
+    rules: list[str] = field(default_factory=list)
     survivors: dict[str, str] = field(default_factory=dict)
 
 

@@ -2,6 +2,7 @@
 
     python -m tests.guards [PATH...]     all modules of the list, or those in a PATH
 
+It uses all cores. `taskset -c 0 python ...` uses one.
 The program prints the mutants that survive, and the share of those that were killed. The exit code is 1 if the list does not
 explain a survivor, or if it explains a mutant that a test kills.
 
@@ -16,6 +17,7 @@ import importlib
 import inspect
 import multiprocessing
 import os
+import re
 import signal
 import sys
 import time
@@ -31,7 +33,7 @@ from _pytest.runner import runtestprotocol
 
 from nornir_stack.inventory.json_schema import schema_text
 from tests import ROOT
-from tests.guards import list_dangerous
+from tests.guards import list_dangerous, list_harmless
 from tests.guards.mutants import list_mutants
 
 if TYPE_CHECKING:
@@ -42,6 +44,7 @@ if TYPE_CHECKING:
     from tests.guards.mutants import Mutant
 
 _HANG_SECONDS = 60  # for one test. A mutant that makes it hang is killed
+_CHANGES_A_HOST = re.compile(r"\b(change|write_file|remove_file|edit_lines|edit_ini|run_task|apply_with_rollback)\(")
 _COLLECTED: list[pytest.Item] = []  # forked processes inherit the tests, which cannot be pickled
 
 
@@ -90,7 +93,7 @@ def _measure(file: str, paths: Sequence[str]) -> _Reach | str:
     meter.set_option("run:disable_warnings", ["no-data-collected"])  # some files only test shell scripts
     seconds = {}
     with meter.collect():
-        for number, test, following in zip(numbers, tests, [*tests[1:], None], strict=True):
+        for number, test, following in zip(numbers, tests, [*tests[1:], None], strict=False):  # a file may have no tests
             meter.switch_context(str(number))
             started = time.process_time()
             if not _passes(test, following):
@@ -129,7 +132,7 @@ def _mutate(module: DangerousModule, measured: Sequence[Any]) -> _Outcome:
         if not isinstance(reach, _Reach):
             return _Outcome(0, 0, [f"{module.path}: {reach or 'a test'} fails without a mutant."])
     survivors, problems = [], []
-    mutants = list(list_mutants((ROOT / module.path).read_text()))
+    mutants = list(list_mutants((ROOT / module.path).read_text(), module.rules))
     for mutant in mutants:
         chosen = _choose_tests(module.path, mutant, measured)
         if chosen and not _in_child(_survives, module.path, mutant, chosen):
@@ -153,13 +156,13 @@ class _Mutation:
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         if session.testsfailed:
             return True
-        session.config._tmp_path_factory.getbasetemp()  # type: ignore[attr-defined]  # one folder for all children
+        session.config._tmp_path_factory.getbasetemp()  # one folder for all children
         _COLLECTED.extend(session.items)
         schema_text()  # builds the settings of all domains once, instead of in each child
         gc.freeze()
         files = sorted({file for module in self.modules for file in module.tests})
         paths = [[module.path for module in self.modules if file in module.tests] for file in files]
-        with ProcessPoolExecutor(mp_context=multiprocessing.get_context("fork")) as pool:
+        with ProcessPoolExecutor(len(os.sched_getaffinity(0)), mp_context=multiprocessing.get_context("fork")) as pool:
             reaches = dict(zip(files, pool.map(partial(_in_child, _measure), files, paths), strict=True))
             measured = [[reaches[file] for file in module.tests] for module in self.modules]
             for module, outcome in zip(self.modules, pool.map(_mutate, self.modules, measured), strict=True):
@@ -192,8 +195,22 @@ def _choose_modules(words: Sequence[str]) -> list[DangerousModule]:
     return list(chosen.values())
 
 
+def _require_complete_list() -> None:
+    """Exit if a module of tasks/ changes a host, but is listed neither as dangerous nor as harmless."""
+    listed = {module.path for module in list_dangerous()} | set(list_harmless())
+    unlisted = []
+    for file in sorted((ROOT / "tasks").rglob("*.py")):
+        path = str(file.relative_to(ROOT))
+        if path not in listed and _CHANGES_A_HOST.search(file.read_text()):
+            unlisted.append(path)
+    if unlisted:
+        sys.exit(f"These modules change a host. Add them to a file of tests/guards: {', '.join(unlisted)}")
+
+
 def main(words: Sequence[str]) -> int:
     modules = _choose_modules(words)
+    if not words:
+        _require_complete_list()
     files = sorted({str(ROOT / file) for module in modules for file in module.tests})
     mutation = _Mutation(modules)
     # Only the tests of `scripts/test` count. Forked processes cannot share the files that capture descriptors.

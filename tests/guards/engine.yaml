@@ -1,7 +1,8 @@
 dangerous:
   nornir_stack/changes.py:
     danger: Sends every change, unless the run is dry, read-only, interrupted or late.
-    tests: [tests/unit/test_changes.py, tests/unit/test_promises.py]
+    tests: [tests/unit/test_changes.py, tests/unit/test_changes_recent.py, tests/unit/test_promises.py]
+    rules: [Deadline.with_timeout, Deadline.check, Deadline.check_finished, _is_dry_run, ChangeGate.read, ChangeGate.recent]
   nornir_stack/node.py:
     danger: Overwrites and deletes files, and runs commands that can cut the connection.
     tests:
@@ -11,24 +12,30 @@ dangerous:
       - tests/unit/test_node.py
       - tests/unit/test_foreign_files.py
       - tests/unit/test_promises.py
+    rules: [Node.wait_for_turn, Node.check_replaceable, Node.remove_file]
   nornir_stack/rollback/apply.py:
     danger: Changes the network of a host, and stops the timer that would restore it.
     tests: [tests/unit/rollback/test_apply_guards.py, tests/unit/rollback/test_apply.py]
+    rules: [_Confirmation.run, _Confirmation._wait_for_check, _Confirmation._raise_outcome]
   nornir_stack/peers.py:
     danger: Decides which hosts are interrupted together.
     tests: [tests/unit/execution/test_peers.py, tests/unit/test_promises.py]
   nornir_stack/execution/guards.py:
     danger: Chooses the checks that must pass before a host is interrupted.
     tests: [tests/unit/execution/test_peers.py]
+    rules: [guard_checks, _may_run_on]
   nornir_stack/execution/runner.py:
     danger: Runs the tasks of nr.run, which can stop services.
     tests: [tests/unit/test_promises.py]
+    rules: [_Calls.call, _Calls._lock, _Calls.give_turns]
   nornir_stack/execution/run.py:
     danger: Starts the stages of a chain function.
     tests: [tests/unit/test_chain_functions.py, tests/unit/test_engine_rules.py]
+    rules: [Run.read, Run.ask, Run.include, Run._end_decision]
   nornir_stack/cluster.py:
     danger: Bootstraps a user's cluster, and restarts its members.
     tests: [tests/unit/test_cluster.py]
+    rules: [MemberState.has_started, forming_blockers, barrier_problems]
   nornir_stack/watching.py:
     danger: Hands out connections in a dry run.
     tests: [tests/unit/test_promises.py]
@@ -38,3 +45,36 @@ dangerous:
   nornir_stack/execution/turns.py:
     danger: Decides when a host may stop a running service.
     tests: [tests/unit/execution/test_peers.py, tests/unit/execution/test_turns.py]
+  nornir_stack/execution/host_tasks.py:
+    danger: Repeats a task that has failed, and hides the failures of a dry run.
+    tests: [tests/unit/execution/test_host_tasks.py, tests/unit/execution/test_safety_rules.py, tests/unit/test_chain.py]
+    rules: [HostTasks.run, HostTasks._run_with_retries, _can_retry, downgrade_dry_run_failures]
+  nornir_stack/execution/chain_run.py:
+    danger: Decides whether a chain goes on to the next step, batch or turn.
+    tests:
+      - tests/unit/execution/test_safety_rules.py
+      - tests/unit/test_engine_rules.py
+      - tests/unit/test_chain_functions.py
+      - tests/unit/execution/test_peers.py
+      - tests/unit/execution/test_background.py
+      - tests/unit/test_chain.py
+    rules:
+      - ChainRun.run_step
+      - ChainRun._is_stopping
+      - ChainRun.end_decision
+      - ChainRun._left_out_hosts
+      - ChainRun._blocker_of
+      - ChainRun._judge_batch
+      - ChainRun._give_stage_turns
+      - ChainRun.give_turns
+      - ChainRun._ask_guards
+      - ChainRun._check_result
+      - ChainRun._wait_for_check
+  nornir_stack/chain.py:
+    danger: Decides whether a check passes, and what may run in the background.
+    tests: [tests/unit/test_engine_rules.py, tests/unit/test_chain_functions.py, tests/unit/execution/test_background.py, tests/unit/test_chain.py]
+    rules: [Check.judge, Stage.__post_init__, Stage.interrupts_hosts, _batch_size]
+  nornir_stack/redaction.py:
+    danger: Keeps secrets out of reports, and decides which files others must not read.
+    tests: [tests/unit/test_redaction.py, tests/unit/test_secret.py, tests/unit/remote_files/test_secret_files.py]
+    rules: [contains_secret, redact_data, redact_line, _is_secret, redact_lines, _redact_removed]

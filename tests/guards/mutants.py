@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Collection, Iterator
 
     Edit = Callable[[Any], None]
 
@@ -49,13 +49,14 @@ class Mutant:
     build: Callable[[], ast.Module]
 
 
-def list_mutants(source: str) -> Iterator[Mutant]:
-    """List the mutants of a module."""
+def list_mutants(source: str, rules: Collection[str] = ()) -> Iterator[Mutant]:
+    """List the mutants of a module. In the functions `rules`, every decision counts as a safety check."""
     tree = ast.parse(source)
     positions = {node: number for number, node in enumerate(ast.walk(tree))}
     labels: Counter[str] = Counter()
     for name, function in _list_functions(tree):
-        for node, kind, shown, edit in _list_edits(function):
+        edits = _list_rule_edits(function) if name in rules else _list_edits(function)
+        for node, kind, shown, edit in edits:
             code = " ".join(ast.unparse(shown).split())
             label = f"{name}: {kind}: {code}"[:_LABEL_LENGTH].strip()
             labels[label] += 1
@@ -89,6 +90,24 @@ def _list_edits(function: ast.FunctionDef) -> Iterator[tuple[ast.AST, str, Any, 
             yield from _without_checks(node)
         if is_acting or is_planning:
             yield from _without_conditions(node)
+
+
+def _list_rule_edits(function: ast.FunctionDef) -> Iterator[tuple[ast.AST, str, Any, Edit]]:
+    """List the edits of a function that only decides, so that no call shows which of its conditions protect something."""
+    for node in ast.walk(function):
+        yield from _without_statements(node)
+        if isinstance(node, (ast.If, ast.IfExp)) and not isinstance(node.test, ast.BoolOp):
+            yield node, "never", node.test, partial(_set_condition, value=False)
+        elif isinstance(node, ast.BoolOp):
+            for number, operand in enumerate(node.values):
+                yield node, "no operand", operand, partial(_drop_operand, number)
+        elif isinstance(node, ast.comprehension):
+            yield from _without_conditions(node)
+        elif _name_of(node) in {"all", "any"}:
+            yield node, "all for any", node, _swap_all_and_any
+        elif _name_of(node) == "isinstance" and isinstance(node.args[1], ast.Tuple):
+            for number, kind in enumerate(node.args[1].elts):
+                yield node.args[1], "no type", kind, partial(_drop, "elts", number)
 
 
 def _without_statements(node: ast.AST) -> Iterator[tuple[ast.AST, str, Any, Edit]]:
@@ -144,6 +163,16 @@ def _replace_by_pass(part: str, number: int, node: ast.AST) -> None:
 
 def _replace_by_false(number: int, node: ast.BoolOp) -> None:
     node.values[number] = ast.Constant(value=False)
+
+
+def _drop_operand(number: int, node: ast.BoolOp) -> None:
+    # The operand is still evaluated, because it may assign a name.
+    is_and = isinstance(node.op, ast.And)
+    node.values[number] = ast.BoolOp(ast.Or() if is_and else ast.And(), [node.values[number], ast.Constant(value=is_and)])
+
+
+def _swap_all_and_any(call: Any) -> None:
+    call.func.id = "any" if call.func.id == "all" else "all"
 
 
 def _drop(part: str, number: int, node: ast.AST) -> None:
