@@ -22,6 +22,7 @@ from collections.abc import Callable
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
@@ -112,11 +113,12 @@ class ScriptedHost:
 
     def commands(self, text: str) -> list[Command]:
         """Return the sent commands that have `text` in their label, script or words."""
-        return [command for command in self.sent if _has(command, text)]
+        return [command for command in self.sent if text in _texts_of(command)]
 
     def run(self, command: Command) -> Output:
         self.sent.append(command)
-        answers = [answer for text, answer in self._answers if _has(command, text)]
+        texts = _texts_of(command)
+        answers = [answer for text, answer in self._answers if text in texts]
         if not answers and command.argv[0] == "sleep":
             _CLOCK.sleep(0)
         elif not answers:
@@ -188,8 +190,9 @@ def _packaged_attributes(path: str) -> tuple[str, str]:
     return ("0640", f"root:{service[1]}") if service else ("0644", "root:root")
 
 
-def _has(command: Command, text: str) -> bool:
-    return text in command.line or text in " ".join(command.argv)
+def _texts_of(command: Command) -> str:
+    words = " ".join(command.argv)
+    return words if words == command.line else f"{command.line}\0{words}"
 
 
 class _Shell:
@@ -321,9 +324,15 @@ def _skip_waits(patch: pytest.MonkeyPatch) -> None:
         return event.is_set()
 
     patch.setattr(SignalEvent, "wait", wait)
-    for name, module in list(sys.modules.items()):
-        if name.startswith(_WAITING_MODULES) and vars(module).get("time") is time:
-            patch.setattr(module, "time", _CLOCK)
+    for name in _list_waiting_modules(len(sys.modules)):
+        if getattr(sys.modules[name], "time", None) is time:
+            patch.setattr(sys.modules[name], "time", _CLOCK)
+
+
+@lru_cache(maxsize=1)
+def _list_waiting_modules(imported: int) -> list[str]:
+    """Search the thousands of imported modules again only if their number has changed."""
+    return [name for name, module in list(sys.modules.items()) if name.startswith(_WAITING_MODULES) and "time" in vars(module)]
 
 
 @contextmanager

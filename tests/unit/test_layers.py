@@ -117,8 +117,6 @@ ONLY_FOR_TYPES = {
     "nornir_stack.tasks.openstack.packstack.settings",
     "nornir_stack.tasks.openstack.topology",
 }
-# Today's exceptions, "importing module -> imported module". The list only shrinks.
-EXCEPTIONS: frozenset[str] = frozenset()
 
 
 def module_name(path: Path) -> str:
@@ -135,11 +133,24 @@ FILES = {
 
 
 @cache
+def import_statements(name: str) -> list[tuple[ast.Import | ast.ImportFrom, ast.stmt]]:
+    """Return the imports of a module, each with the statement of the module that contains it."""
+    source = FILES[name].read_text()
+    lines = source.split("\n")
+    found = []
+    for top in ast.parse(source).body:
+        if any("import " in line for line in lines[top.lineno - 1 : top.end_lineno]):  # walking all code takes seconds
+            found += [(node, top) for node in ast.walk(top) if isinstance(node, ast.Import | ast.ImportFrom)]
+    return found
+
+
+def is_for_type_checkers(statement: ast.stmt) -> bool:
+    return isinstance(statement, ast.If) and ast.unparse(statement.test) == "TYPE_CHECKING"
+
+
 def statements(name: str) -> list[tuple[ast.Import | ast.ImportFrom, bool]]:
     """Return the imports of a module without those for type checkers, and whether each runs when the module is loaded."""
-    tree = ast.parse(FILES[name].read_text())
-    tree.body = [node for node in tree.body if not (isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING")]
-    return [(node, node in tree.body) for node in ast.walk(tree) if isinstance(node, ast.Import | ast.ImportFrom)]
+    return [(node, node is top) for node, top in import_statements(name) if not is_for_type_checkers(top)]
 
 
 def imports(name: str, *, late: bool = True) -> set[str]:
@@ -195,7 +206,7 @@ def test_imports_go_down() -> None:
         for other in imports(name)
         if not is_allowed(name, other)
     }
-    assert wrong - EXCEPTIONS == set()
+    assert wrong == set()
 
 
 def test_no_import_cycle() -> None:
@@ -207,10 +218,10 @@ def test_no_import_cycle() -> None:
 def test_tasks_import_plainly() -> None:
     """An import for type checkers only could hide a cycle."""
     hidden = set()
-    for name, path in FILES.items():
-        for node in ast.parse(path.read_text()).body:
-            if ".tasks." in name and isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
-                hidden |= {one.module for one in node.body if isinstance(one, ast.ImportFrom)}
+    for name in FILES:
+        for node, top in import_statements(name):
+            if ".tasks." in name and is_for_type_checkers(top) and isinstance(node, ast.ImportFrom):
+                hidden.add(node.module)
     assert hidden == ONLY_FOR_TYPES
 
 
@@ -226,4 +237,4 @@ def test_public_names() -> None:
     names: list[str] = vars(nornir_stack)["__all__"]
     assert None not in [getattr(nornir_stack, name) for name in names]
     with pytest.raises(AttributeError):
-        getattr(nornir_stack, "no_such_name")  # noqa: B009  mypy knows that it does not exist
+        getattr(nornir_stack, "no_such_name")  # noqa: B009  a bare attribute would look useless

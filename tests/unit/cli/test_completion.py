@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
-from typing import TYPE_CHECKING
+from io import StringIO
 
 import pytest
+from argcomplete import CompletionFinder
 
 from nornir_stack.cli.arguments import parameters
 from nornir_stack.cli.completion import HOST_PARAMETERS
+from nornir_stack.cli.parser import build
 from nornir_stack.cli.registry import entries
 from tests import ROOT
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 
 @pytest.mark.parametrize(
@@ -34,21 +30,24 @@ if TYPE_CHECKING:
         ("inventory check -i nornir_stack/cl", ["nornir_stack/cli/"]),
     ],
 )
-def test_hosts_roles_choices_and_folders_complete(line: str, wanted: list[str], place: Path) -> None:
-    """Each is offered where it fits."""
+def test_hosts_roles_choices_and_folders_complete(line, wanted, monkeypatch):
+    """Each is offered where it fits. test_cli.py completes in a separate process, as a shell does."""
     typed = f"nornir-stack {line}"
-    env = {
-        **os.environ,
+    environment = {
         "_ARGCOMPLETE": "1",
         "_ARGCOMPLETE_SHELL": "bash",
         "_ARGCOMPLETE_IFS": "\n",
         "_ARGCOMPLETE_COMP_WORDBREAKS": " \t\n\"'><=;|&(:",
-        "_ARGCOMPLETE_STDOUT_FILENAME": str(place / "answers"),
         "COMP_LINE": typed,
         "COMP_POINT": str(len(typed)),
     }
-    subprocess.run([sys.executable, "-m", "nornir_stack.cli.main"], cwd=ROOT, env=env, check=False, timeout=30)
-    assert [answer.strip() for answer in (place / "answers").read_text().splitlines()] == wanted
+    for name, value in environment.items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.chdir(ROOT)
+    monkeypatch.setattr(CompletionFinder, "_init_debug_stream", lambda _: None)  # it would take descriptor 9 from pytest
+    answers = StringIO()
+    CompletionFinder()(build(), exit_method=lambda _: None, output_stream=answers)
+    assert [answer.strip() for answer in answers.getvalue().splitlines()] == wanted
 
 
 def test_parameters_that_complete_hosts_exist() -> None:

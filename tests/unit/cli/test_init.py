@@ -6,7 +6,6 @@ import json
 import os
 import re
 import subprocess
-import sys
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -110,20 +109,20 @@ def test_a_second_run_changes_nothing(folder: Path, capsys: pytest.CaptureFixtur
     assert content(folder) == before
 
 
-def test_an_outage_is_one_message_of_all_jobs(folder: Path, tmp_path: Path) -> None:
+def test_an_outage_is_one_message_of_all_jobs(folder, tmp_path, monkeypatch, capsys):
     """The job `health` is the first that meets the outage. Nothing listens on port 1."""
     defaults = folder / "inventory" / "defaults.yaml"
     defaults.write_text(defaults.read_text().replace("  connection: local\n", ""))
     (tmp_path / ".ssh").mkdir()
     (tmp_path / ".ssh/config").write_text("Hostname 127.0.0.1\nPort 1\n")
+    monkeypatch.setenv("HOME", str(tmp_path))
+    capsys.readouterr()
     messages = []
     for job in ("health", "status", "backup", "drift", "restore", "certificates", "updates", "status"):
-        command = [sys.executable, "-m", "nornir_stack.cli.main", "schedule", "run", job, "-i", str(folder / "inventory")]
-        done = subprocess.run(
-            command, env={"HOME": str(tmp_path), "PATH": os.defpath}, capture_output=True, text=True, check=False
-        )
-        assert (done.returncode, done.stderr) == (1, "")
-        messages += [done.stdout] if done.stdout else []
+        code = main(["schedule", "run", job, "-i", str(folder / "inventory")])
+        out, err = capsys.readouterr()
+        assert (code, err) == (1, "")
+        messages += [out] if out else []
     (message,) = messages
     assert message.startswith("Database may be down")
     assert message.count("What to do:") == 1

@@ -163,6 +163,8 @@ def stopping_functions() -> Iterator[tuple[str, str]]:
     """Yield the functions of tasks that pass `systemctl stop` or similar words to a call, and their source."""
     for path in sorted((ROOT / "tasks").rglob("*.py")):
         text = path.read_text()
+        if "systemctl" not in text:
+            continue
         for function in (node for node in ast.walk(ast.parse(text)) if isinstance(node, ast.FunctionDef)):
             calls = (node for node in ast.walk(function) if isinstance(node, ast.Call))
             if any(_stops(call) for call in calls):

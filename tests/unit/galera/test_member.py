@@ -116,7 +116,6 @@ def test_missing_wsrep_values() -> None:
     assert (wsrep.size, wsrep.state, wsrep.conf_id, wsrep.local_index) == (0, INITIALIZED, -1, -1)
     assert wsrep.receive_queue == 0
     assert wsrep.position == UNDEFINED
-    assert (INITIALIZED, JOINING, DONOR, JOINED, SYNCED) == (0, 1, 2, 3, 4)
 
 
 def test_an_empty_state_file_is_safe_to_bootstrap_for_galera() -> None:

@@ -10,7 +10,7 @@ from jsonschema import Draft202012Validator
 from ruamel.yaml import YAML
 
 from nornir_stack.inventory import load
-from nornir_stack.inventory.json_schema import inventory_schema
+from nornir_stack.inventory.json_schema import schema_text
 from nornir_stack.inventory.yaml_source import read_source
 from nornir_stack.secret import Secret
 from tests import CASES_DIR, ROOT
@@ -29,7 +29,7 @@ WRONG = "misspelled"
 
 @pytest.fixture(scope="module")
 def schema() -> dict[str, Any]:
-    found = inventory_schema()
+    found = json.loads(schema_text())
     Draft202012Validator.check_schema(found)
     return found
 

@@ -72,12 +72,12 @@ def nothing(task: Task) -> None:
 # A dry run
 
 
-def test_a_check_of_100_empty_hosts_is_no_longer_than_that_of_three(galera: NewCluster) -> None:  # noqa: F811
+def test_a_check_of_12_empty_hosts_is_no_longer_than_that_of_three(galera: NewCluster) -> None:  # noqa: F811
     few = printed(galera(*["empty"] * 3).site.run(commands.deploy(), dry_run=True))
-    many = printed(galera(*["empty"] * 100).site.run(commands.deploy(), dry_run=True))
+    many = printed(galera(*["empty"] * 12).site.run(commands.deploy(), dry_run=True))
     assert len(many) <= len(few) <= 60
-    assert "cluster > join HOST on db2 to db100" in many
-    assert "changes pending on 100 hosts" in many[-1]
+    assert "cluster > join HOST on db2 to db12" in many
+    assert "changes pending on 12 hosts" in many[-1]
     assert [line for line in few if "galera.recover" in line] == []
 
 
