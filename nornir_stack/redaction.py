@@ -37,7 +37,7 @@ _SECRET_KEY = re.compile(
 )
 # Never a secret, whatever the key: a number, a switch, a path, another option, nothing
 _HARMLESS_VALUE = re.compile(r"-?\d+(\.\d+)?|true|false|yes|no|on|off|none|<[^>]*>|/[\w./-]*|\$\{?\w+\}?|", re.IGNORECASE)
-PRIVATE_KEY_MARKER = re.compile("-----(?P<edge>BEGIN|END) [A-Z ]*PRIVATE KEY-----")  # RFC 7468
+PRIVATE_KEY_MARKER = re.compile("-----(?P<edge>BEGIN|END) [A-Z ]*PRIVATE KEY( BLOCK)?-----")  # RFC 7468 and 9580
 _FIRST_WORD = re.compile(r"\s*['\"]?[^\s=:('\"]*")
 _SEPARATOR = re.compile(r"[\s=:('\"]*")
 # the password in scheme://user:password@host; there may be several in one value (transport_url)
@@ -171,9 +171,12 @@ def redact_lines(text: str) -> list[str]:
     secret: int | None = None
     in_key = False
     for line in text.splitlines():
-        if (marker := PRIVATE_KEY_MARKER.search(line)) or in_key:
-            found.append(line if marker else MASK)
-            in_key = marker["edge"] == "BEGIN" if marker else True
+        if markers := list(PRIVATE_KEY_MARKER.finditer(line)):
+            found.append(_redact_key_line(line, markers[0], in_key=in_key))
+            in_key = markers[-1]["edge"] == "BEGIN"
+            continue
+        if in_key:
+            found.append(MASK)
             continue
         indent = len(line) - len(line.lstrip())
         if secret is not None and indent > secret and line.strip():
@@ -183,6 +186,15 @@ def redact_lines(text: str) -> list[str]:
         secret = indent if shown.endswith(MASK) else None
         found.append(shown)
     return found
+
+
+def _redact_key_line(line: str, marker: re.Match[str], *, in_key: bool) -> str:
+    """Redact a line with the beginning or end of a private key. JSON and environment files have the whole key in one line."""
+    if line.strip() == marker[0]:
+        return line
+    if in_key or marker["edge"] == "END":
+        return MASK
+    return redact_line(line[: marker.start()] + MASK)
 
 
 def redacted_diff(path: str, old: str | None, new: str | None) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nornir_stack.redaction import MASK, redact_line, redact_lines, redacted_diff
+from nornir_stack.redaction import MASK, redact_data, redact_line, redact_lines, redacted_diff
 from nornir_stack.secret import Secret
 
 OLD = "[DEFAULT]\ntransport_url = rabbit://a:pw1@h1:5672,a:pw2@h2:5672/\n[x]\nadmin_password = old1\ndebug = false\n"
@@ -61,6 +61,34 @@ def test_a_private_key_is_hidden() -> None:
     key = "a\n-----BEGIN RSA PRIVATE KEY-----\nMIIE\n  x\n-----END RSA PRIVATE KEY-----\nb"
     begin, end = "-----BEGIN RSA PRIVATE KEY-----", "-----END RSA PRIVATE KEY-----"
     assert redact_lines(key) == ["a", begin, MASK, MASK, end, "b"]
+
+
+BEGIN, END = "-----BEGIN PRIVATE KEY-----", "-----END PRIVATE KEY-----"
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        (f'"private_key": "{BEGIN}\\nMIIE\\n{END}\\n",', [f'"private_key": {MASK}']),
+        (f"PEM={BEGIN} MIIE {END}", [f"PEM={MASK}"]),
+        (f'pem: "{BEGIN}MIIE\nMIIE\nMIIE{END}"', [f'pem: "{MASK}', MASK, MASK]),
+        (f"MIIE{END}", [MASK]),
+        (f"{BEGIN}\nMIIE{BEGIN}\n{END}", [BEGIN, MASK, END]),
+        (
+            "-----BEGIN PGP PRIVATE KEY BLOCK-----\nlQOY\n-----END PGP PRIVATE KEY BLOCK-----",
+            ["-----BEGIN PGP PRIVATE KEY BLOCK-----", MASK, "-----END PGP PRIVATE KEY BLOCK-----"],
+        ),
+    ],
+    ids=["JSON", "one line", "YAML", "only the end", "a truncated key", "OpenPGP"],
+)
+def test_a_private_key_is_hidden_in_any_notation(text, shown):
+    """The lines after the key are shown."""
+    assert redact_lines(f"{text}\nport = 1") == [*shown, "port = 1"]
+
+
+def test_secrets_in_nested_data_are_hidden():
+    secret = Secret(literal="s3cret of today").reveal()
+    assert redact_data({secret: [(f"a {secret}", 1)]}) == {MASK: [(f"a {MASK}", 1)]}
 
 
 def test_what_stands_beside_a_secret() -> None:
