@@ -57,6 +57,8 @@ dangerous:
       - tests/unit/test_chain_functions.py
       - tests/unit/execution/test_peers.py
       - tests/unit/execution/test_background.py
+      - tests/unit/execution/test_turns.py
+      - tests/unit/test_promises.py
       - tests/unit/test_chain.py
     rules:
       - ChainRun.run_step

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Cluster, MemberState, Node, Result, UsageError, command, role
+from nornir_stack import Cluster, MemberState, Node, Result, Survey, UsageError, command, role
 from nornir_stack.cli.arguments import arguments
+from nornir_stack.cluster import barrier_problems
 from nornir_stack.tasks.maintenance.patch import patch
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.test_patch_guards import UPGRADE, Updates
@@ -309,3 +310,13 @@ def test_two_members_that_lost_their_data_join_again(scripted: Script) -> None:
     del model.views["kv3"], model.views["kv4"]
     assert model.site.run(replace(KV, forget=forget).form()).ok
     assert model.site.changes == ["kv1: forget kv3", "kv1: forget kv4", "kv3: kv join kv1", "kv4: kv join kv1"]
+
+
+def test_a_healthy_member_counts_even_if_it_reports_no_data():
+    """Such as a service that keeps all in memory. A bootstrap would start a second cluster."""
+    assert MemberState(has_data=False, healthy=True).has_started
+
+
+def test_a_host_without_an_answer_is_not_called_empty():
+    states = Survey({}, {"kv1": "lost"}, ("kv1",))
+    assert barrier_problems(states, required=["kv1"]) == ["No answer from kv1: lost"]
