@@ -318,7 +318,9 @@ _CLOCK = _Clock()
 _WAITING_MODULES = ("nornir_stack.tasks.", "nornir_stack.execution.chain_run", "nornir_stack.node")
 
 
-def _skip_waits(patch: pytest.MonkeyPatch) -> None:
+def skip_waits(patch: pytest.MonkeyPatch) -> None:
+    """Let the pauses of tasks and checks take no time."""
+
     def wait(event: SignalEvent, timeout: float) -> bool:
         _CLOCK.sleep(timeout)
         return event.is_set()
@@ -364,6 +366,6 @@ def scripting(nr: Nornir) -> Iterator[Site]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(connections, "_connect", connect)
         patch.setattr(ChangeGate, "change", change)
-        _skip_waits(patch)
+        skip_waits(patch)
         yield site
         nr.close_connections(on_failed=True)

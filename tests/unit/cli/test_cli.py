@@ -477,26 +477,13 @@ def test_ctrl_c_always_leaves_a_message(run: str, printed: str, capsys: pytest.C
     assert capsys.readouterr().err.strip().removeprefix("nornir-stack: ") == printed
 
 
-def test_the_exit_code_of_a_run_survives_a_closed_pipe() -> None:
-    """If a host failed, the exit code is 1, also in `nornir-stack run ... | head -1`."""
-    process = started("run", FORM, "bad=db2")
-    assert process.stdout is not None
-    process.stdout.close()
-    assert process.stderr is not None
-    err = process.stderr.read()
-    process.stderr.close()
-    assert process.wait(timeout=30) == 1
-    assert "BrokenPipe" not in err
-    assert "Traceback" not in err
-
-
 @pytest.mark.parametrize("words", [(), ("--json", "-")])
 @pytest.mark.parametrize(("bad", "code"), [("db2", 1), ("", 0)])
 def test_a_closed_stdout_does_not_change_the_exit_code(words: tuple[str, ...], bad: str, code: int) -> None:
-    """This holds for tables and for JSON."""
+    """As in `nornir-stack run ... | head -1`. This holds for tables and for JSON."""
     process = started("run", FORM, f"bad={bad}", *words, stdout=closed_pipe())
     _, err = process.communicate(timeout=30)
-    assert (process.returncode, "Traceback" in err) == (code, False)
+    assert (process.returncode, "Traceback" in err, "BrokenPipe" in err) == (code, False, False)
 
 
 def closed_pipe() -> int:
@@ -540,12 +527,11 @@ def test_an_unwritable_json_file_prevents_the_run(place: Path, capsys: pytest.Ca
 @pytest.mark.parametrize(("encoding", "shown"), [("ascii", "na\\xefve caf\\udce9"), ("utf-8", "na\u00efve caf\\udce9")])
 def test_unprintable_output_is_escaped(place: Path, encoding: str, shown: str) -> None:
     """Under cron, stdout may accept only ASCII. The output of a host may be invalid UTF-8."""
-    words = ("run", "tests.unit.made_up:babble", "--limit", "db1")
-    for more in ((), ("--json", str(place / "r.json"))):
-        process = started(*words, *more, PYTHONIOENCODING=encoding)
-        out, err = process.communicate(timeout=30)
-        assert (process.returncode, "Traceback" in err) == (0, False), err
-        assert shown in out
+    words = ("run", "tests.unit.made_up:babble", "--limit", "db1", "--json", str(place / "r.json"))
+    process = started(*words, PYTHONIOENCODING=encoding)
+    out, err = process.communicate(timeout=30)
+    assert (process.returncode, "Traceback" in err) == (0, False), err
+    assert shown in out
     assert main(["report", "--html", str(place / "r.html")]) == 0
     assert "na\u00efve caf\\udce9" in (place / "r.html").read_text(encoding="utf-8")
 

@@ -309,6 +309,7 @@ def test_a_job_ends_at_its_time_limit(
 ) -> None:
     """A task that hangs is aborted, and later steps do not start. The message says so."""
     monkeypatch.setattr(schedule, "_ABORT_SECONDS", 0.2)
+    monkeypatch.setattr("nornir_stack.execution.threads._GRACE_PERIOD", 0.2)
     made_up_job(Step("run", FORM, (f"until={tmp_path}/never",)), Step("run", "tests.unit.made_up:broken"), timeout=1)
     assert main(["schedule", "run", "status"]) == 1
     (record,) = (tmp_path / "state").rglob("report.json")

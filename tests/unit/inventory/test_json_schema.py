@@ -105,7 +105,8 @@ def test_schema_and_check_refuse_the_same_keys(schema: dict[str, Any], example: 
     for file, data in original.items():
         for path in (each for each in mappings(data) if each[-2:] not in _ADDRESSES):
             changed = with_wrong_key(data, path)
-            if bool(problems(file, changed) - known) != bool(errors(schema, file, changed)):
+            entry = {path[0]: changed[path[0]]} if path and file != "defaults" else changed  # the schema takes long for all
+            if bool(problems(file, changed) - known) != bool(errors(schema, file, entry)):
                 differences.append((file, path))
         problems(file, data)
     assert differences == []

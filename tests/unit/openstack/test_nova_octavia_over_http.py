@@ -18,6 +18,7 @@ from nornir_stack.tasks.openstack.nova.nodes import drain_node
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
 from tests.unit.fleets import fleet
 from tests.unit.openstack.pretend_cloud import NEEDS, Pretend, number
+from tests.unit.scripted import skip_waits
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -37,6 +38,7 @@ CLOUD = role("cloud")
 def pretend(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pretend]:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     register_connections()
+    skip_waits(monkeypatch)
     cloud = Pretend()
     auth = f"{{auth_url: {cloud.url}/identity/v3, username: u, password: a-word, project_name: p, user_domain_name: D,"
     (tmp_path / "clouds.yaml").write_text(f"clouds:\n  one:\n    region_name: r\n    auth: {auth} project_domain_name: D}}\n")

@@ -3,11 +3,13 @@
 
 from __future__ import annotations
 
+import select
 import shutil
 import stat
 import subprocess
 import time
 from datetime import datetime, timedelta, timezone
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -126,7 +128,10 @@ class Server:
 
 
 @pytest.fixture
-def server() -> Iterator[Server]:
+def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[Server]:
+    # mockupdb would notice its end only after a second.
+    impatient = SimpleNamespace(select=lambda *lists: select.select(*lists[:3], 0.05), error=OSError)
+    monkeypatch.setattr("mockupdb.select", impatient)
     one = Server()
     yield one
     one.mockup.stop()
