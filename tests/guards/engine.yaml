@@ -1,7 +1,11 @@
 dangerous:
   nornir_stack/changes.py:
     danger: Sends every change, unless the run is dry, read-only, interrupted or late.
-    tests: [tests/unit/test_changes.py, tests/unit/test_changes_recent.py, tests/unit/test_promises.py]
+    tests:
+      - tests/unit/execution/test_safety_rules.py
+      - tests/unit/test_changes.py
+      - tests/unit/test_changes_recent.py
+      - tests/unit/test_promises.py
     rules: [Deadline.with_timeout, Deadline.check, Deadline.check_finished, _is_dry_run, ChangeGate.read, ChangeGate.recent]
   nornir_stack/node.py:
     danger: Overwrites and deletes files, and runs commands that can cut the connection.
@@ -22,16 +26,16 @@ dangerous:
     tests: [tests/unit/execution/test_peers.py, tests/unit/test_promises.py]
   nornir_stack/execution/guards.py:
     danger: Chooses the checks that must pass before a host is interrupted.
-    tests: [tests/unit/execution/test_peers.py]
+    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/execution/test_peers.py]
     rules: [guard_checks, _may_run_on]
   nornir_stack/execution/runner.py:
     danger: Runs the tasks of nr.run, which can stop services.
-    tests: [tests/unit/test_promises.py]
-    rules: [_Calls.call, _Calls._lock, _Calls.give_turns]
+    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/test_promises.py]
+    rules: [_Calls.call, _Calls.give_turns]
   nornir_stack/execution/run.py:
     danger: Starts the stages of a chain function.
-    tests: [tests/unit/test_chain_functions.py, tests/unit/test_engine_rules.py]
-    rules: [Run.read, Run.ask, Run.include, Run._end_decision]
+    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/test_chain_functions.py, tests/unit/test_engine_rules.py]
+    rules: [Run.ask, Run.include, Run._end_decision]
   nornir_stack/cluster.py:
     danger: Bootstraps a user's cluster, and restarts its members.
     tests: [tests/unit/test_cluster.py]
@@ -74,7 +78,13 @@ dangerous:
       - ChainRun._wait_for_check
   nornir_stack/chain.py:
     danger: Decides whether a check passes, and what may run in the background.
-    tests: [tests/unit/test_engine_rules.py, tests/unit/test_chain_functions.py, tests/unit/execution/test_background.py, tests/unit/test_chain.py]
+    tests:
+      - tests/unit/execution/test_safety_rules.py
+      - tests/unit/test_engine_rules.py
+      - tests/unit/test_chain_functions.py
+      - tests/unit/execution/test_background.py
+      - tests/unit/test_promises.py
+      - tests/unit/test_chain.py
     rules: [Check.judge, Stage.__post_init__, Stage.interrupts_hosts, _batch_size]
   nornir_stack/redaction.py:
     danger: Keeps secrets out of reports, and decides which files others must not read.

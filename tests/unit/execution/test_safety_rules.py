@@ -1,14 +1,21 @@
 """Rules of the engine that decide whether anything more is sent to a host."""
 
+from contextlib import suppress
+from functools import partial
 from threading import Event
 from types import SimpleNamespace
 
 import pytest
+from nornir.core.exceptions import NornirSubTaskError
+from nornir.core.task import Result as NornirResult
 
-from nornir_stack import Chain, Check, Node, Stage, all_hosts, chain, hosts, interrupts_host
-from nornir_stack.changes import deadline_of
-from nornir_stack.errors import CancelledError, Interrupted, RefusedError, UsageError
+from nornir_stack import Chain, Check, Node, Stage, Survey, all_hosts, bind, chain, hosts, interrupts_host
+from nornir_stack.chain import Plan, batches
+from nornir_stack.changes import Deadline, deadline_of
+from nornir_stack.errors import CancelledError, Interrupted, RefusedError, TimedOutError, UsageError
+from nornir_stack.execution.executor import execute
 from nornir_stack.execution.host_tasks import downgrade_dry_run_failures
+from nornir_stack.execution.runner import StackRunner
 from nornir_stack.results import HostReport, Status, TaskReport
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply
@@ -132,6 +139,81 @@ def test_a_guard_does_not_overrule_the_check_before_a_stage(site, guard):
     assert "No backup." in site.refusal(Chain("c", Stage("s", [interrupts_host(write)], all_hosts, before=blocked)))
 
 
+def test_one_task_that_interrupts_separates_the_hosts_of_a_stage(site):
+    """The first host has its check before the second one begins."""
+    broken = Check(look, lambda _: ["Broken."], all_hosts)
+    site.run(Chain("c", Stage("s", [look, interrupts_host(write)], all_hosts, after=broken)))
+    assert site.changes == ["web1: write"]
+
+
+@pytest.mark.parametrize(
+    ("problems", "allow_missing", "verdict"),
+    [([], False, "No answer from web2: lost"), ([], True, ""), (["Broken."], False, "Broken.")],
+)
+def test_a_check_passes_without_an_answer_only_if_it_says_so(problems, allow_missing, verdict):
+    """A problem of the hosts that answer is not hidden by one that does not."""
+    check = Check(look, lambda survey: problems * len(survey), all_hosts, allow_missing=allow_missing)
+    assert "".join(check.judge(Survey({"web1": None}, {"web2": "lost"}, ("web1", "web2")))) == verdict
+
+
+@pytest.mark.parametrize("option", ["before", "after", "always"])
+def test_a_background_stage_has_no_check_and_is_no_repair(option):
+    value = True if option == "always" else Check(look, lambda _: [], all_hosts)
+    with pytest.raises(UsageError, match="a background stage cannot have"):
+        Stage("s", [write], all_hosts, background=True, **{option: value})
+
+
+def wipe(run, *, force: bool = False):
+    """Stand for a chain function with a flag."""
+
+
+@pytest.mark.parametrize(
+    ("mistake", "error"),
+    [
+        (lambda: batches(["web1", "web2"], "100"), "not '100'"),
+        (lambda: chain(hosts=all_hosts)(wipe)(force="no"), "force"),
+        (lambda: Plan("p", look, partial(wipe, force="no"), all_hosts), "force"),
+        (lambda: chain(hosts=all_hosts)(wipe)(forse=True), "forse"),
+        (lambda: chain(hosts=all_hosts)(lambda _run, *_names: None), "needs a name"),
+        (lambda: chain(hosts="web"), "not a selector"),
+        (lambda: bind(partial(write, "web1")), "by name"),
+        (lambda: bind(lambda _task, name: name, name="a"), "Nornir reserves"),
+        (lambda: Chain("c", Stage("s", [write], all_hosts), Stage("s", [look], all_hosts)), "two parts"),
+    ],
+)
+def test_a_mistake_in_a_chain_is_refused_before_it_runs(mistake, error):
+    """The text "no" would be a true flag."""
+    with pytest.raises(UsageError, match=error):
+        mistake()
+
+
+def test_a_chain_function_does_not_go_on_after_a_failed_stage(site):
+    """Its next lines may act by themselves, such as deleting the old copy on this machine."""
+    lines = []
+
+    @chain(hosts=all_hosts)
+    def move(run):
+        run.stage("copy", [fail], all_hosts)
+        lines.append("delete the original")
+
+    assert (site.run(move()).exit_code, lines) == (1, [])
+
+
+@pytest.mark.parametrize(("situation", "agreed"), [("real", True), ("no terminal", False), ("dry", False), ("Ctrl-C", False)])
+def test_only_a_real_run_on_a_terminal_gets_a_yes(site, situation, agreed):
+    answers = []
+
+    @chain(hosts=all_hosts)
+    def asking(run):
+        if situation == "Ctrl-C":
+            run._engine.state.stop.set()
+        answers.append(run.ask("Delete?"))
+
+    with suppress(Interrupted):
+        execute(asking(), site.nr, dry_run=situation == "dry", ask=None if situation == "no terminal" else lambda _: True)
+    assert answers == [agreed]
+
+
 def test_the_guard_waits_for_the_host_of_the_last_turn(site, guard):
     """Before the first turn it does not wait, because nothing is recovering then."""
     guard.answers = [["Not ready."]]
@@ -175,6 +257,25 @@ def test_no_turn_follows_a_host_that_was_abandoned(site, monkeypatch):
     assert "web1 failed in its turn" in report.stages[0].host("web2").error
 
 
+@pytest.mark.parametrize("in_subtask", [False, True])
+def test_a_failed_result_ends_the_turns_of_nr_run(site, in_subtask):
+    """The tasks of Nornir's plugins return a failure instead of raising it. One of a subtask counts even if it is caught."""
+
+    def verify(task):
+        return NornirResult(task.host, failed=True)
+
+    def restart_and_verify(task):
+        restart(task)
+        if not in_subtask:
+            return verify(task)
+        with suppress(NornirSubTaskError):
+            task.run(verify)
+        return None
+
+    site.nr.with_runner(StackRunner()).run(restart_and_verify)
+    assert site.changes == ["web1: restart"]
+
+
 def test_no_service_is_stopped_after_a_background_stage_has_failed(site):
     background = Stage("copy", [fail], hosts("web2"), background=True)
     assert "copy failed" in site.refusal(Chain("c", background, Stage("s", [restart], hosts("web1"))))
@@ -212,7 +313,47 @@ def test_ctrl_c_ends_the_wait_for_a_check(site):
     assert (reads, site.changes) == (["web1"], [])
 
 
+# Time limits
+
+
+def test_an_abandoned_thread_gets_no_new_time_with_its_next_task():
+    abandoned = Deadline()
+    abandoned.close()
+    with pytest.raises(TimedOutError):
+        abandoned.with_timeout(60, None).check("write")
+
+
+@pytest.mark.parametrize(("of_stage", "of_task", "left"), [(None, 1e6, 1e6), (2e6, 1e6, 1e6), (1e6, 2e6, 1e6)])
+def test_the_earlier_of_two_time_limits_counts(monkeypatch, of_stage, of_task, left):
+    monkeypatch.setattr("nornir_stack.changes.time", SimpleNamespace(monotonic=lambda: 0.0))
+    assert Deadline(deadline=of_stage).with_timeout(of_task, None).remaining(None) == left
+
+
 # Dry runs
+
+
+def test_dry_run_as_an_argument_holds_under_nornirs_own_runner(site):
+    def plugin(task, *, dry_run):
+        task.run(write)
+
+    assert not site.nr.run(plugin, dry_run=True).failed
+    assert site.changes == []
+
+
+def test_after_a_pending_change_only_an_independent_read_has_an_answer(site):
+    """The answer from before the change is not used again."""
+    site["web1"].answer("version", "1")
+    answers = []
+
+    def upgrade(task):
+        node = Node(task)
+        node.gate.recent("version", lambda: node.read("version"), max_age=1e6)
+        node.gate.change("upgrade", lambda: None)
+        answers.append(node.read("version", ignore_pending=True).text)
+        answers.append(node.gate.recent("version", lambda: node.read("version"), max_age=1e6))
+
+    site.run(upgrade, on=hosts("web1"), dry_run=True)
+    assert answers == ["1"]
 
 
 def test_a_dry_run_reads_a_check_once(site):
