@@ -34,7 +34,8 @@ def recover(
     off a `wsrep_desync` that a backup has left.
 
     Args:
-        lost: Members that are lost. Data that exists only there is lost. The run stops if one of them is alive.
+        lost: Members that are lost. Data that exists only there is lost. The run stops if one of them is alive. If the
+            cluster restarts without them, they stay out until a later run gives them a full copy.
         keep_data_of: If members have different cluster UUIDs, keep the data of this member. The others take an SST.
         backup_first: False lets the SST overwrite the old data. By default the data is archived on its host, which needs disk space.
         confirm: The token that the refusal shows. Necessary if a lost member ran longer than all others.
@@ -46,6 +47,7 @@ def recover(
         lost,
         saves_state=True,
         keeps_data=backup_first,
+        keeps_given_up=backup_first,
         final_checks=(check_replication(lost),),
         confirm=confirm,
     )

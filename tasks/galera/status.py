@@ -24,6 +24,7 @@ from nornir_stack.tasks.galera.member.metrics import (
 )
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
+from nornir_stack.tasks.galera.planning.given_up import given_up_members
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, list_expelled_members, stalled_members
@@ -153,10 +154,7 @@ def explain_problems(view: ClientView, problems: Sequence[str], *, lost: Sequenc
 
 
 def _boot_advice(silent: Sequence[str]) -> str:
-    """Say how silent members return. The others cannot tell whether they were bootstrapped without them."""
-    names = join_words(silent)
-    start = f"Start {names} or repair the connection first, and then run galera.recover."
-    return f"{start} But if you have restarted the cluster without {names}, the old data there must not return."
+    return f"Start {join_words(silent)} or repair the connection first, and then run galera.recover."
 
 
 def _remedy(view: ClientView, *, has_stopped: bool) -> str:
@@ -165,7 +163,7 @@ def _remedy(view: ClientView, *, has_stopped: bool) -> str:
         if not eviction_blockers(members, name):
             return f"galera.evict member={name}"
     is_left_desynced = any(member.is_idle_donor and member.desynced for member in members.values())
-    if has_stopped or is_left_desynced:
+    if has_stopped or is_left_desynced or given_up_members(members):
         return "galera.recover"
     has_other_cause = stalled_members(members) or view.at_limit or view.is_drained
     is_path_broken = view.is_outage and view.available and not has_other_cause

@@ -91,6 +91,10 @@ class HaproxyState:
         """The backends in the state `drain`. It outlasts a reboot of their hosts."""
         return {backend.name for backend in self.backends if backend.state == "drain"}
 
+    def states_of(self, name: str) -> set[AdminState]:
+        """Return the administrative states of a backend in all listeners. The set is empty if HAProxy does not know it."""
+        return {backend.state for backend in self.backends if backend.name == name}
+
     @property
     def statuses(self) -> list[str]:
         """Each backend with its status, such as `reads/db1 UP`."""

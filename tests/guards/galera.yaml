@@ -8,6 +8,13 @@ dangerous:
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_member_scripts.py
+      - tests/unit/galera/test_given_up.py
+  tasks/galera/member/exclusions.py:
+    danger: Closes and opens Galera's port for members.
+    tests: [tests/unit/galera/test_given_up.py]
+  tasks/galera/steps/given_up.py:
+    danger: Decides which hosts keep a member out, and drains it.
+    tests: [tests/unit/galera/test_given_up.py]
   tasks/galera/member/datadir.py:
     danger: Archives data directories, and renames or edits the state files that decide about an SST or a bootstrap.
     tests:
@@ -47,6 +54,7 @@ dangerous:
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_stalls.py
+      - tests/unit/galera/test_given_up.py
     survivors:
       "_remerge_stages: no filter: member.non_primary and member.wsrep":
         The mutant only adds a wait, which reads.
@@ -184,5 +192,6 @@ dangerous:
     danger: Makes a server bootstrap at each start.
     tests: [tests/unit/galera/test_lone_member.py]
 harmless:
+  tasks/galera/setup/view_check.py: Only writes its own script and its own drop-in.
   tasks/galera/backups/origin.py: Only creates its own table.
   tasks/galera/heartbeat.py: Only creates its own tables and its own user.

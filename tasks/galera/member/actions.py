@@ -5,11 +5,12 @@ from __future__ import annotations
 from nornir.core.task import Task
 
 from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, command, read_script, refuse, sh
-from nornir_stack.tasks.galera.member.datadir import archive_grastate, set_safe_to_bootstrap
+from nornir_stack.tasks.galera.member.datadir import archive_datadir, archive_grastate, set_safe_to_bootstrap
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.disk_space import start_blockers
 from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.member.observe import (
+    forget_position,
     get_member_settings,
     read_member,
     require_no_leftovers,
@@ -112,6 +113,36 @@ def evict_member(task: Task) -> Result[None]:
     return node.result()
 
 
+def discard_data(task: Task, *, keep: bool = True) -> Result[None]:
+    """Stop this member and empty its data directory, so that it gets a full copy.
+
+    Args:
+        keep: Rename the directory. False deletes its files.
+    """
+    node = Node(task)
+    now = read_member(node)
+    galera, product = get_member_settings(node)
+    diff = f"-{node.name} runs"
+    if now.wsrep:
+        run_while_progressing(node, command("systemctl", "stop", *product.units), diff=diff, drained=True)
+    elif now.running:
+        description = f"kill {product.unit}, which ignores a normal stop while it looks for a Primary component"
+        node.change(sh(_KILL, *product.units), description=description, diff=diff, idempotent=True)
+    if not node.dry_run and read_member(node).running:
+        raise RefusedError(f"{node.name}: a server still runs outside of {product.unit}. Stop it, and run the command again.")
+    if keep:
+        archive_datadir(node)
+    else:
+        _empty_datadir(node, f"delete the old data in {galera.datadir}")
+    forget_position(node)
+    return node.result()
+
+
+def _empty_datadir(node: Node, description: str) -> None:
+    datadir = get_member_settings(node)[0].datadir
+    node.change(sh(_EMPTY_DATADIR, datadir, label=description), description=description, diff=f"-{datadir}/*", idempotent=True)
+
+
 def resync(task: Task) -> Result[Member]:
     """Return this member to flow control. Wait until it has caught up."""
     node = Node(task)
@@ -211,8 +242,7 @@ def prepare_to_join(node: Node, now: Member) -> None:
     _kill_stale_sst(node, now)
     datadir = get_member_settings(node)[0].datadir
     if now.is_partial_sst:
-        what = f"remove the rest of an interrupted SST from {datadir}"
-        node.change(sh(_EMPTY_DATADIR, datadir, label=what), description=what, diff=f"-{datadir}/*", idempotent=True)
+        _empty_datadir(node, f"remove the rest of an interrupted SST from {datadir}")
         return
     if now.needs_wsrep_recover and not node.dry_run:  # a dry run would end here, and not show that the member joins
         try:

@@ -126,7 +126,7 @@ def discard_state(task: Task, *, seen: Position, keep: bool = False) -> Result[N
     _require_down(node, now)
     require_position(node, now.position, seen)
     if keep and (now.has_data or now.grastate is not None):
-        _archive_datadir(node)
+        archive_datadir(node)
     elif now.grastate is not None:
         archive_grastate(node, now)
     forget_position(node)
@@ -148,14 +148,14 @@ def stop_and_discard(task: Task, *, seen: Position, keep: bool = False) -> Resul
     _, product = get_member_settings(node)
     diff = f"-{node.name} in service\n-{seen}\n"
     if keep:
-        _archive_datadir(node, *product.units, diff=diff)
+        archive_datadir(node, *product.units, diff=diff)
         return node.result()
     label = f"stop {product.unit} and discard its state file"
     run_while_progressing(node, sh(STOP_AND_DISCARD, now.files.grastate, *product.units, label=label), diff=diff)
     return node.result()
 
 
-def _archive_datadir(node: Node, *units: str, diff: str = "") -> None:
+def archive_datadir(node: Node, *units: str, diff: str = "") -> None:
     """Stop `units` and rename the data directory."""
     datadir = get_member_settings(node)[0].datadir
     label = f"{f'stop {units[0]} and ' if units else ''}archive {datadir}"

@@ -12,6 +12,7 @@ from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result,
 from nornir_stack.tasks.galera.member import probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses
+from nornir_stack.tasks.galera.member.exclusions import RECORD, parse_exclusions
 from nornir_stack.tasks.galera.member.time_limits import ANSWER_SECONDS
 from nornir_stack.tasks.galera.member.vendors import Product, product_on
 from nornir_stack.tasks.galera.planning.member import DONOR, ZERO_UUID, Member, Position, with_recovered_position
@@ -110,6 +111,8 @@ def _read_member(node: Node, ask: Sequence[str]) -> Member:
     if member.unresponsive and (refused := node.read(_FORWARDING, exit_codes=None).text):
         error = f"{error}; sshd has {', '.join(refused.splitlines())}"
     answers = tuple((peers[peer], peer[1]) for peer in seen.answers)
+    if record := seen.files.get(RECORD):
+        member = replace(member, exclusions=parse_exclusions(record.text))
     member = replace(member, answers=answers, sql_error=error, is_crowded=is_crowded, files=probe.find_files(seen, datadir))
     return _with_remembered_position(node, replace(member, is_idle_donor=_is_idle_donor(node, member)))
 

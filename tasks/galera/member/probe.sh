@@ -126,7 +126,9 @@ if [ -z "$has_data" ] && ! ls -d -- "$datadir".given-up-* >/dev/null 2>&1; then
 fi
 
 set --
-for file in "$state_folder/grastate.dat" "$state_folder/gvwstate.dat" "$datadir/mysqld-auto.cnf"; do
+for file in "$state_folder/grastate.dat" "$state_folder/gvwstate.dat" "$datadir/mysqld-auto.cnf" \
+    /var/lib/nornir-stack/galera-given-up.json
+do
     [ ! -f "$file" ] || set -- "$@" "$file"
 done
 echo files

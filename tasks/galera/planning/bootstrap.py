@@ -19,6 +19,7 @@ from nornir_stack.tasks.galera.planning.divergence import (
     no_uuid_message,
     split_brain_message,
 )
+from nornir_stack.tasks.galera.planning.given_up import plan_readmission
 from nornir_stack.tasks.galera.planning.health import (
     completion_problems,
     describe_state,
@@ -48,9 +49,9 @@ def plan_deploy(seen: Survey[Member], *, lost: Sequence[str] = ()) -> Decision:
     if len(groups) > 1:
         return Blocked(split_brain_message(seen, groups))
     is_complete = bool(groups) and not completion_problems(seen, lost=lost)
-    blocker = None if is_complete else find_blocker(seen, lost)
-    if blocker:
-        return blocker
+    first_step = None if is_complete else plan_readmission(seen, lost) or find_blocker(seen, lost)
+    if first_step:
+        return first_step
     hosts = active_members(seen, lost)
     if groups:
         return plan_join(seen, groups[0], hosts)
@@ -271,7 +272,7 @@ def _bootstrap_losses(seen: Survey[Member], hosts: Sequence[str], first: str) ->
     if excluded:
         losses.append(
             f"Excluded: {join_words(excluded)}. Writes that exist only there are lost."
-            " MariaDB must not start there with its old data: it could form a second cluster, or join with other rows."
+            " A member that may have such writes stays out until galera.recover gives it a full copy."
         )
     losses += [
         f"Prepared XA transactions on {host}: {count}. They will be rolled back, and a joining member takes an SST."

@@ -14,6 +14,7 @@ from nornir_stack.tasks.galera.member.client_access import describe_remedy
 from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version
 from nornir_stack.tasks.galera.planning.components import membership_problems, primary_components, unknown_state_problems
+from nornir_stack.tasks.galera.planning.given_up import given_up_problems
 from nornir_stack.tasks.galera.planning.member import DONOR, SYNCED, Member, Wsrep
 from nornir_stack.tasks.galera.planning.stalls import idle_donor_problem, stop_risks
 from nornir_stack.text import join_words
@@ -150,7 +151,7 @@ def agreement_problems(seen: Survey[Member]) -> list[str]:
 
 def health_problems(seen: Survey[Member], *, lost: Sequence[str] = ()) -> list[str]:
     """Say why the cluster is not healthy: a member is down, unknown or not Synced, or the members disagree."""
-    problems = unknown_state_problems(seen, lost)
+    problems = unknown_state_problems(seen, lost) + given_up_problems(seen, lost)
     problems += [f"{host} is down." for host, member in seen.items() if not member.running and host not in lost]
     if not any(member.running for _, member in seen.items()):
         problems.append("No member is known to run." if seen.missing else "No member is running.")

@@ -117,6 +117,16 @@ class BootstrapLeftover:
         return self.problem
 
 
+@dataclass(frozen=True, order=True)
+class Exclusion:
+    """A member that a recovery gave up at a time. The exclusion ends when the member's old data is set aside."""
+
+    name: str
+    address: str
+    time: str
+    has_ended: bool = False
+
+
 @dataclass(frozen=True)
 class Wsrep:
     """What a running server reports (`SHOW GLOBAL STATUS LIKE 'wsrep%'`)."""
@@ -237,6 +247,8 @@ class Member:
     """What stops clients or their writes, although the member is in service, such as `read_only = ON`."""
     is_drained: bool = field(default=False, compare=False)
     """Whether its drain flag is set, so that load balancers send it no clients."""
+    exclusions: tuple[Exclusion, ...] = field(default=(), repr=False)
+    """What its host has recorded about given-up members."""
     is_restoring: bool = False
     """Whether the data directory is from a restore that is not complete."""
     desynced: bool = False

@@ -68,6 +68,17 @@ class Resync:
 
 
 @dataclass(frozen=True)
+class Readmit:
+    """Stop the members `discard` and set their data aside. Then end the exclusion of `members`, and plan again."""
+
+    members: tuple[str, ...]
+    discard: tuple[str, ...]
+    reasons: tuple[str, ...]
+    gives_up: tuple[str, ...] = ()
+    """Lost members of the side whose data is discarded."""
+
+
+@dataclass(frozen=True)
 class BootstrapTarget:
     """The member that may become the Primary component, as long as its position is still `position`."""
 
@@ -115,4 +126,4 @@ class StartPlan:
     losses: tuple[str, ...] = ()
 
 
-Decision: TypeAlias = "Blocked | NoChange | Wait | RecoverPositions | Stop | Evict | Resync | Promote | StartPlan"
+Decision: TypeAlias = "Blocked | NoChange | Wait | RecoverPositions | Stop | Evict | Resync | Readmit | Promote | StartPlan"

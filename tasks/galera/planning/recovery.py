@@ -25,6 +25,7 @@ from nornir_stack.tasks.galera.planning.divergence import (
     group_by_cluster_uuid,
     split_brain_message,
 )
+from nornir_stack.tasks.galera.planning.given_up import plan_readmission
 from nornir_stack.tasks.galera.planning.health import stays_in_bootstrap_mode
 from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.tasks.galera.planning.plan import (
@@ -54,9 +55,9 @@ def plan_recovery(seen: Survey[Member], *, lost: Sequence[str] = (), keep: str |
         keep: The member whose data the operator chose to keep (`keep_data_of`).
     """
     groups = primary_components(seen)
-    blocker = _option_conflict(seen, groups, lost, keep) or find_blocker(seen, lost)
-    if blocker:
-        return blocker
+    first_step = _option_conflict(seen, groups, lost, keep) or plan_readmission(seen, lost, keep) or find_blocker(seen, lost)
+    if first_step:
+        return first_step
     hosts = active_members(seen, lost)
     if len(groups) > 1 and keep:
         return _plan_kept_side(seen, next(group for group in groups if keep in group), hosts)
@@ -177,7 +178,7 @@ def _promotion_blocker(best: str, member: Member) -> str | None:
 
 def _excluded_warning(seen: Survey[Member], hosts: Sequence[str]) -> tuple[str, ...]:
     excluded = [host for host in seen.hosts if host not in hosts]
-    risk = "If a server still runs there, there will be two clusters. It must not return with its old data."
+    risk = "If a server still runs there, there will be two clusters. It stays out until galera.recover gives it a full copy."
     return (f"Excluded: {join_words(excluded)}. {risk}",) if excluded else ()
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
+from nornir_stack.tasks.galera.planning.given_up import given_up_problems
 from nornir_stack.tasks.galera.planning.health import agreement_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import stop_risks
@@ -45,7 +46,7 @@ def plan_restart_order(
     if unknown:
         raise RefusedError(f"Not in the cluster: {join_words(unknown)}. Its members are {join_words(maintained)}.")
     left = left_drained(seen)
-    problems = stop_blockers(seen, left[0] if left else "")
+    problems = given_up_problems(member_survey(seen)) or stop_blockers(seen, left[0] if left else "")
     if problems:
         raise RefusedError("No member was restarted:\n" + "\n".join(problems), run=start_command(seen))
     reasons = {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from pathlib import PurePosixPath
 
 from nornir.core.task import Task
 
@@ -17,6 +18,7 @@ from nornir_stack.tasks.galera.setup.cluster_address import sst_donors
 from nornir_stack.tasks.galera.setup.refused_options import option_warnings
 from nornir_stack.tasks.galera.setup.releases import version_blockers
 from nornir_stack.tasks.galera.setup.repository import configure_repository, install_without_server_upgrade
+from nornir_stack.tasks.galera.setup.view_check import install_view_check
 from nornir_stack.tasks.system.automatic_updates import exclude_from_updates
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.firewall import firewall
@@ -105,7 +107,7 @@ def read_config_options(node: Node, text: str) -> dict[str, str]:
 
 
 def write_config(task: Task) -> Result[tuple[str, ...]]:
-    """Write the configuration file and create the data directory. Return warnings about the settings.
+    """Write the configuration of the server and its unit, and create the data directory. Return warnings about the settings.
 
     A running server keeps its old configuration until galera.rolling_restart restarts it.
 
@@ -121,7 +123,8 @@ def write_config(task: Task) -> Result[tuple[str, ...]]:
         node.make_directory(product.config.rpartition("/")[0])
     node.write_file(product.config, text, mode="0644", owner="root:root")
     is_written = before == text or not node.dry_run
-    if is_written and (overridden := overridden_options(read_config_options(node, text), read_next_options(node))):
+    effective = read_next_options(node)
+    if is_written and (overridden := overridden_options(read_config_options(node, text), effective)):
         if before is None:
             node.remove_file(product.config)
         elif before != text:
@@ -134,6 +137,7 @@ def write_config(task: Task) -> Result[tuple[str, ...]]:
     folder = node.file_state(galera.datadir, ignore_pending=True)
     if folder is None or folder.owner != "mysql":  # keep the modes of an existing one: clients may use a socket in it
         node.make_directory(galera.datadir, mode="0750", owner="mysql:mysql")
+    install_view_check(node, str(PurePosixPath(galera.datadir, effective.get("wsrep_data_home_dir", ""))))
     return node.result(tuple(config_warnings(galera)))
 
 

@@ -24,6 +24,7 @@ from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS, DONOR_SE
 from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import Version, newer_donors, parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
+from nornir_stack.tasks.galera.planning.given_up import given_up_members, members_to_give_up
 from nornir_stack.tasks.galera.planning.health import (
     promotion_problems,
     removal_problems,
@@ -40,6 +41,7 @@ from nornir_stack.tasks.galera.planning.plan import (
     Evict,
     NoChange,
     Promote,
+    Readmit,
     RecoverPositions,
     Resync,
     StartPlan,
@@ -49,6 +51,7 @@ from nornir_stack.tasks.galera.planning.plan import (
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages, nothing_is_alive
 from nornir_stack.tasks.galera.steps.checks import has_joined, is_ready, members_except
+from nornir_stack.tasks.galera.steps.given_up import share_exclusions
 from nornir_stack.text import join_words
 
 _COMPARE = "galera.member_status --limit db"
@@ -62,6 +65,7 @@ class PlanContext:
     Attributes:
         saves_state: Save each member's state files before the first change.
         keeps_data: Archive data that an SST would replace.
+        keeps_given_up: Archive the data of a given-up member that returns. False deletes it.
         final_checks: Parts that run at the end, if the run changed anything.
         confirm: The operator's token for later writes on a lost member.
     """
@@ -70,6 +74,7 @@ class PlanContext:
     lost: tuple[str, ...] = ()
     saves_state: bool = False
     keeps_data: bool = False
+    keeps_given_up: bool = True
     final_checks: tuple[Chain, ...] = ()
     confirm: str = ""
     last_plan: Decision | None = None
@@ -121,7 +126,7 @@ def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
         raise RefusedError(plan.reason, run=plan.run)
     if isinstance(plan, NoChange):
         checks = context.final_checks if context.has_changed else ()
-        return Chain("no change", *checks, reasons=[plan.reason])
+        return Chain("no change", *share_exclusions(survey, context.lost), *checks, reasons=[plan.reason])
     if context.rounds > len(survey.hosts) + _EXTRA_ROUNDS:
         raise RefusedError("The state of the members keeps changing. Compare them.", run=_COMPARE)
     if isinstance(plan, Wait):
@@ -130,6 +135,8 @@ def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
         raise RefusedError("No progress: the last step did not change the cluster's state. Compare the members.", run=_COMPARE)
     if isinstance(plan, StartPlan):
         return _build_start_chain(plan, survey, context)
+    if isinstance(plan, Readmit):
+        return _build_readmission(plan, survey, context)
     if isinstance(plan, Evict):  # first, because a full disk has no room for saved states
         return Chain("evict", eviction_stage(plan.member), context.plan_next(plan), reasons=plan.reasons)
     reasons = (*plan.reasons, *getattr(plan, "outcomes", ()), *getattr(plan, "losses", ()))
@@ -140,6 +147,28 @@ def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
         context.plan_next(plan),
         reasons=reasons,
     )
+
+
+def _build_readmission(plan: Readmit, survey: Survey[Member], context: PlanContext) -> Chain:
+    """End the exclusion last, so that a member with its old data is still kept out after an interruption."""
+    archived = plan.discard if context.keeps_given_up else ()
+    discard = bind(actions.discard_data, keep=context.keeps_given_up)
+    return Chain(
+        "readmit",
+        *archive_space_stages(archived),
+        *context.first_stages(survey),
+        *(Stage(f"discard {name}", [discard], hosts(name)) for name in plan.discard),
+        *share_exclusions(survey, context.lost, give_up=plan.gives_up, readmit=plan.members),
+        context.plan_next(plan),
+        reasons=[*plan.reasons, *describe_archive(archived)],
+    )
+
+
+def describe_archive(names: Sequence[str]) -> list[str]:
+    """Say where the old data of these members stays."""
+    if not names:
+        return []
+    return [f"{join_words(names)}: the old data stays in a copy of the data directory that ends in .given-up-TIME."]
 
 
 def eviction_stage(name: str) -> Stage:
@@ -209,7 +238,11 @@ def _plan_promotion(survey: Survey[Member], *, plan: Promote, lost: tuple[str, .
         DB,
         timeout=AGREE_SECONDS,
     )
-    return Chain("promote", Stage("make Primary", [bind(actions.promote, target=plan.target)], hosts(host), after=is_promoted))
+    return Chain(
+        "promote",
+        *share_exclusions(survey, lost, give_up=members_to_give_up(survey, lost, plan.target.position)),
+        Stage("make Primary", [bind(actions.promote, target=plan.target)], hosts(host), after=is_promoted),
+    )
 
 
 def _sst_blockers(plan: StartPlan, survey: Survey[Member], lost: Sequence[str]) -> list[str]:
@@ -286,10 +319,7 @@ def _build_start_chain(plan: StartPlan, survey: Survey[Member], context: PlanCon
     if context.keeps_data:
         discarded = _discarded_members(plan, survey, keeps_data=True)
         archived = [host for host in discarded if survey[host].has_data or survey[host].running]
-    if archived:
-        reasons.append(
-            f"{join_words(archived)}: the old data stays in a copy of the data directory that ends in .given-up-TIME."
-        )
+    reasons += describe_archive(archived)
 
     others = tuple(dict.fromkeys((*plan.stop_first, *plan.joiners)))
     # In a split brain each side lists only its own members.
@@ -299,10 +329,11 @@ def _build_start_chain(plan: StartPlan, survey: Survey[Member], context: PlanCon
         wait = Stage("wait for membership", [], hosts(*others), after=agreed)
         return Chain("wait", wait, context.plan_next(Wait(others, problems[0])), reasons=problems)
 
-    preparation = [*_archive_space_stages(archived), *context.first_stages(survey)]
+    preparation = [*archive_space_stages(archived), *context.first_stages(survey)]
     if plan.target is None and plan.stop_first:  # their files have their final position only after the stop
+        exclusions = _exclusion_steps(plan, survey, context.lost)
         stops = _stop_stages(plan, survey, keeps_data=context.keeps_data)
-        return Chain("stop", *preparation, *stops, context.plan_next(plan), reasons=reasons)
+        return Chain("stop", *preparation, *exclusions, *stops, context.plan_next(plan), reasons=reasons)
     stages = build_stages(plan, survey, context.lost, keeps_data=context.keeps_data)
     return Chain("start", *preparation, *stages, *context.final_checks, reasons=reasons)
 
@@ -315,7 +346,8 @@ def _discarded_members(plan: StartPlan, survey: Survey[Member], *, keeps_data: b
     return [name for name in plan.joiners if name in plan.discard or (keeps_data and survey[name].unknown_origin)]
 
 
-def _archive_space_stages(names: Sequence[str]) -> list[Stage]:
+def archive_space_stages(names: Sequence[str]) -> list[Stage]:
+    """Check that these members have room for their old data next to a full copy."""
     stages = []
     for name in names:
         has_space = Check(read_disk_space, partial(archive_blockers, name=name), DB, allow_missing=True)
@@ -334,12 +366,27 @@ def _stop_stages(plan: StartPlan, survey: Survey[Member], *, keeps_data: bool) -
     return found
 
 
-def build_stages(plan: StartPlan, survey: Survey[Member], lost: tuple[str, ...], *, keeps_data: bool = False) -> list[Stage]:
+def _exclusion_steps(plan: StartPlan, survey: Survey[Member], lost: Sequence[str]) -> list[Chain]:
+    """Give up the lost members if the plan chooses a history that they may not share."""
+    if plan.target:
+        give_up = members_to_give_up(survey, lost, plan.target.position)
+        readmit = [plan.target.host] if plan.target.host in given_up_members(survey) else []  # a restore replaced its data
+        return share_exclusions(survey, lost, give_up=give_up, readmit=readmit)
+    ends_split = any(survey[name].primary for name in plan.discard)
+    return share_exclusions(survey, lost, give_up=lost if ends_split else ())
+
+
+def build_stages(
+    plan: StartPlan, survey: Survey[Member], lost: tuple[str, ...], *, keeps_data: bool = False
+) -> list[Stage | Chain]:
     """Build the stages of a start plan, in the order of its fields."""
-    found = _cleanup_stages(plan)
+    found: list[Stage | Chain] = [*_cleanup_stages(plan)]
     for name in _discarded_members(plan, survey, keeps_data=keeps_data):
         discard = bind(datadir.discard_state, seen=survey[name].position, keep=keeps_data)
         found.append(Stage(f"discard {name}", [discard], hosts(name)))
+    if plan.target and lost:  # a bootstrap that is refused gives up no member
+        found.append(Stage("other servers", [], hosts(plan.target.host), before=nothing_is_alive(survey, lost)))
+    found += _exclusion_steps(plan, survey, lost)
     if plan.target:
         host = plan.target.host
         bootstrap = bind(actions.bootstrap, target=plan.target)

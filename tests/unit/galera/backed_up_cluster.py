@@ -177,6 +177,7 @@ class Member(Store):
         host.answer(f"readlink -m -- {DATADIR}", DATADIR)
         host.answer("date -u +", "now")
         host.answer("wait for mariadb-upgrade")
+        host.answer("ip -4 rule show")
         host.answer("read the configuration as the server does")
         host.answer("read the options of the next start")
         host.answer("read what an earlier restore left", self._read_markers)

@@ -20,6 +20,7 @@ from nornir_stack import Node, Stage, hosts, settings_of
 from nornir_stack.remote_files import files
 from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
+from nornir_stack.tasks.galera.member import exclusions
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.setup import install, repository
@@ -289,6 +290,7 @@ class System:
         offered: The version of MariaDB in the repositories, if it is not the installed one.
         removed: A package that an installation would remove.
         missing: Packages that are not installed.
+        rules: Routing rules, as `ip rule show` prints them.
     """
 
     cluster: Cluster
@@ -301,6 +303,7 @@ class System:
     active: set[str] = field(default_factory=set)
     enabled: set[str] = field(default_factory=set)
     openings: dict[str, str] = field(default_factory=dict)
+    rules: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         answer = self.host.answer
@@ -309,13 +312,27 @@ class System:
         answer(files._REMOVE, partial(self._change_file, self.host._remove_file, "remove"))
         for verb in ("systemctl enable --", "systemctl start --", "systemctl try-restart"):
             answer(verb, self._systemctl)
-        for unit in ("mariadb.service", "mysql.service", "garb.service", "galera-health.socket"):
+        for unit in ("mariadb.service", "mysql.service", "garb.service", "galera-health.socket", exclusions.UNIT):
             answer(f"read the state of {unit}", partial(self._show_unit, unit))
         answer("systemctl is-active garb", lambda _: "active" if "garb.service" in self.active else "inactive")
         answer("systemctl show -p User", "nobody")
         answer("apt-get install ", self._install)
         answer("simulate apt-get install", self._simulate)
         answer("read the state of packages", self._query)
+        answer("ip -4 rule", self._rule)
+
+    @property
+    def excluded(self) -> set[str]:
+        """The addresses to which Galera's port is closed."""
+        return {rule.split()[4] for rule in self.rules}
+
+    def _rule(self, sent: Command) -> str:
+        verb = sent.argv[3]
+        if verb != "show":
+            rule = f"45: from all to {sent.argv[7]} ipproto tcp {sent.argv[10]} 4567 prohibit"
+            (self.rules.add if verb == "add" else self.rules.remove)(rule)
+            self.cluster.note_detail(self.host.name, f"{verb} rule for {sent.argv[7]}")
+        return "\n".join(self.rules)
 
     @property
     def _version(self) -> str:

@@ -20,6 +20,7 @@ from nornir_stack import DatabaseError, TimedOutError
 from nornir_stack.secret import reveal
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.heartbeat import USER
+from nornir_stack.tasks.galera.member.exclusions import RECORD
 from tests.unit.galera.shorthand import uuid
 from tests.unit.scripted import Reply
 
@@ -210,6 +211,7 @@ class Server:
         answer("save the member's state", lambda _: self.cluster.note_detail(self.name, "save state"))
         answer(f"initialize {DATADIR}", self._initialize)
         answer("remove the rest of an interrupted SST", self._empty)
+        answer("delete the old data", self._empty)
         answer("left from an interrupted SST", lambda sent: self._note(f"kill {' '.join(sent.argv[4:])}"))
         answer("set wsrep_cluster_address", self._write_addresses)
         answer("nothing in $data has changed", self._run_while_progressing)
@@ -234,7 +236,7 @@ class Server:
             lines.append("data ibdata1")
         if LEFTOVER in self.host.files:
             lines.append(f"leftover {LEFTOVER}")
-        files = {path: self.host.files[path] for path in (GRASTATE, GVWSTATE) if path in self.host.files}
+        files = {path: self.host.files[path] for path in (GRASTATE, GVWSTATE, RECORD) if path in self.host.files}
         sizes = "".join(f"{len(text)} 1 {path}\n" for path, text in files.items())
         contents = "\n".join(f"==> {path} <==\n{text}" for path, text in files.items())
         options = _print_options(self.next_options, "option ")
@@ -316,7 +318,8 @@ class Server:
     def _join(self, action: str) -> Reply | None:
         donors = self.cluster.primary_members
         modes = {_encryption(self.next_options), *(donor.encryption for donor in donors)}
-        if not self.can_start or not donors or {"plain", "tls"} <= modes:
+        is_excluded = any(self.address in self.cluster.systems[donor.name].excluded for donor in donors)
+        if not self.can_start or not donors or is_excluded or {"plain", "tls"} <= modes:
             self._note(f"{action} fails")
             return Reply(exit_code=1, err="The job failed.")
         donor = donors[0]

@@ -37,7 +37,8 @@ from nornir_stack.tasks.galera.member.metrics import (
     parse_gcache_size,
     seconds_in_transition,
 )
-from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.health import deployment_problems
+from nornir_stack.tasks.galera.planning.member import Exclusion, Member
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.galera.schema_check import Schema, schema_problems
@@ -431,7 +432,12 @@ def test_an_inventory_without_members(chain: Any) -> None:
     assert "failed: The inventory has no host with the role 'db'." in headline(report)
 
 
-def test_a_silent_member_may_have_been_left_behind() -> None:
-    """After `galera.recover lost=db3`, the plain advice to start db3 would let it join with commits that the others lack."""
-    error = explain_problems(ClientView(cluster({**WELL, "db3": "gone"})), [], lost=())
-    assert "if you have restarted the cluster without db3, the old data there must not return" in str(error)
+def test_a_given_up_member_is_a_problem_even_if_it_is_synced() -> None:
+    """Somebody has removed the rules that kept it out."""
+    members = dict(cluster(WELL))
+    members["db1"] = replace(members["db1"], exclusions=(Exclusion("db3", "10.0.0.3", "2027-01-01"),))
+    problems = deployment_problems(Survey(members))
+    assert problems == [
+        "The cluster was restarted without db3, so db3 may have other rows. galera.recover gives it a full copy."
+    ]
+    assert explain_problems(ClientView(Survey(members)), problems, lost=()).run == "galera.recover"
