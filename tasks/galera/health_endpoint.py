@@ -26,6 +26,7 @@ SCRIPT = "/usr/local/sbin/galera-health"
 SOCKET = "galera-health.socket"
 UNIT_FOLDER = "/etc/systemd/system"
 DRAIN_FLAG = "/run/galera-health.drained"
+DRAIN_AT_BOOT = "/etc/tmpfiles.d/galera-health-drained.conf"  # systemd reads it before it opens the endpoint's socket
 _ANSWER_SECONDS = 10.0
 _TCP_RETRIES = 6  # 0.2 seconds, doubled six times (tcp(7), tcp_retries2)
 _OK = 200
@@ -138,12 +139,14 @@ def drain(task: Task, *, drained: bool) -> Result[bool]:
     """Drain a member, or return it to service.
 
     Args:
-        drained: True makes the health endpoint answer 503. A reboot resets this.
+        drained: True makes the health endpoint answer 503, even after a reboot.
     """
     node = Node(task)
     if drained:
         node.write_file(DRAIN_FLAG, "")
+        node.write_file(DRAIN_AT_BOOT, f"# Written by nornir_stack (galera.drain).\nf {DRAIN_FLAG} 0644 root root -\n")
     else:
+        node.remove_file(DRAIN_AT_BOOT)
         node.remove_file(DRAIN_FLAG)
     return node.result(drained)
 

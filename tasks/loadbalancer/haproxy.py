@@ -17,7 +17,8 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import (
     read_foreign_part,
     render_config,
 )
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessions, parse_states, query_socket, read_socket
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessions, query_socket, read_socket
+from nornir_stack.tasks.loadbalancer.server_states import forced_states, parse_states, read_saved_states, save_forced_states
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, public_address, virtual_address
 from nornir_stack.tasks.system.facts import get_family
@@ -27,7 +28,6 @@ from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.text import parse_pairs
 
 TMPFILES = "/etc/tmpfiles.d/nornir-stack-haproxy.conf"
-NO_STATE = "1\n# be_id be_name srv_id srv_name\n"
 _NOT_INSTALLED = 127
 _ALERT = re.compile(r"\[ALERT\]\s+\(\d+\) : (config : )?")
 _RELOAD_SECONDS = 20.0
@@ -69,7 +69,8 @@ def haproxy(task: Task) -> Result[str]:
     else:
         virtual_address(task)
     public_address(task)
-    node.write_file(STATE_FILE, NO_STATE, ignore_pending=True)
+    states = read_socket(node, mine, "show servers state", ignore_pending=True) or read_saved_states(node)
+    save_forced_states(node, keep_valid_states(states, text))
     written = node.write_file(CONFIG, text, ignore_pending=True)
     if info is None and state.running:
         # HAProxy runs with a foreign configuration that has no socket, or a socket elsewhere.
@@ -174,9 +175,9 @@ def _reload(node: Node, mine: LoadBalancer, unit: str, text: str) -> None:
         return parse_pairs(query_socket(node, mine, "show info") or "", ":")
 
     old_pid = read_info().get("Pid")
-    states = query_socket(node, mine, "show servers state")
+    states = keep_valid_states(query_socket(node, mine, "show servers state") or "", text)
     if states:
-        _write_states(node, keep_valid_states(states, text))
+        _write_states(node, states)
     try:
         node.connection.run(command("systemctl", "reload", "--", unit), timeout=_RELOAD_SECONDS).check()
         end = time.monotonic() + _RELOAD_SECONDS
@@ -186,7 +187,8 @@ def _reload(node: Node, mine: LoadBalancer, unit: str, text: str) -> None:
                 return
             time.sleep(0.1)
     finally:
-        _write_states(node, NO_STATE)
+        if states:
+            _write_states(node, forced_states(states))
     log = node.connection.run(command("journalctl", "--no-pager", "-q", "-o", "cat", "-n", "20", "-u", unit), timeout=30)
     alerts = "; ".join(parse_alerts(log.text))
     raise RefusedError(f"{node.name}: {unit} still runs with the old configuration after a reload. Its log: {alerts}")

@@ -11,8 +11,9 @@ from typing import ClassVar, Literal, TypeAlias
 
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, Node, RefusedError, Result, Survey, UsageError, settings_of
+from nornir_stack import ConnectError, ConnectReason, Node, RefusedError, Result, Survey, UsageError, settings_of
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
+from nornir_stack.tasks.loadbalancer.server_states import parse_states, save_forced_states
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.text import parse_pairs
 
@@ -149,7 +150,7 @@ def _hides_a_reason(output: str) -> bool:
 def set_server(task: Task, *, server: str, state: AdminState) -> Result[tuple[str, ...]]:
     """Drain a backend in every listener, or return it to service.
 
-    A reload by `loadbalancer.haproxy` keeps the state. A restart of HAProxy resets it.
+    The state stays until you change it, even after a restart of HAProxy or of its host.
 
     Args:
         server: Name of the backend's host.
@@ -183,6 +184,10 @@ def set_server(task: Task, *, server: str, state: AdminState) -> Result[tuple[st
                 lines.append(f"clear table {backend.listener} data.server_id eq {backend.id}")
                 lines.append(f"shutdown sessions server {target}")
             change_state(node, mine, lines, diff=f"--- {target}\n+++ {target}\n-{backend.state}\n+{state}\n")
+    states = read_socket(node, mine, "show servers state", ignore_pending=True)
+    if states is None:
+        raise RefusedError(f"{node.name}: HAProxy stopped before the state of {server} was saved.", run="loadbalancer.deploy")
+    save_forced_states(node, states)
     return node.result(tuple(backend.listener for backend in found))
 
 
@@ -264,14 +269,6 @@ def parse_backends(output: str) -> tuple[BackendState, ...]:
     )
 
 
-def parse_states(text: str) -> list[dict[str, str]]:
-    """Parse the rows of `show servers state`. The header has the names of the columns."""
-    lines = [line for line in text.splitlines() if line.strip()]
-    header = next((line for line in lines if line.startswith("# be_id")), "")
-    names = header.removeprefix("# ").split()
-    return [dict(zip(names, line.split(), strict=False)) for line in lines if header and line[0].isdigit() and " " in line]
-
-
 def admin_state(admin: int, status: str) -> AdminState:
     """Return the state that an operator or the configuration set."""
     if admin & _MAINT or status.startswith("MAINT"):
@@ -311,8 +308,8 @@ def query_socket(node: Node, mine: LoadBalancer, line: str) -> str | None:
     """Send one line to the statistics socket, without the change gate. Return None if the socket is closed."""
     try:
         link = node.connection.open_socket(mine.stats_socket)
-    except ConnectError:
-        if not node.connection.alive:
+    except ConnectError as error:
+        if not node.connection.alive or error.reason is not ConnectReason.CLOSED:  # HAProxy may run
             raise
         return None
     with link:

@@ -11,6 +11,9 @@ dangerous:
     survivors:
       "backend_status: no call: node.gate.wait(_CHECK_PAUSE, 'the result of a health check')":
         It is only the pause between two reads. The heavy test_backend_status.py fails without it.
+  tasks/loadbalancer/server_states.py:
+    danger: Decides which backends get no clients after a restart of HAProxy.
+    tests: [tests/unit/loadbalancer/test_haproxy_guards.py]
   tasks/loadbalancer/keepalived.py:
     danger: Overwrites keepalived.conf, and stops or removes keepalived.
     tests: [tests/unit/loadbalancer/test_deploy.py]

@@ -12,7 +12,8 @@ from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventor
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.settings import settings_of
 from nornir_stack.tasks.galera.health_endpoint import HealthAnswer, parse_answer
-from nornir_stack.tasks.loadbalancer.haproxy import NO_STATE, keep_valid_states, parse_alerts
+from nornir_stack.tasks.loadbalancer.haproxy import keep_valid_states, parse_alerts
+from nornir_stack.tasks.loadbalancer.server_states import NO_STATE
 from nornir_stack.tasks.loadbalancer.haproxy_config import (
     find_listener,
     find_port_conflicts,

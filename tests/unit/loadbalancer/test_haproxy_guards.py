@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
+from nornir_stack import ConnectError, ConnectReason
 from nornir_stack import bind
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy, install_on_new_host
 from nornir_stack.tasks.loadbalancer.haproxy_config import CONFIG, STATE_FILE
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import set_server
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status, set_server
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from tests.unit.loadbalancer.model import LISTENERS, create_site, declare
 from tests.unit.scripted import Reply, reasons
@@ -89,16 +91,54 @@ def test_an_unchanged_load_balancer_is_not_reloaded(deployed: tuple[Site, Balanc
 
 
 def test_a_reload_keeps_a_backend_drained(deployed: tuple[Site, Balancer]) -> None:
-    """The new process loads the states, and a later start does not. Only the sessions of the writer end."""
+    """The new process loads the states, and so does a later start. Only the sessions of the writer end."""
     site, balancer = deployed
     balancer.admin_state = 8
     declare(site, listeners=OTHER_PORT)
     assert site.run(haproxy, on=LOADBALANCER).ok
-    assert list_changes(site) == [f"lb1: write {CONFIG}", "lb1: reload haproxy.service and keep server states"]
+    assert list_changes(site)[1:] == [f"lb1: write {CONFIG}", "lb1: reload haproxy.service and keep server states"]
     (states,) = balancer.loaded_states
     assert "1 writes 1 db1 10.0.0.11 8 3306" in states
-    assert "db1" not in site["lb1"].files[STATE_FILE]
+    assert site["lb1"].files[STATE_FILE] == states
     assert balancer.orders == ["shutdown session 0x2"]
+
+
+def test_a_later_start_loads_no_old_health(deployed: tuple[Site, Balancer]) -> None:
+    """The reload needs it, but it would be outdated after a reboot."""
+    site, balancer = deployed
+    declare(site, listeners=OTHER_PORT)
+    assert site.run(haproxy, on=LOADBALANCER).ok
+    assert "db1" in balancer.loaded_states[0]
+    assert "db1" not in site["lb1"].files[STATE_FILE]
+
+
+def test_the_saved_states_follow_set_server(deployed: tuple[Site, Balancer]) -> None:
+    """A deployment keeps them while HAProxy is stopped."""
+    site, balancer = deployed
+    balancer.admin_state = 1
+    assert site.run(bind(set_server, server="db1", state="maint"), on=LOADBALANCER).ok
+    saved = site["lb1"].files[STATE_FILE]
+    assert "1 writes 1 db1 10.0.0.11 1 3306" in saved
+    balancer.systemd.units["haproxy"]["ActiveState"] = "inactive"
+    assert site.run(haproxy, on=LOADBALANCER).ok
+    assert site["lb1"].files[STATE_FILE] == saved
+    balancer.admin_state = 0
+    assert site.run(bind(set_server, server="db1", state="ready"), on=LOADBALANCER).ok
+    assert "db1" not in site["lb1"].files[STATE_FILE]
+
+
+def test_states_of_a_later_format_are_refused(deployed: tuple[Site, Balancer]) -> None:
+    site, _ = deployed
+    site["lb1"].files[STATE_FILE] = "2\n"
+    assert "has format 2" in site.refusal(haproxy, on=LOADBALANCER)
+
+
+def test_a_socket_that_cannot_be_asked_is_not_a_stopped_haproxy(deployed: tuple[Site, Balancer]) -> None:
+    """HAProxy may still send clients to a member."""
+    site, _ = deployed
+    site["lb1"].sockets["/run/haproxy/admin.sock"] = Mock(side_effect=ConnectError("timed out", ConnectReason.TIMEOUT))
+    report = site.run(backend_status, on=LOADBALANCER)
+    assert (report.exit_code, "timed out" in reasons(report)) == (1, True)
 
 
 def test_a_configuration_that_haproxy_does_not_load_is_removed(deployed: tuple[Site, Balancer]) -> None:

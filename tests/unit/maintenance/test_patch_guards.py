@@ -8,7 +8,7 @@ import pytest
 
 from nornir_stack import Node, Secret
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
-from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
+from nornir_stack.tasks.galera.health_endpoint import DRAIN_AT_BOOT, DRAIN_FLAG
 from nornir_stack.tasks.maintenance.patch import patch, refresh_lists
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from tests.unit.fleets import fleet
@@ -275,9 +275,9 @@ def test_no_compute_node_reboots_after_another_one_has_failed(scripted: Script, 
 
 # Database members
 
-DRAIN, UNDRAIN = f"write {DRAIN_FLAG}", f"remove {DRAIN_FLAG}"
+DRAIN, UNDRAIN = (f"write {DRAIN_FLAG}", f"write {DRAIN_AT_BOOT}"), (f"remove {DRAIN_AT_BOOT}", f"remove {DRAIN_FLAG}")
 STOP, START = "systemctl stop mariadb.service", "systemctl restart mariadb.service"
-MEMBER_STEPS = [DRAIN, STOP, UPGRADE, REBOOT, START, UNDRAIN]
+MEMBER_STEPS = [*DRAIN, STOP, UPGRADE, REBOOT, START, *UNDRAIN]
 
 
 def database(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> tuple[Site, Members, list[Updates]]:
@@ -297,7 +297,7 @@ def test_a_member_that_started_at_boot_is_not_restarted(scripted: Script, monkey
     site, members, _ = database(scripted, monkeypatch)
     members.faults[f"db1: {REBOOT}"] = {"db1": "synced A 9"}
     assert site.run(patch(nodes=["db1"])).ok
-    assert site.changes == on("db1", DRAIN, STOP, UPGRADE, REBOOT, UNDRAIN)
+    assert site.changes == on("db1", *DRAIN, STOP, UPGRADE, REBOOT, *UNDRAIN)
     assert site["db1"].commands("wait for mariadb-upgrade")
 
 
@@ -313,9 +313,9 @@ def test_members_are_not_patched_without_a_healthy_cluster(scripted: Script, mon
 @pytest.mark.parametrize(
     ("moment", "fault", "reason", "changes"),
     [
-        (DRAIN, {"db2": "down A 9"}, "db2 is down", [DRAIN, UNDRAIN]),
-        (STOP, {"db1": "crashed A"}, "did not stop cleanly", [DRAIN, STOP]),
-        (REBOOT, {"db2": "down A 9"}, "db2 is down", [DRAIN, STOP, UPGRADE, REBOOT]),
+        (DRAIN[0], {"db2": "down A 9"}, "db2 is down", [*DRAIN, *UNDRAIN]),
+        (STOP, {"db1": "crashed A"}, "did not stop cleanly", [*DRAIN, STOP]),
+        (REBOOT, {"db2": "down A 9"}, "db2 is down", [*DRAIN, STOP, UPGRADE, REBOOT]),
         (START, {"db1": "synced A 9 conf=4"}, "different values of wsrep_cluster_conf_id", MEMBER_STEPS),
     ],
 )
@@ -334,7 +334,7 @@ def test_the_run_waits_for_the_sst_of_a_rebooted_member(scripted: Script, monkey
     site, members, _ = database(scripted, monkeypatch)
     members.passing[f"db1: {REBOOT}"] = ["receiving A"] * 6 + ["synced A 9"]
     assert site.run(patch(nodes=["db1"])).ok
-    assert site.changes == on("db1", DRAIN, STOP, UPGRADE, REBOOT, UNDRAIN)
+    assert site.changes == on("db1", *DRAIN, STOP, UPGRADE, REBOOT, *UNDRAIN)
 
 
 def test_accept_does_not_override_the_quorum(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
