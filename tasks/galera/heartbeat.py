@@ -14,14 +14,14 @@ from pymysql.constants import ER
 from nornir_stack import ConnectError, MySqlClient, Node, Result, Secret, TimedOutError, settings_of
 from nornir_stack.tasks.galera.listener_probe import CLIENT_SECONDS, connect_as
 from nornir_stack.tasks.galera.settings import Galera, User
-from nornir_stack.tasks.galera.setup.account_record import NO_TABLE
-from nornir_stack.tasks.galera.setup.accounts import PROBE_SCHEMA, read_first_value, sync_user
+from nornir_stack.tasks.galera.setup.accounts import read_first_value, sync_user
+from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, require_known_format
 from nornir_stack.tasks.loadbalancer.haproxy_config import DATABASE_PORT
 from nornir_stack.tasks.loadbalancer.settings import load_balancers
 from nornir_stack.text import url_host
 
 USER = "nornir_stack_heartbeat"
-_TABLE, _LOGIN = f"{PROBE_SCHEMA}.heartbeat", f"{PROBE_SCHEMA}.heartbeat_login"
+_TABLE, _LOGIN = f"{SCHEMA}.heartbeat", f"{SCHEMA}.heartbeat_login"
 _BEAT = f"INSERT INTO {_TABLE} (sender, beats) VALUES (%s, 1) ON DUPLICATE KEY UPDATE beats = beats + 1"  # noqa: S608  a constant
 _NO_LOGIN = frozenset({ER.ACCESS_DENIED_ERROR, ER.TABLEACCESS_DENIED_ERROR, *NO_TABLE})
 
@@ -44,9 +44,7 @@ class Attempt:
 def create_heartbeat_table(sql: MySqlClient) -> None:
     """Create the table for the library's own commits, unless it exists."""
     if read_first_value(sql, "1", _TABLE) is None:
-        sql.change(f"CREATE SCHEMA IF NOT EXISTS {PROBE_SCHEMA}", idempotent=True)
-        columns = "sender VARCHAR(190) PRIMARY KEY, beats BIGINT NOT NULL"
-        sql.change(f"CREATE TABLE IF NOT EXISTS {_TABLE} ({columns})", description=f"create {_TABLE}", idempotent=True)
+        create_table(sql, _TABLE, "sender VARCHAR(190) PRIMARY KEY, beats BIGINT NOT NULL")
 
 
 def create_heartbeat(task: Task) -> Result[None]:
@@ -60,8 +58,7 @@ def create_heartbeat(task: Task) -> Result[None]:
     password = read_heartbeat_password(task).value
     if password is None:
         password = Secret(literal=secrets.token_hex(24))
-        create = f"CREATE TABLE IF NOT EXISTS {_LOGIN} (password VARCHAR(64) PRIMARY KEY)"
-        sql.change(create, description=f"create {_LOGIN}", idempotent=True)
+        create_table(sql, _LOGIN, "password VARCHAR(64) PRIMARY KEY")
         sql.change(f"INSERT INTO {_LOGIN} VALUES (%s)", password.reveal(), description=f"store the password of {USER}")  # noqa: S608
     user = User(name=USER, password=password, grants=(f"SELECT, INSERT, UPDATE ON {_TABLE}",))
     sync_user(sql, settings_of(node.host, Galera).vendor.accounts, user)
@@ -71,7 +68,9 @@ def create_heartbeat(task: Task) -> Result[None]:
 def read_heartbeat_password(task: Task) -> Result[Secret | None]:
     """Return the password of the library's user, or None if `galera.deploy` has not created it."""
     node = Node(task)
-    passwords = read_first_value(MySqlClient(node), "password", _LOGIN)
+    sql = MySqlClient(node)
+    require_known_format(sql, _TABLE)  # the password is for a write to this table
+    passwords = read_first_value(sql, "password", _LOGIN)
     return node.result(Secret(literal=passwords[0]) if passwords else None)
 
 

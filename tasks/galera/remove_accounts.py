@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, bind, chain
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, bind, chain, refuse
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.setup.account_record import (
@@ -13,8 +13,8 @@ from nornir_stack.tasks.galera.setup.account_record import (
     read_removals,
     write_account,
 )
-from nornir_stack.tasks.galera.setup.accounts import grant_missing
-from nornir_stack.tasks.galera.setup.privileges import read_grants, split_privileges
+from nornir_stack.tasks.galera.setup.grants import narrowing_blockers, sync_grants
+from nornir_stack.tasks.galera.setup.privileges import declared_privileges
 from nornir_stack.tasks.galera.steps.checks import first_synced
 from nornir_stack.text import require_confirmation
 
@@ -46,6 +46,8 @@ def drop_former_accounts(task: Task, *, confirm: str) -> Result[tuple[str, ...]]
     if problems := definer_problems(sql, removals):
         raise RefusedError("\n".join([*problems, "Change the definer first, or keep the user in the inventory."]))
     if removals:
+        for user in galera.users:
+            refuse(narrowing_blockers(sql, user.name, user.host, user.grants))
         require_confirmation(confirm, f"This removes from the cluster {galera.cluster_name}:", lines)
     for one in removals:
         sql.change(one.statement, one.user, one.host, description=one.description, idempotent=True)
@@ -53,8 +55,8 @@ def drop_former_accounts(task: Task, *, confirm: str) -> Result[tuple[str, ...]]
     for account in dict.fromkeys((one.user, one.host) for one in removals):
         if account in declared:
             # REVOKE SELECT ON a table also revokes SELECT on its columns.
-            grant_missing(sql, declared[account], split_privileges(read_grants(sql, *account)))
-            write_account(sql, account, split_privileges(declared[account].grants))
+            sync_grants(sql, *account, declared[account].grants)
+            write_account(sql, account, declared_privileges(declared[account].grants))
         else:
             forget_account(sql, account)
     return node.result(lines)

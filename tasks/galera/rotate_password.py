@@ -24,11 +24,10 @@ _BOTH = "the new and the old password. Update the clients, then run this again w
 def rotate_password(run: Run, *, user: str, drop_old_password: bool = False) -> None:
     """Change the password of a database user in two steps.
 
-    1. Write the new password into the inventory, and run this command. Both passwords work now. Do not run `galera.deploy` between the
-       steps, because that removes the old password.
-    2. Update the clients, and run this command with `drop_old_password=yes`.
+    1. Write the new password into the inventory, and run this command. Both passwords work now.
+    2. Update the clients, and run this command with `drop_old_password=yes`. Only this removes the old password.
 
-    MariaDB 10.4 and later support several passwords for a user.
+    Between the steps, `galera.deploy` keeps both passwords, and `galera.status` warns about the user.
 
     Args:
         user: Name of the user. All its hosts in the inventory are included.

@@ -24,8 +24,10 @@ from nornir_stack.settings import (
 )
 from nornir_stack.tasks.galera.member.time_limits import STUCK_SECONDS
 from nornir_stack.tasks.galera.member.vendors import VENDORS, Vendor
+from nornir_stack.tasks.galera.setup.harmful_options import SHARED_OPTIONS
+from nornir_stack.tasks.galera.setup.privileges import exact_grant, raw_targets
 from nornir_stack.tasks.galera.setup.provider_options import provider_problems
-from nornir_stack.tasks.galera.setup.refused_options import option_problems, option_warnings
+from nornir_stack.tasks.galera.setup.refused_options import normalize_name, option_problems, option_warnings
 from nornir_stack.tasks.system.settings import Suite, Url
 from nornir_stack.tasks.system.support import mariadb_notes
 
@@ -40,6 +42,7 @@ _GRANT = re.compile(
 _LOG_FILE_SIZE = Size(96 << 20)
 _GCACHE_SIZE = Size(128 << 20)
 _IPV4 = 4
+_LONGEST_NAME = 64  # of the column mysql.db.Db, with the backslashes
 PARSEC_RELEASE = (11, 6)
 
 
@@ -90,7 +93,7 @@ class Release:
 
 @dataclass(frozen=True, kw_only=True)
 class User:
-    """A database user with grants such as `SELECT ON shop.*`."""
+    """A database user with grants such as `SELECT ON shop.*`. In the name of the database, only `%` is a wildcard."""
 
     name: Text
     host: Text = "%"
@@ -105,6 +108,9 @@ class User:
         for grant in self.grants:
             if not _GRANT.fullmatch(grant):
                 raise ValueError(f"unknown grant {grant!r}. Write it as 'SELECT, INSERT ON shop.*'")
+            for target in raw_targets([exact_grant(grant)]):
+                if target.endswith(".*") and len(target.removesuffix(".*")) > _LONGEST_NAME:
+                    raise ValueError(f"the database of {grant!r} is too long: {_LONGEST_NAME} characters, and '_' counts twice")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -237,6 +243,10 @@ def _size_problems(members: Mapping[str, Galera], arbitrators: int) -> Iterator[
         yield SettingsProblem(last, "cluster_name", text, warning=True)
 
 
+def _option_value(galera: Galera, option: str) -> list[str]:
+    return [str(value).lower() for name, value in galera.server_options.items() if normalize_name(name) == option]
+
+
 def _agreement_problems(members: Mapping[str, Galera]) -> Iterator[SettingsProblem]:
     first, *others = members
     for name in others:
@@ -247,6 +257,11 @@ def _agreement_problems(members: Mapping[str, Galera]) -> Iterator[SettingsProbl
         for setting in _COMMON:
             if getattr(members[name], setting) != getattr(members[first], setting):
                 yield SettingsProblem(name, setting, f"differs from {first}. All members of a cluster need the same value.")
+        for option in SHARED_OPTIONS:
+            if _option_value(members[name], option) != _option_value(members[first], option):
+                yield SettingsProblem(
+                    name, "server_options", f"{option} differs from {first}. All members need the same value."
+                )
         if type(members[name].tls) is not type(members[first].tls):
             yield SettingsProblem(
                 name, "tls", f"differs from {first}. Either all members encrypt replication traffic, or none."

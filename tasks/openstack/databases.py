@@ -12,8 +12,9 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, sh
+from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, refuse, sh
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
+from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blockers, sync_grants
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.openstack.services.common_options import DATABASE_AUTHORITY
 from nornir_stack.tasks.openstack.services.service import Database, Service
@@ -58,15 +59,21 @@ def databases(task: Task) -> Result[tuple[str, ...]]:
     topology = get_topology(task.nornir.inventory)
     sql = MySqlClient(node)
     names = tuple(database.name for service in topology.services for database in service.databases)
-    existing = {str(row["SCHEMA_NAME"]) for row in sql.read("SELECT SCHEMA_NAME FROM information_schema.SCHEMATA")}
-    for user in dict.fromkeys(map(database_user, names)):
+    existing = list_databases(sql)
+    grants: dict[str, list[str]] = {}
+    for name in names:
+        grants.setdefault(database_user(name), []).append(f"ALL ON {quote_identifier(name)}.*")
+    for user, declared in grants.items():
+        refuse(narrowing_blockers(sql, user, "%", declared))
+    for user in grants:
         _create_user(sql, user, native_hash(topology.password(f"database {user}").reveal()))
         if topology.is_encrypted:
             _require_tls(sql, user)
     for name in names:
         if name not in existing:
             sql.change(f"CREATE DATABASE {quote_identifier(name)} CHARACTER SET utf8mb3", idempotent=True)
-        _grant_all(sql, name)
+    for user, declared in grants.items():
+        sync_grants(sql, user, "%", declared)
     return node.result(names)
 
 
@@ -116,19 +123,6 @@ def trust_database(task: Task, *, authority: str) -> Result[None]:
     node.make_directory(DATABASE_AUTHORITY.rpartition("/")[0], mode="0755", owner="root:root")
     node.write_file(DATABASE_AUTHORITY, authority, mode="0644", owner="root:root", ignore_pending=True)
     return node.result()
-
-
-def _grant_all(sql: MySqlClient, database: str) -> None:
-    user = database_user(database)
-    rows = sql.read(
-        "SELECT COUNT(*) AS n FROM mysql.db WHERE User = %s AND Host = '%%' AND Db = %s AND Create_priv = 'Y'",
-        user,
-        database,
-        ignore_pending=True,
-    )
-    if not int(rows[0]["n"]):
-        description = f"grant all on {database} to {user}"
-        sql.change(f"GRANT ALL ON {quote_identifier(database)}.* TO %s@'%%'", user, description=description, idempotent=True)
 
 
 def migrate(node: Node, topology: Topology, service: Service) -> None:

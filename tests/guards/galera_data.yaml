@@ -79,6 +79,9 @@ dangerous:
   tasks/galera/setup/accounts.py:
     danger: Overwrites passwords and rules for TLS, also the password of root.
     tests: [tests/unit/galera/test_account_guards.py]
+  tasks/galera/setup/grants.py:
+    danger: Revokes grants that have a wildcard.
+    tests: [tests/unit/galera/test_account_guards.py]
   tasks/galera/setup/account_record.py:
     danger: Decides which users are dropped, and which grants are revoked.
     tests: [tests/unit/galera/test_account_guards.py]

@@ -132,7 +132,7 @@ def test_three_prepared_nodes_become_one_cluster(standing: tuple[Cluster, Report
     assert uuid in marks.pop()
     assert set(cluster.rows("SHOW GRANTS FOR page").values()) == set(cluster.rows("SHOW GRANTS FOR page@'%'").values())
     grants = cluster.rows("SHOW GRANTS FOR page")
-    assert all("GRANT SELECT ON `my_test_db`.* TO `page`" in text for text in grants.values()), grants
+    assert all(r"GRANT SELECT ON `my\\_test\\_db`.* TO `page`" in text for text in grants.values()), grants
     assert cluster.rows("SELECT COUNT(*) FROM mysql.user WHERE User = 'app'") == dict.fromkeys(DB, "1\n")
     enabled = {name: inside(cluster.lab, name, "systemctl is-enabled mariadb") for name in DB}
     assert enabled == dict.fromkeys(DB, "enabled\n")
@@ -176,7 +176,7 @@ def test_accounts_leave_with_the_inventory(formed: Cluster) -> None:
     tell(ran.said)
     assert ran.code == 0
     assert formed.rows(users) == dict.fromkeys(DB, "less,theirs\n")
-    assert all("GRANT SELECT ON `my_test_db`.*" in text for text in formed.rows("SHOW GRANTS FOR less").values())
+    assert all(r"GRANT SELECT ON `my\\_test\\_db`.*" in text for text in formed.rows("SHOW GRANTS FOR less").values())
     formed.write()
     token = re.findall(r"confirm=(\w+)", formed.cli("run", "galera.remove_accounts").said)[0]
     assert formed.cli("run", "galera.remove_accounts", f"confirm={token}").code == 0

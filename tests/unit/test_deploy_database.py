@@ -22,6 +22,12 @@ def build_site(scripted: Script, balancers: list[str]) -> Cluster:
     cluster.site["web1"].answer("load the page", LOADED)
     for text in ("information_schema.SCHEMATA", "information_schema.PLUGINS", "nornir_stack.accounts", "SELECT 1 FROM `shop`"):
         cluster.site["db1"].answer_sql(text, [])
+    use = {"log_bin": "", "datadir": "", "skip_name_resolve": 1, "max_connections": 100, "replicas": "", "users": ""}
+    for name in cluster.members:
+        cluster.site[name].answer_sql("AS skip_name_resolve", [use])
+        cluster.site[name].answer_sql("Max_used_connections", [])
+        cluster.site[name].answer("read the clients' connections")
+    cluster.site["db1"].answer_sql("SHOW GRANTS", [])
     cluster.site["db1"].answer_sql("SELECT plugin, authentication_string", [])
     cluster.site["db1"].answer_sql("SELECT User FROM mysql.user", [{"User": "mysql"}])
     return cluster

@@ -23,7 +23,7 @@ class Accounts:
         other_plugins: Plugins that the inventory can choose.
         identified: The part of CREATE USER that sets a plugin and a hash.
         has_several_logins: One account can accept both the socket and a password.
-        state_query: Selects `locked` and `expired` for a user and a host.
+        state_query: Selects `locked`, `expired` and `has_two_passwords` for a user and a host.
         validators_query: Selects the `name` of each plugin that refuses hashes of passwords. Empty: the server has none.
         tls_query: Selects `tls`, which is YES if clients can use TLS.
     """
@@ -104,7 +104,8 @@ _MARIADB = Vendor(
         has_several_logins=True,
         state_query=(
             "SELECT JSON_CONTAINS(Priv, 'true', '$.account_locked') AS locked,"
-            " JSON_CONTAINS(Priv, '0', '$.password_last_changed') AS expired"
+            " JSON_CONTAINS(Priv, '0', '$.password_last_changed') AS expired,"
+            " JSON_CONTAINS(Priv, JSON_OBJECT('plugin', 'mysql_native_password'), '$.auth_or') AS has_two_passwords"
             " FROM mysql.global_priv WHERE User = %s AND Host = %s"
         ),
         validators_query=(
@@ -143,7 +144,7 @@ _PERCONA = Vendor(
         identified="IDENTIFIED WITH {plugin} AS %s",
         has_several_logins=False,
         state_query=(
-            "SELECT account_locked = 'Y' AS locked, password_expired = 'Y' AS expired"
+            "SELECT account_locked = 'Y' AS locked, password_expired = 'Y' AS expired, FALSE AS has_two_passwords"
             " FROM mysql.user WHERE User = %s AND Host = %s"
         ),
         validators_query="",

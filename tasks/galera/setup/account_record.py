@@ -8,16 +8,17 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from nornir_stack import DatabaseError, MySqlClient
+from nornir_stack import MySqlClient
 from nornir_stack.tasks.galera.settings import User
+from nornir_stack.tasks.galera.setup.grants import read_grants
+from nornir_stack.tasks.galera.setup.own_tables import SCHEMA, create_table, read_table
 from nornir_stack.tasks.galera.setup.privileges import (
     ALL,
     OPTION,
+    declared_privileges,
     parse_privileges,
     raw_targets,
-    read_grants,
     split_privileges,
-    unescaped,
     unquote,
 )
 
@@ -26,12 +27,7 @@ Privileges = frozenset[tuple[str, str]]
 
 # Accounts of the server and its packages. They are never recorded, so never dropped.
 _SYSTEM = frozenset({"root", "mysql", "mariadb.sys", "mysql.sys", "mysql.session", "mysql.infoschema", "debian-sys-maint"})
-_TABLE = "nornir_stack.accounts"
-_CREATE = (
-    "CREATE SCHEMA IF NOT EXISTS nornir_stack",
-    f"CREATE TABLE IF NOT EXISTS {_TABLE} (user VARCHAR(128), host VARCHAR(255), privileges TEXT, PRIMARY KEY (user, host))",
-)
-NO_TABLE = (1146, 1049)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR
+_TABLE = f"{SCHEMA}.accounts"
 _SINGLE = """
 SELECT '*.*' AS target, PRIVILEGE_TYPE AS what FROM information_schema.USER_PRIVILEGES WHERE GRANTEE = %s
 UNION SELECT CONCAT(TABLE_SCHEMA, '.*'), PRIVILEGE_TYPE FROM information_schema.SCHEMA_PRIVILEGES WHERE GRANTEE = %s
@@ -73,24 +69,20 @@ class Removal:
 
 def read_record(sql: MySqlClient) -> dict[Account, Privileges] | None:
     """Return the accounts and privileges that the inventory declared until now. None: there is no record yet."""
-    try:
-        rows = sql.read(f"SELECT user, host, privileges FROM {_TABLE}", ignore_pending=True)  # noqa: S608  a constant
-    except DatabaseError as error:
-        if error.code in NO_TABLE:
-            return None
-        raise
-    return {(str(row["user"]), str(row["host"])): split_privileges(str(row["privileges"]).splitlines()) for row in rows}
+    rows = read_table(sql, "user, host, privileges", _TABLE)
+    if rows is None:
+        return None
+    return {(row["user"], row["host"]): declared_privileges(row["privileges"].splitlines()) for row in rows}
 
 
 def record_accounts(sql: MySqlClient, users: Sequence[User]) -> None:
     """Add the declared accounts and privileges to the record, before they are created. Forget accounts that others dropped."""
     record = read_record(sql)
     if record is None and users:
-        for statement in _CREATE:
-            sql.change(statement, idempotent=True)
+        create_table(sql, _TABLE, "user VARCHAR(128), host VARCHAR(255), privileges TEXT, PRIMARY KEY (user, host)")
     known = record or {}
     for user in users:
-        declared = split_privileges(user.grants)
+        declared = declared_privileges(user.grants)
         before = known.get((user.name, user.host))
         if user.name not in _SYSTEM and (before is None or declared - before):
             write_account(sql, (user.name, user.host), declared | (before or frozenset()))
@@ -125,7 +117,7 @@ def _existing_accounts(sql: MySqlClient) -> set[Account]:
 def read_removals(sql: MySqlClient, users: Sequence[User]) -> list[Removal]:
     """List the accounts and privileges that were in the inventory, still exist, and are not in `users`."""
     record = read_record(sql) or {}
-    declared = {(user.name, user.host): split_privileges(user.grants) for user in users}
+    declared = {(user.name, user.host): declared_privileges(user.grants) for user in users}
     existing = _existing_accounts(sql) if record else set()
     found: list[Removal] = []
     for account in sorted(record.keys() & existing):
@@ -151,7 +143,7 @@ def former_privileges(record: Privileges, declared: Privileges, have: Privileges
         single: All privileges one by one. They replace a former ALL PRIVILEGES, so that the declared ones stay without a gap.
     """
     everything = {target for what, target in declared if what == ALL}
-    left = {one for one in have - declared if {one, unescaped(one)} & (record - declared)}
+    left = {(what, target) for what, target in have if declared_privileges([f"{what} ON {target}"]) & (record - declared)}
     gone = {one for one in left if one[1] not in everything or one[0] == OPTION}
     former = {target for what, target in gone if what == ALL}
     return frozenset({one for one in gone if one[0] != ALL} | {one for one in single - declared if one[1] in former})

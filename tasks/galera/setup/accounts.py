@@ -10,21 +10,23 @@ from collections.abc import Collection, Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Secret
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Secret, refuse
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import Accounts
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import User
-from nornir_stack.tasks.galera.setup.account_record import NO_TABLE, read_removals, record_accounts
+from nornir_stack.tasks.galera.setup.account_record import read_removals, record_accounts
+from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blockers, read_grants, sync_grants
+from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, read_table, require_known_format
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash, password_hash
-from nornir_stack.tasks.galera.setup.privileges import has_grant, read_grants, split_privileges, undeclared_grants
+from nornir_stack.tasks.galera.setup.privileges import split_privileges, undeclared_grants
 
-PROBE_SCHEMA = "nornir_stack"
+PROBE_SCHEMA = SCHEMA
 _WITH_OPTION = " WITH GRANT OPTION"
 _LIBRARIES = {"ed25519": "auth_ed25519", "parsec": "auth_parsec"}
 _SST_GRANTS = "RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR, REPLICA MONITOR ON *.*"  # mariabackup's manual
 _LOCK_WAIT_TIMEOUT = 1205  # also of a causal read, after repl.causal_read_timeout (30 s)
-_PROBE = f"SELECT mark FROM {PROBE_SCHEMA}.probe"  # noqa: S608  a constant
+_PROBE = f"{SCHEMA}.probe"
 _SYNC_WAIT = "SET SESSION wsrep_sync_wait = %s"
 
 
@@ -39,6 +41,7 @@ def sync_accounts(task: Task, *, has_parsec: bool = True) -> Result[tuple[str, .
 
     Raises:
         RefusedError: A user needs TLS, and the server does not offer it to clients, or parsec, and a member does not have it.
+            Or a user would lose a database that it has through `_` as a wildcard.
     """
     node = Node(task)
     galera, _ = get_member_settings(node)
@@ -46,7 +49,9 @@ def sync_accounts(task: Task, *, has_parsec: bool = True) -> Result[tuple[str, .
     sql = MySqlClient(node)
     if not has_parsec and any(user.plugin == "parsec" for user in galera.users):
         raise RefusedError("galera.users has the plugin parsec, which needs MariaDB 11.6 on all members. Use ed25519.")
-    have = {str(row["SCHEMA_NAME"]) for row in sql.read("SELECT SCHEMA_NAME FROM information_schema.SCHEMATA")}
+    for user in galera.users:
+        refuse(narrowing_blockers(sql, user.name, user.host, user.grants))
+    have = list_databases(sql)
     for schema in galera.databases:
         if schema not in have:
             sql.change(f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(schema)}", idempotent=True)
@@ -81,7 +86,7 @@ def account_differences(task: Task) -> Result[tuple[str, ...]]:
             continue
         if user.plugin is None and rows[0]["plugin"] not in {"", accounts.password_plugin}:
             remarks.append(f"{label} logs in by {rows[0]['plugin']}, so its password was not compared with the inventory.")
-        remarks += _login_blockers(sql, accounts, user)
+        remarks += _login_remarks(sql, accounts, user)
         have = split_privileges(read_grants(sql, user.name, user.host))
         if (user.name, user.host) not in former and (more := undeclared_grants(user.grants, have)):
             remarks.append(f"{label} also has {', '.join(more)}. This is not in the inventory. Use REVOKE to remove it.")
@@ -89,18 +94,18 @@ def account_differences(task: Task) -> Result[tuple[str, ...]]:
 
 
 def find_blocked_logins(task: Task) -> Result[tuple[str, ...]]:
-    """Say which declared users are locked, or have an expired password."""
+    """Say which declared users are locked, have an expired password, or still have two passwords."""
     node = Node(task)
     galera, _ = get_member_settings(node)
     sql = MySqlClient(node)
     remarks = []
     for user in galera.users:
-        remarks += _login_blockers(sql, galera.vendor.accounts, user)
+        remarks += _login_remarks(sql, galera.vendor.accounts, user)
     return node.result(tuple(remarks))
 
 
-def _login_blockers(sql: MySqlClient, accounts: Accounts, user: User) -> list[str]:
-    """Say why a user cannot work although it has the declared password. An operator may want this, so it is not changed."""
+def _login_remarks(sql: MySqlClient, accounts: Accounts, user: User) -> list[str]:
+    """Say why a user cannot log in with the declared password, or also with another one. An operator may want this."""
     label = f"{user.name}@{user.host}"
     remarks = []
     for state in sql.read(accounts.state_query, user.name, user.host, ignore_pending=True):
@@ -108,6 +113,11 @@ def _login_blockers(sql: MySqlClient, accounts: Accounts, user: User) -> list[st
             remarks.append(f"{label} is locked and cannot log in. Use ALTER USER with ACCOUNT UNLOCK.")
         if state["expired"]:
             remarks.append(f"The password of {label} has expired. Declare a new one, or set it again with ALTER USER.")
+        if state["has_two_passwords"]:
+            remarks.append(
+                f"{label} still has two passwords. When all clients have the new one, remove the old password:"
+                f" galera.rotate_password user={user.name} drop_old_password=yes."
+            )
     return remarks
 
 
@@ -120,13 +130,8 @@ def _ensure_socket_login(sql: MySqlClient) -> None:
 
 def read_first_value(sql: MySqlClient, column: str, table: str) -> list[str] | None:
     """Return a list with the first value in a table of the library, or None if the table does not exist."""
-    try:
-        rows = sql.read(f"SELECT {column} AS value FROM {table} LIMIT 1", ignore_pending=True)  # noqa: S608  constants
-    except DatabaseError as error:
-        if error.code in NO_TABLE:
-            return None
-        raise
-    return [str(row["value"]) for row in rows]
+    rows = read_table(sql, f"{column} AS value", table)
+    return None if rows is None else [str(row["value"]) for row in rows[:1]]
 
 
 def quote_identifier(name: str) -> str:
@@ -166,8 +171,8 @@ def _require_server_tls(node: Node, sql: MySqlClient, accounts: Accounts) -> Non
     """Refuse `require_ssl` if no client could use TLS."""
     if sql.read(accounts.tls_query, ignore_pending=True)[0]["tls"] != "YES":
         raise RefusedError(
-            f"{node.name}: galera.users has require_ssl, but the server offers no TLS to clients. Set galera.tls to certificates that"
-            " clients trust, and restart the members."
+            f"{node.name}: galera.users has require_ssl, but the server offers no TLS to clients. Run galera.rolling_restart, and then"
+            " this command again. If the members do not encrypt their own traffic, run galera.enable_tls instead."
         )
 
 
@@ -198,19 +203,7 @@ def sync_user(sql: MySqlClient, accounts: Accounts, user: User) -> None:
         what = (f"set the password of {label}" if login else f"alter {label}:{require}") if rows else f"create the user {label}"
         statement = f"{'ALTER' if rows else 'CREATE'} USER %s@%s{login}{require}"
         sql.change(statement, user.name, user.host, *secret, description=what, idempotent=True)
-    grant_missing(sql, user, split_privileges(read_grants(sql, user.name, user.host)) if rows else frozenset())
-
-
-def grant_missing(sql: MySqlClient, user: User, have: frozenset[tuple[str, str]]) -> None:
-    """Grant the declared privileges that a user does not have."""
-    for grant in user.grants:
-        if not has_grant(grant, have):
-            privileges = grant.removesuffix(_WITH_OPTION)
-            option = _WITH_OPTION if privileges != grant else ""
-            statement = f"GRANT {privileges.replace('%', '%%')} TO %s@%s{option}"
-            sql.change(
-                statement, user.name, user.host, description=f"grant {grant} to {user.name}@{user.host}", idempotent=True
-            )
+    sync_grants(sql, user.name, user.host, user.grants)
 
 
 def login_change(user: User, row: Mapping[str, str], default: str) -> tuple[str, str] | None:
@@ -246,10 +239,9 @@ def write_replication_probe(task: Task) -> Result[str]:
     sql = MySqlClient(node)
     if mark in _read_probe_rows(sql):
         return node.result(mark)
-    sql.change(f"CREATE SCHEMA IF NOT EXISTS {PROBE_SCHEMA}", idempotent=True)
-    sql.change(f"CREATE TABLE IF NOT EXISTS {PROBE_SCHEMA}.probe (mark VARCHAR(120) PRIMARY KEY)", idempotent=True)
-    sql.change(f"DELETE FROM {PROBE_SCHEMA}.probe", description="clear the test row", idempotent=True)  # noqa: S608  a constant
-    sql.change(f"INSERT INTO {PROBE_SCHEMA}.probe (mark) VALUES (%s)", mark, idempotent=True)  # noqa: S608  a constant
+    create_table(sql, _PROBE, "mark VARCHAR(120) PRIMARY KEY")
+    sql.change(f"DELETE FROM {_PROBE}", description="clear the test row", idempotent=True)  # noqa: S608  a constant
+    sql.change(f"INSERT INTO {_PROBE} (mark) VALUES (%s)", mark, idempotent=True)  # noqa: S608  a constant
     return node.result(mark)
 
 
@@ -274,9 +266,10 @@ def _probe_text(now: Member) -> str:
 
 def _read_probe_rows(sql: MySqlClient) -> frozenset[str]:
     """Read the probe rows. wsrep_sync_wait waits for the writes of other members (Galera manual)."""
+    require_known_format(sql, _PROBE)
     sql.read(_SYNC_WAIT, 1)
     try:
-        rows = sql.read(_PROBE)
+        rows = sql.read(f"SELECT mark FROM {_PROBE}")  # noqa: S608  a constant
     except DatabaseError as error:
         if error.code in NO_TABLE:
             return frozenset()

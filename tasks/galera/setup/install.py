@@ -15,6 +15,7 @@ from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup import my_cnf
 from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, has_file, with_library_tls
 from nornir_stack.tasks.galera.setup.cluster_address import sst_donors
+from nornir_stack.tasks.galera.setup.harmful_options import find_harmful
 from nornir_stack.tasks.galera.setup.refused_options import option_warnings
 from nornir_stack.tasks.galera.setup.releases import version_blockers
 from nornir_stack.tasks.galera.setup.repository import configure_repository, install_without_server_upgrade
@@ -112,7 +113,7 @@ def write_config(task: Task) -> Result[tuple[str, ...]]:
     A running server keeps its old configuration until galera.rolling_restart restarts it.
 
     Raises:
-        RefusedError: The next start would use other values, because the server reads another file later. The old file is restored.
+        RefusedError: Another file of the server overrides a value, or has a harmful one. The old file is restored.
     """
     node = Node(task)
     galera, product = get_member_settings(node)
@@ -124,21 +125,30 @@ def write_config(task: Task) -> Result[tuple[str, ...]]:
     node.write_file(product.config, text, mode="0644", owner="root:root")
     is_written = before == text or not node.dry_run
     effective = read_next_options(node)
-    if is_written and (overridden := overridden_options(read_config_options(node, text), effective)):
+    if is_written and (problem := _other_file_problem(product.config, read_config_options(node, text), effective)):
         if before is None:
             node.remove_file(product.config)
         elif before != text:
             node.write_file(product.config, before)
-        raise RefusedError(
-            f"{node.name}: the server would ignore parts of {product.config} at its next start and use {overridden}. Another file"
-            " is read later, such as /etc/mysql/my.cnf after its !includedir, or the folder is not included. Correct this, and run"
-            f" the command again.{'' if before == text else ' The old file was restored.'}"
-        )
+        restored = "" if before == text else " The old file was restored."
+        raise RefusedError(f"{node.name}: {problem} Correct this, and run the command again.{restored}")
     folder = node.file_state(galera.datadir, ignore_pending=True)
     if folder is None or folder.owner != "mysql":  # keep the modes of an existing one: clients may use a socket in it
         node.make_directory(galera.datadir, mode="0750", owner="mysql:mysql")
     install_view_check(node, str(PurePosixPath(galera.datadir, effective.get("wsrep_data_home_dir", ""))))
     return node.result(tuple(config_warnings(galera)))
+
+
+def _other_file_problem(path: str, declared: Mapping[str, str], effective: Mapping[str, str]) -> str:
+    """Say what is wrong with the options of the next start that are not from our file. Empty if nothing is."""
+    if overridden := overridden_options(declared, effective):
+        return (
+            f"the server would ignore parts of {path} at its next start and use {overridden}. Another file is read later, such as"
+            " /etc/mysql/my.cnf after its !includedir, or the folder is not included."
+        )
+    if harmful := find_harmful(effective):
+        return f"another option file of the server has a harmful value: {' '.join(harmful)}"
+    return ""
 
 
 def overridden_options(declared: Mapping[str, str], effective: Mapping[str, str]) -> str:

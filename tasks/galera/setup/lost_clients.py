@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
 from nornir.core.task import Task
 
 from nornir_stack import DatabaseError, MySqlClient, Node, Result, sh
+from nornir_stack.settings import Size
+from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.setup.install import declared_config, read_config_options
 from nornir_stack.tasks.galera.setup.releases import release_blockers
 from nornir_stack.text import join_words
@@ -16,7 +18,7 @@ from nornir_stack.text import join_words
 # One row. Names of hosts have letters, unlike IPv4 addresses; IPv6 addresses have colons. A server also knows users by its own name.
 _QUERY = """
 SELECT IF(@@log_bin, @@log_bin_basename, '') AS log_bin, @@datadir AS datadir, @@skip_name_resolve AS skip_name_resolve,
-@@max_connections AS max_connections,
+@@max_connections AS max_connections, @@lower_case_table_names AS lower_case_table_names, @@innodb_page_size AS innodb_page_size,
 (SELECT GROUP_CONCAT(SUBSTRING_INDEX(HOST, ':', 1)) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%') AS replicas,
 (SELECT GROUP_CONCAT(User, '@', Host) FROM mysql.user
  WHERE Host REGEXP '[a-z]' AND Host NOT LIKE '%:%' AND Host NOT IN ('localhost', @@hostname)) AS users
@@ -30,6 +32,8 @@ ss -H -t -n -p state established 'sport = :3306' 2>/dev/null | grep -E '"(mariad
 _ALL_ADDRESSES = frozenset({"", "*", "::", "0.0.0.0"})  # noqa: S104  compared only
 _TRUE = frozenset({"1", "on", "true", "yes"})
 _DEFAULT_CONNECTIONS = "151"
+# The files of the server depend on these options. Each has its default here.
+_FIXED_BY_DATA = {"lower_case_table_names": "0", "innodb_page_size": "16384"}
 
 
 @dataclass(frozen=True)
@@ -42,6 +46,8 @@ class ServerUse:
         named_users: Users such as `shop@web1.example.org`, whose host is a name.
         connections: Pairs of an address of this server and a client.
         most_connections: The largest number of connections since the server's start.
+        fixed_options: The values with which the data was created.
+        error: Why a server that is in service did not say this.
     """
 
     log_bin: str = ""
@@ -52,16 +58,18 @@ class ServerUse:
     connections: tuple[tuple[str, str], ...] = ()
     max_connections: int = 0
     most_connections: int = 0
+    fixed_options: Mapping[str, int] = field(default_factory=dict)
+    error: str = ""
 
 
 def read_server_use(node: Node) -> ServerUse:
-    """Read how clients use the server. Without an answer there are no clients."""
+    """Read how clients use the server. A server that is not in service has none."""
     try:
         sql = MySqlClient(node)
         (row,) = sql.read(_QUERY)
         most = sql.pairs("SHOW GLOBAL STATUS LIKE 'Max_used_connections'")
-    except DatabaseError:
-        return ServerUse()
+    except DatabaseError as error:
+        return ServerUse(error=error.message) if read_member(node).in_service else ServerUse()
     pairs = [line.split() for line in node.read(sh(_CONNECTIONS, label="read the clients' connections")).lines]
     return ServerUse(
         log_bin=row["log_bin"],
@@ -72,11 +80,14 @@ def read_server_use(node: Node) -> ServerUse:
         connections=tuple((here.removeprefix("[::ffff:").strip("[]"), there.strip("[]")) for here, there in pairs),
         max_connections=int(row["max_connections"]),
         most_connections=sum(map(int, most.values())),
+        fixed_options={name: int(row[name]) for name in _FIXED_BY_DATA if name in row},
     )
 
 
 def lost_clients(use: ServerUse, options: Mapping[str, str]) -> list[str]:
     """Name the clients that lose the server if it starts with `options`, each with the option that prevents this."""
+    if use.error:
+        return [f"clients may be locked out, because the server could not be asked who uses it: {use.error}."]
     problems = []
     new_log = _next_binary_log(use, options)
     if use.replicas and use.log_bin and new_log != use.log_bin:
@@ -95,6 +106,12 @@ def lost_clients(use: ServerUse, options: Mapping[str, str]) -> list[str]:
             f"max_connections = {limit} would lock out clients, because up to {use.most_connections} were connected at a time. Set"
             f" galera.max_connections to {use.max_connections}."
         )
+    for name, present in use.fixed_options.items():
+        value = options.get(name, _FIXED_BY_DATA[name])
+        if int(Size.parse("1" if value.lower() in _TRUE else value.upper())) != present:
+            problems.append(
+                f"{name} = {value} would make the tables unreadable. Set galera.server_options.{name} to {present}."
+            )
     bound = {address.strip() for address in options.get("bind_address", "").split(",")}
     if not bound & _ALL_ADDRESSES:
         lost = {here: there for here, there in use.connections if here not in bound | {"::1"}}  # programs also try 127.0.0.1

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from nornir_stack import MySqlClient
-
 ALL, OPTION = "ALL PRIVILEGES", "GRANT OPTION"
 _GRANT = re.compile(r"(.*?) ON (.*?)( WITH GRANT OPTION)?", re.IGNORECASE)
+_WHOLE_DATABASE = re.compile(r" ON (\S+)\.\*", re.IGNORECASE)
+_WILDCARD = re.compile(r"(?<!\\)_")
 # Some privileges have several names. All servers accept these (MariaDB's manual, GRANT).
 _USUAL_NAMES = {
     "ALL": ALL,
@@ -18,27 +18,6 @@ _USUAL_NAMES = {
     "REPLICATION REPLICA ADMIN": "REPLICATION SLAVE ADMIN",
     "DELETE VERSIONING ROWS": "DELETE HISTORY",
 }
-
-
-def read_grants(sql: MySqlClient, user: str, host: str) -> list[str]:
-    """Return the grants of an account, such as "SELECT ON `shop`.*"."""
-    rows = sql.read("SHOW GRANTS FOR %s@%s", user, host, ignore_pending=True)
-    lines = [str(value) for row in rows for value in row.values()]
-    grants = [parse_shown_grant(line) for line in lines if not line.startswith("SET DEFAULT ROLE")]
-    return _with_all_privileges(sql, grants)
-
-
-def _with_all_privileges(sql: MySqlClient, grants: list[str]) -> list[str]:
-    """Write ALL PRIVILEGES ON *.* as one grant. MySQL 8 prints each privilege instead, in two lines."""
-    everywhere = [grant for grant in grants if " ON *.*" in grant]
-    if len(everywhere) <= 1:
-        return grants
-    have = {what for what, _ in split_privileges(everywhere)}
-    known = {str(row["Privilege"]).upper() for row in sql.read("SHOW PRIVILEGES", ignore_pending=True)}
-    if known - have - {"USAGE", "PROXY", OPTION}:
-        return grants
-    option = " WITH GRANT OPTION" if OPTION in have else ""
-    return [f"{ALL} ON *.*{option}", *(grant for grant in grants if grant not in everywhere)]
 
 
 def parse_shown_grant(line: str) -> str:
@@ -51,21 +30,32 @@ def unquote(text: str) -> str:
     return re.sub('[`"]', "", text)
 
 
-def unescaped(privilege: tuple[str, str]) -> tuple[str, str]:
-    """Return a privilege without the backslashes that escape wildcards. A declaration without them accepts both forms."""
-    return privilege[0], privilege[1].replace("\\", "")
+def exact_grant(grant: str) -> str:
+    r"""Escape each `_` in the database of a grant. With the name of a table, the server has no wildcards anyway.
+
+    >>> print(exact_grant("SELECT ON my_shop.*"))
+    SELECT ON `my\_shop`.*
+    """
+    match = _WHOLE_DATABASE.search(grant)
+    if not match or not _WILDCARD.search(match[1]):
+        return grant
+    name = _WILDCARD.sub(r"\\_", unquote(match[1]))
+    return f"{grant[: match.start(1)]}`{name}`{grant[match.end(1) :]}"
+
+
+def declared_privileges(grants: Iterable[str]) -> frozenset[tuple[str, str]]:
+    """Split grants of the inventory into privileges, as the server has them after a deployment."""
+    return split_privileges(map(exact_grant, grants))
 
 
 def has_grant(grant: str, have: frozenset[tuple[str, str]]) -> bool:
-    """Return whether the privileges of a user include a grant."""
-    have |= set(map(unescaped, have))
-    return all(one in have or ((ALL, one[1]) in have and one[0] != OPTION) for one in parse_privileges(grant))
+    """Return whether the privileges of a user include a declared grant."""
+    return all(one in have or ((ALL, one[1]) in have and one[0] != OPTION) for one in parse_privileges(exact_grant(grant)))
 
 
 def undeclared_grants(declared: Sequence[str], have: frozenset[tuple[str, str]]) -> list[str]:
     """List the privileges of a user that the inventory does not declare, such as `DELETE ON shop.*`."""
-    wanted = {one for grant in declared for one in parse_privileges(grant)}
-    wanted |= {(what, one[1]) for what, target in wanted for one in have if unescaped(one)[1] == target}
+    wanted = declared_privileges(declared)
     return sorted(
         f"{what} ON {target}" if target else f"the role {what}"
         for what, target in have - wanted
@@ -76,7 +66,7 @@ def undeclared_grants(declared: Sequence[str], have: frozenset[tuple[str, str]])
 def parse_privileges(grant: str) -> frozenset[tuple[str, str]]:
     """Split a grant into pairs of a privilege and its target, in one spelling for SHOW GRANTS and the inventory.
 
-    >>> privileges("ALL PRIVILEGES ON `shop`.*") == privileges("all on shop.*")
+    >>> parse_privileges("ALL PRIVILEGES ON `shop`.*") == parse_privileges("all on shop.*")
     True
     >>> sorted(parse_privileges("SELECT (id, name) ON shop.users"))
     [('SELECT (id)', 'shop.users'), ('SELECT (name)', 'shop.users')]

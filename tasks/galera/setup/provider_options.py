@@ -90,16 +90,26 @@ REFUSED: Mapping[str, str] = {
     "pc.ignore_quorum": "lets both sides of a split accept writes.",
     "pc.ignore_sb": "lets both sides of a split accept writes.",
 }
+# Option: the safe values, and the harm of all others (Galera manual, "Galera Parameters").
+_SAFE_VALUES: Mapping[str, tuple[tuple[str, ...], str]] = {
+    "pc.npvo": (("false", "no", "off", "0"), "When two Primary components meet, the newer one would win with its other rows."),
+    "repl.commit_order": (("3",), "Members would commit in different orders, and lose their position in a crash."),
+    "socket.checksum": (("2", "1"), "A member would apply a write set that the network has damaged."),
+}
 
 
 def provider_problems(options: Mapping[str, object]) -> dict[str, str]:
     """Map each option that is not allowed to the reason."""
     found = {}
-    for name in options:
+    for name, value in options.items():
         if name.startswith("socket.ssl") or name == "socket.dynamic":
             found[name] = "is set by galera.tls."
         elif name in REFUSED:
             found[name] = REFUSED[name]
+        elif name in _SAFE_VALUES:
+            safe, harm = _SAFE_VALUES[name]
+            if str(value).lower() not in safe:
+                found[name] = f"must be {safe[0]}. {harm}"
         elif name not in KNOWN:
             found[name] = f"is unknown to Galera{did_you_mean(name, KNOWN)}"
     return found

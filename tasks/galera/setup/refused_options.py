@@ -8,6 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
+from nornir_stack.tasks.galera.setup.harmful_options import describe_harm
+from nornir_stack.tasks.galera.setup.provider_options import provider_problems
+
 # These would contradict our file or endanger the cluster. Each has its own setting, or no use.
 REFUSED: Mapping[str, str] = {
     "innodb_locks_unsafe_for_binlog": (
@@ -18,6 +21,7 @@ REFUSED: Mapping[str, str] = {
     "wsrep_cluster_address": "is built from the members in the inventory. An empty gcomm:// starts a second cluster.",
     "wsrep_new_cluster": "starts a second cluster at every restart. galera.deploy bootstraps the cluster once.",
     "wsrep_on": "is always on.",
+    "wsrep_recover": "ends the server at each start. galera.recover uses it when it is necessary.",
     "wsrep_provider_options": "is set by galera.provider_options.",
     "wsrep_sst_auth": "is not necessary. mariabackup logs in by the socket.",
     "binlog_format": "must be ROW. Galera replicates only row events.",
@@ -30,10 +34,8 @@ REFUSED: Mapping[str, str] = {
 }
 
 WARNED: Mapping[str, str] = {
-    "innodb_doublewrite": "if this is off, a torn page after a power cut makes the data of the member useless.",
     # source: MariaDB's page "Binary Log Group Commit and InnoDB Flushing Performance"; measured by test_galera_recover_durability
     "sync_binlog": "unless this is 1, a power cut of all members loses the last commits, even with innodb_flush_log_at_trx_commit = 1.",
-    "wsrep_osu_method": "with RSU the members differ during a schema change. TOI is the safe default.",
     "query_cache_type": "the query cache is not consistent between members.",
     "wsrep_sync_wait": "this makes every read wait for the cluster. Set it only in the sessions that need it.",
     "pxc_strict_mode": "modes below ENFORCING allow tables that Galera cannot replicate.",
@@ -43,10 +45,14 @@ WARNED: Mapping[str, str] = {
 def option_problems(options: Mapping[str, object]) -> dict[str, str]:
     """Map each option that is not allowed to the reason. The server also accepts the beginning of a name."""
     found = {}
-    for name in options:
+    for name, value in options.items():
         option = normalize_name(name)
-        if refused := [reason for one, reason in REFUSED.items() if one.startswith(option)]:
-            found[name] = refused[0]
+        reasons = [reason for one, reason in REFUSED.items() if one.startswith(option)]
+        if option.startswith("wsrep_provider_"):  # MariaDB 11.8 has a variable for each option of the provider
+            provider_option = option.removeprefix("wsrep_provider_").replace("_", ".", 1)
+            reasons += provider_problems({provider_option: value}).values()
+        if reason := next(iter(reasons), "") or describe_harm(name, value):
+            found[name] = reason
     return found
 
 

@@ -192,6 +192,9 @@ class Member(Store):
         host.answer_sql("FROM nornir_stack.origin", [{"value": uuid("A")}])
         host.answer_sql("WHERE ENGINE NOT IN", [])
         host.answer_sql("XA RECOVER", [])
+        host.answer_sql("SELECT TABLE_COMMENT", [])
+        for comparison in ("CONCAT_WS('.'", "CONCAT(User, '@', Host) AS", "REPLACE(GRANTEE", "AS row_bytes", ".differences"):
+            host.answer_sql(comparison, [])
         host.answer_sql("SET SESSION", [])
         host.answer_sql("SELECT mark FROM", self.cluster.read_marks)
 

@@ -164,7 +164,9 @@ def test_accounts_that_a_deployment_leaves_alone(scripted: Script, answers: dict
 
 def test_a_deployment_creates_what_is_missing(scripted: Script) -> None:
     """An account is recorded before it is created, and root keeps its login by the socket."""
-    answers: dict[str, Rows] = {"information_schema.SCHEMATA": [], SST_USER: [], LOGIN: [], RECORD: []} | ways("*OLD")
+    answers: dict[str, Rows] = {"information_schema.SCHEMATA": [], SST_USER: [], LOGIN: [], RECORD: [], GRANTS: []} | ways(
+        "*OLD"
+    )
     site = server(scripted, answers, root_password=PASSWORD)
     assert site.run(sync_accounts, on=DB1).exit_code == 0
     assert list_statements(site) == [
@@ -188,9 +190,33 @@ def test_root_of_percona_keeps_its_login_by_the_socket(scripted: Script) -> None
     assert grant == "GRANT ALL ON *.* TO root@127.0.0.1 WITH GRANT OPTION"
 
 
+WILDCARD = granted("ALL PRIVILEGES ON `my_shop`.*")
+MY_SHOP = [APP | {"grants": ["ALL ON my_shop.*"]}]
+
+
+def with_databases(*names: str) -> dict[str, Rows]:
+    return {"information_schema.SCHEMATA": [{"SCHEMA_NAME": name} for name in ("shop", *names)]}
+
+
+def test_a_wildcard_is_revoked_after_its_replacement(scripted: Script) -> None:
+    """Clients keep their rights at each moment. The wildcard of a database that is not declared stays."""
+    others = {"Grants": "GRANT SELECT ON `not_ours`.* TO `app`@`%`"}
+    answers = {GRANTS: [*WILDCARD[GRANTS], others]} | recorded(app="ALL ON my_shop.*") | with_databases("my_shop", "not-ours")
+    site = server(scripted, answers, users=MY_SHOP)
+    assert reasons(site.run(sync_accounts, on=DB1)) == ""
+    assert list_statements(site) == [r"GRANT ALL PRIVILEGES ON `my\_shop`.* TO app@%", "REVOKE ALL ON `my_shop`.* FROM app@%"]
+
+
+def test_no_removal_narrows_a_grant_that_covers_another_database(scripted: Script) -> None:
+    site = server(scripted, WILDCARD | recorded(old="") | with_databases("my2shop"), users=MY_SHOP)
+    assert "also covers the database my2shop" in site.refusal(remove_accounts())
+
+
 @pytest.mark.parametrize(
     ("answers", "settings", "reason"),
     [
+        (WILDCARD | with_databases("my2shop"), {"users": MY_SHOP}, "also covers the database my2shop"),
+        ({"SELECT TABLE_COMMENT": [{"comment": "format 2"}]}, {}, "has format 2"),
         ({}, {"users": [APP | {"plugin": "parsec"}]}, "needs MariaDB 11.6 on all members"),
         ({}, {"users": [APP | {"require_ssl": True}]}, "offers no TLS to clients"),
         (ways("*OLD") | VALIDATION, {"root_password": PASSWORD}, "validates passwords"),

@@ -11,13 +11,14 @@ from nornir_stack.tasks.galera.member.vendors import VENDORS
 from nornir_stack.tasks.galera.settings import User
 from nornir_stack.tasks.galera.setup.account_record import Removal, former_privileges
 from nornir_stack.tasks.galera.setup.accounts import login_change, require_hashes_accepted, tls_clause
+from nornir_stack.tasks.galera.setup.grants import read_grants
 from nornir_stack.tasks.galera.setup.password_hashes import ed25519_hash, native_hash, parsec_hash
 from nornir_stack.tasks.galera.setup.privileges import (
+    declared_privileges,
     has_grant,
     parse_privileges,
     parse_shown_grant,
     raw_targets,
-    read_grants,
     split_privileges,
     undeclared_grants,
 )
@@ -101,6 +102,8 @@ def test_required_tls(require_ssl: bool | None, present: str, clause: str) -> No
         (["SELECT ON shop.*"], ["ALL ON shop.*"], ["SELECT ON shop.*"], []),
         (["SELECT ON shop.*"], [], ["ALL PRIVILEGES ON shop.*"], []),  # others replaced the grant
         (["SELECT ON a_b.*"], [], [r"SELECT ON `a\_b`.*"], [r"SELECT ON `a\_b`.*"]),
+        (["SELECT ON a_b.*"], [], ["SELECT ON a_b.*"], ["SELECT ON a_b.*"]),  # granted by 0.1.0
+        (["SELECT ON a_b.*"], ["SELECT ON a_b.*"], ["SELECT ON a_b.*"], []),
         (["INSERT ON shop.*"], [], ["SELECT ON shop.*"], []),  # others revoked it
         (["ALL ON shop.*"], ["SELECT ON shop.*"], ["ALL PRIVILEGES ON shop.*"], ["DROP, INSERT ON shop.*"]),
         (["ALL ON shop.*"], [], ["ALL PRIVILEGES ON shop.*"], ["DROP, INSERT, SELECT ON shop.*"]),
@@ -115,7 +118,7 @@ def test_required_tls(require_ssl: bool | None, present: str, clause: str) -> No
 def test_grants_that_left_the_inventory(record: list[str], declared: list[str], have: list[str], gone: list[str]) -> None:
     """Only recorded privileges that are still granted are revoked. If ALL becomes fewer, the declared ones stay."""
     single = split_privileges(["SELECT, INSERT, DROP ON shop.*", "SELECT ON other.*"])
-    found = former_privileges(split_privileges(record), split_privileges(declared), split_privileges(have), single)
+    found = former_privileges(declared_privileges(record), declared_privileges(declared), split_privileges(have), single)
     assert found == split_privileges(gone)
 
 
@@ -137,6 +140,8 @@ def test_statements_of_removals() -> None:
         ("all on shop.*", "ALL PRIVILEGES ON `shop`.*", True),
         ("SELECT, INSERT ON shop.*", "INSERT, SELECT ON `shop`.*", True),
         ("SELECT ON my_test_db.*", r"SELECT ON `my\_test\_db`.*", True),
+        ("SELECT ON my_test_db.*", "SELECT ON `my_test_db`.*", False),
+        ("SELECT ON my_test_db.t", "SELECT ON `my_test_db`.`t`", True),
         ("SELECT ON shop.*", "SELECT, INSERT, UPDATE ON `shop`.*", True),
         ("SELECT ON shop.*", "ALL PRIVILEGES ON `shop`.*", True),
         ("SELECT, DELETE ON shop.*", "SELECT, INSERT ON `shop`.*", False),

@@ -19,7 +19,7 @@ from nornir_stack.settings import Size, settings_of
 from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
-from nornir_stack.tasks.galera.settings import Galera, Tls
+from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera, Tls
 from nornir_stack.tasks.galera.setup import my_cnf as mycnf
 from nornir_stack.tasks.galera.setup.install import config_warnings, declared_config
 from tests.unit.fleets import fleet
@@ -60,14 +60,14 @@ def read_back(text: str, *groups: str) -> dict[str, str]:
 @example("pa#ss")
 @example(r"a\sb")
 @example("'x' \"y\"")
-@example(" 1\nwsrep_on = OFF\n[client]\nuser=x ")
+@example(" 1\nwsrep_debug = ON\n[client]\nuser=x ")
 def test_mariadb_reads_what_was_written(value: str) -> None:
     """MariaDB reads each value as it was written. A value cannot add another option."""
     mine = galera(server_options={"init_connect": value}, provider_options={"pc.weight": 2, "evs.suspect_timeout": "PT10S"})
     product = PRODUCTS["mariadb", "debian"]
     found = read_back(mycnf.render_config(mine, product, name="db1", members=MEMBERS, memory=MIB, cpus=1))
     assert found["init_connect"] == value
-    assert found["wsrep_on"] == "ON"
+    assert "wsrep_debug" not in found
     assert found["wsrep_provider_options"] == "gcache.size=134217728; evs.suspect_timeout=PT10S; pc.weight=2"
 
 
@@ -91,6 +91,16 @@ def test_only_the_cluster_of_a_cloud_has_no_snapshot_isolation(
 
     report = scripted(fleet({"db": ["db1"], **roles}, {"db1": member})).run(render, on=hosts("db1"))
     assert read_back(report.value(render, "db1")).get("innodb_snapshot_isolation") == isolation
+
+
+def test_clients_of_10_11_get_the_certificate_of_the_member() -> None:
+    """Other releases do not read that group. The operator's own certificate for clients wins."""
+    product = PRODUCTS["mariadb", "debian"]
+    for options, expected in (({}, LIBRARY_TLS.cert), ({"ssl_cert": "/own.pem"}, "/own.pem")):
+        mine = galera(tls=LIBRARY_TLS, server_options=options)
+        text = mycnf.render_config(mine, product, name="db1", members=MEMBERS, memory=MIB, cpus=1)
+        assert read_back(text, "mysqld", "mariadb-10.11")["ssl_cert"] == expected
+        assert "ssl_key" not in read_back(text, "mysqld", "mariadb-11.8")
 
 
 def test_an_sst_needs_no_password() -> None:

@@ -10,7 +10,8 @@ from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack import Chain, Secret, Stage, bind, hosts, survey
 from nornir_stack.tasks.galera.remove_accounts import drop_former_accounts
-from nornir_stack.tasks.galera.setup.accounts import account_differences, sync_accounts
+from nornir_stack.tasks.galera.rotate_password import set_password
+from nornir_stack.tasks.galera.setup.accounts import account_differences, find_blocked_logins, sync_accounts
 from nornir_stack.tasks.galera.setup.privileges import parse_shown_grant, split_privileges
 from tests.unit.connections.test_mysql import Server
 from tests.unit.fleets import fleet
@@ -37,7 +38,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     running.stop()
 
 
-def declared(server: Server, grant: str, **more: str) -> Nornir:
+def declared(server: Server, grant: str, **more) -> Nornir:
     """Return an inventory with one user who has this grant."""
     user = {"name": "app", "password": Secret(literal="long enough"), "grants": [grant], **more}
     galera = {"cluster_name": "t", "address": "10.0.0.1", "sst_method": "rsync", "users": [user]}
@@ -76,21 +77,78 @@ def test_a_host_with_capital_letters(server: Server) -> None:
     assert run(nornir, bind(sync_accounts)) == ("", False)
 
 
-@pytest.mark.parametrize("privilege", ["SELECT", "ALL"])
-def test_an_escaped_wildcard(server: Server, privilege: str) -> None:
-    """A grant with an escaped underscore replaces the one that also matches other databases.
+def granted_databases(server: Server, user: str) -> list[str]:
+    rows = ask(server, f"SELECT HEX(Db) FROM mysql.db WHERE User = '{user}' ORDER BY Db")  # noqa: S608
+    return [bytes.fromhex(name).decode() for name in rows]
+
+
+@pytest.mark.parametrize(
+    ("user", "written", "stored"),
+    [("letter", "a_b", r"a\_b"), ("escaped", r"`my-a\_b`", r"my-a\_b"), ("prefix", "a_%", r"a\_%")],
+)
+def test_an_underscore_is_a_letter(server: Server, user: str, written: str, stored: str) -> None:
+    """The server would read it as a wildcard. A `%` stays one.
 
     Source: https://github.com/puppetlabs/puppetlabs-mysql/pull/594
     """
-    exact = rf"{privilege} ON `my-a\_b`.*"
-    now = declared(server, exact, name=privilege)
-    for nornir in (declared(server, f"{privilege} ON `my-a_b`.*", name=privilege), now):
-        assert run(nornir, bind(sync_accounts)) == ("", True)
-    token = run(now, bind(drop_former_accounts, confirm=""))[0].rpartition("confirm=")[2]
-    assert run(now, bind(drop_former_accounts, confirm=token)) == ("", True)
-    rows = ask(server, f"SELECT HEX(Db) FROM mysql.db WHERE User = '{privilege}'")  # noqa: S608
-    assert [bytes.fromhex(name) for name in rows] == [rb"my-a\_b"]
-    assert run(now, bind(sync_accounts)) == ("", False)
+    nornir = declared(server, f"SELECT ON {written}.*", name=user)
+    assert run(nornir, bind(sync_accounts)) == ("", True)
+    assert granted_databases(server, user) == [stored]
+    assert run(nornir, bind(sync_accounts)) == ("", False)
+
+
+def test_a_wildcard_of_an_earlier_release_is_narrowed(server: Server) -> None:
+    """Privileges that others added to it stay, and the user keeps its database."""
+    nornir = declared(server, "SELECT ON nova_api.*", name="nova")
+    assert run(nornir, bind(sync_accounts))[0] == ""
+    ask(
+        server,
+        r"CREATE DATABASE nova_api; REVOKE ALL ON `nova\_api`.* FROM nova;"
+        " GRANT SELECT, DELETE ON nova_api.* TO nova WITH GRANT OPTION;"
+        " UPDATE nornir_stack.accounts SET privileges = 'SELECT ON nova_api.*' WHERE user = 'nova';"
+        " ALTER TABLE nornir_stack.accounts COMMENT ''",
+    )
+    assert run(nornir, bind(sync_accounts)) == ("", True)
+    assert granted_databases(server, "nova") == [r"nova\_api"]
+    assert "YYY" in ask(server, "SELECT CONCAT(Select_priv, Delete_priv, Grant_priv) FROM mysql.db WHERE User = 'nova'")
+    assert run(nornir, bind(sync_accounts)) == ("", False)
+    assert "revoke" not in run(nornir, bind(drop_former_accounts, confirm=""))[0]
+
+
+def test_a_wildcard_that_covers_another_database_stays(server: Server) -> None:
+    """An application may depend on it, until the inventory names that database."""
+    ask(server, "CREATE DATABASE `web-old`; CREATE USER web; GRANT ALL ON web_old.* TO web")
+    nornir = declared(server, "ALL ON web_old.*", name="web")
+    refusal, has_changed = run(nornir, bind(sync_accounts))
+    assert ("also covers the database web-old" in refusal, has_changed) == (True, False)
+    nornir = declared(server, "", name="web", grants=["ALL ON web_old.*", "SELECT ON `web-old`.*"])
+    assert run(nornir, bind(sync_accounts)) == ("", True)
+    assert granted_databases(server, "web") == ["web-old", r"web\_old"]
+
+
+def test_a_table_of_a_later_format_is_refused(server: Server) -> None:
+    nornir = declared(server, "SELECT ON shop.*", name="later")
+    assert run(nornir, bind(sync_accounts))[0] == ""
+    ask(server, "ALTER TABLE nornir_stack.accounts COMMENT 'format 2'")
+    refusal, _ = run(nornir, bind(sync_accounts))
+    ask(server, "ALTER TABLE nornir_stack.accounts COMMENT 'format 1'")
+    assert "nornir_stack.accounts: the table has format 2" in refusal
+
+
+def test_a_second_password_stays_and_is_named_until_it_is_dropped(server: Server) -> None:
+    """A deployment between the two steps does not remove it."""
+    assert run(declared(server, "SELECT ON shop.*", name="two"), bind(sync_accounts))[0] == ""
+    nornir = declared(server, "SELECT ON shop.*", name="two", password=Secret(literal="another password"))
+
+    def remarks() -> str:
+        report = Chain("one", Stage("one", [find_blocked_logins], hosts("db1"))).run(nornir)
+        return " ".join(report.value(find_blocked_logins, "db1"))
+
+    assert run(nornir, bind(set_password, user="two", drop_old_password=False)) == ("", True)
+    assert run(nornir, bind(sync_accounts)) == ("", False)
+    assert "two@% still has two passwords" in remarks()
+    assert run(nornir, bind(set_password, user="two", drop_old_password=True)) == ("", True)
+    assert remarks() == ""
 
 
 def test_a_user_that_cannot_log_in(server: Server) -> None:

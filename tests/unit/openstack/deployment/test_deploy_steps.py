@@ -208,7 +208,7 @@ def test_a_complete_database_server_stays_unchanged(scripted: Script, monkeypatc
     password = get_topology(site.nr.inventory).password("database keystone")
     Systemd(site["ctl"], "mariadb.service")
     site["ctl"].answer_sql("SCHEMATA", [{"SCHEMA_NAME": "keystone"}])
-    site["ctl"].answer_sql("mysql.db", [{"n": 1}])
+    site["ctl"].answer_sql("SHOW GRANTS", [{"grants": "GRANT ALL PRIVILEGES ON `keystone`.* TO `keystone`@`%`"}])
     for stored in ("*OTHER", native_hash(password.reveal())):
         site["ctl"].answer_sql("mysql.user", [{"hash": stored}])
         assert site.run(local_database, on=hosts("ctl")).ok
@@ -224,7 +224,7 @@ def test_the_users_of_an_encrypted_cloud_need_tls(
     site = Cloud(scripted, monkeypatch).site
     monkeypatch.setattr(Topology, "is_encrypted", True)
     site["ctl"].answer_sql("SCHEMATA", [{"SCHEMA_NAME": "keystone"}])
-    site["ctl"].answer_sql("mysql.db", [{"n": 1}])
+    site["ctl"].answer_sql("SHOW GRANTS", [{"grants": "GRANT ALL PRIVILEGES ON `keystone`.* TO `keystone`@`%`"}])
     site["ctl"].answer_sql("mysql.user", [{"hash": "*OTHER", "ssl_type": ssl_type}])
     assert site.run(databases, on=hosts("ctl")).ok
     assert ("ctl: require TLS from keystone@%" in site.changes) is is_changed
