@@ -137,6 +137,15 @@ JOBS = (
         timeout=11 * _HOUR,
     ),
     Job(
+        name="members",
+        summary="differences between the data of the database members",
+        steps=(Step("run", "galera.compare_members", role="db"),),  # it records what differs, and takes no lock
+        calendar="21:30",  # before the backup, which avoids a member that differs
+        cron="30 21 * * *",
+        delay=15 * _MINUTE,
+        timeout=12 * _HOUR,
+    ),
+    Job(
         name="logs",
         summary="limits of logs, and the disks below them",
         steps=(Step("run", "maintenance.limit_logs", key="maintenance.logs"),),  # it deletes old logs

@@ -5,6 +5,7 @@ from .arbitrator import ARBITRATOR as ARBITRATOR
 from .arbitrator import deploy_arbitrator as deploy_arbitrator
 from .backup import backup as backup
 from .change_address import change_address as change_address
+from .compare_members import compare_members as compare_members
 from .deploy import deploy as deploy
 from .enable_tls import enable_tls as enable_tls
 from .evict import evict as evict

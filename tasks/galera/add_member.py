@@ -9,17 +9,22 @@ from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, open_ports_if_decla
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.health_endpoint import drain
+from nornir_stack.tasks.galera.member.actions import discard_data
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.disk_space import join_blockers, read_disk_space
+from nornir_stack.tasks.galera.member.disk_space import archive_blockers, join_blockers, read_disk_space
+from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import EXPEL_SECONDS
+from nornir_stack.tasks.galera.planning.compatibility import parse_version, sst_version_problems
+from nornir_stack.tasks.galera.planning.health import stop_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
+from nornir_stack.tasks.galera.planning.stalls import UNDRAIN
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.setup.install import enable_service, install_packages, open_galera_ports, write_config
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, health_stage
-from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
+from nornir_stack.tasks.galera.steps.stages import PlanContext, describe_archive, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
 
@@ -39,7 +44,9 @@ def add_member(run: Run, *, member: str) -> None:
 
 
 @chain("galera.replace_member", hosts=DB | ARBITRATOR)
-def replace_member(run: Run, *, member: str, backup_first: bool = True, folder: str = "", storage_host: str = "") -> None:
+def replace_member(
+    run: Run, *, member: str, full_copy: bool = False, backup_first: bool = True, folder: str = "", storage_host: str = ""
+) -> None:
     """Return a crashed or reinstalled member to the running cluster.
 
     All other members must be healthy. The member catches up by IST if a donor still has the missing writes, and otherwise by SST. If
@@ -48,13 +55,17 @@ def replace_member(run: Run, *, member: str, backup_first: bool = True, folder: 
 
     Args:
         member: Host of the member.
-        backup_first: False skips the backup.
+        full_copy: Replace all data of the member, even if it runs. Use this if it differs from the others. Instead of a backup, the
+            old data stays next to the data directory.
+        backup_first: False skips the backup, and lets `full_copy` delete the old data.
         folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera.
         storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
     """
     folder, storage_host = choose_place(run.inventory, folder, storage_host)
     _check_cluster(run, member)
-    if backup_first:
+    if full_copy:
+        _discard_old_data(run, member, keep=backup_first)
+    elif backup_first:
         members = run.read(member_status, DB, name="old data")
         if member in members.missing:
             run.refuse([members.describe_missing(member)])
@@ -64,6 +75,34 @@ def replace_member(run: Run, *, member: str, backup_first: bool = True, folder: 
         else:
             run.explain([f"{member} has no old data, so no backup is necessary."])
     _join(run, member)
+
+
+def _discard_old_data(run: Run, name: str, *, keep: bool) -> None:
+    """Stop a member and empty its data directory, if the others can serve the clients and send it their data."""
+    members = run.read(inspect_member, DB, name="old data")
+    run.refuse(copy_blockers(members, name))
+    if not members[name].has_data:
+        return
+    has_space = None
+    if keep:
+        command = f"galera.replace_member member={name} full_copy=yes"
+        has_space = Check(read_disk_space, partial(archive_blockers, name=name, command=command), DB)
+        run.explain(describe_archive([name]))
+    run.stage("discard old data", [bind(discard_data, keep=keep)], hosts(name), before=has_space)
+
+
+def copy_blockers(members: Survey[Member], name: str) -> list[str]:
+    """Say why a member cannot give up its data for a copy from the others."""
+    if members.missing:
+        return members.missing_problems()
+    others = {host: member for host, member in members.items() if host != name and member.synced}
+    if not others:
+        return [f"No other member is Synced, so {name} may have the only data."]
+    problems = stop_problems(members) if members[name].synced else []
+    if all(member.is_drained for member in others.values()):
+        problems.append(f"Without {name}, no member would serve clients, because the others are drained. {UNDRAIN}")
+    versions = {host: parse_version(member.version) for host, member in others.items()}
+    return problems + sst_version_problems(name, parse_version(members[name].version), versions)
 
 
 def has_old_data(survey: Survey[Member], name: str) -> bool:

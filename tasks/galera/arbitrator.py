@@ -45,8 +45,11 @@ def deploy_arbitrator(run: Run) -> None:
     if len(DB.resolve(run.inventory)) == 1:  # it may still bootstrap at each start
         run.stage("clear bootstrap leftovers", [clear_bootstrap_leftovers], DB)
     # The CA of the members signs the certificates of arbitrators.
-    authority = find_authority(run.read(observe_certificates, DB, name="certificates"))
+    members = run.read(observe_certificates, DB, name="certificates")
+    authority = find_authority(members)
+    run.refuse([] if authority else members.unreachable_problems())
     arbitrators = run.read(observe_garbd, ARBITRATOR, name="arbitrators")
+    run.refuse(arbitrators.describe_missing(name) for name in sorted(arbitrators.failed))
     for name, votes in expected_votes(arbitrators).items():
         is_counted = Check(
             member_status, partial(missing_arbitrators, votes=votes), DB, timeout=AGREE_SECONDS, allow_missing=True
@@ -174,4 +177,6 @@ def missing_arbitrators(survey: Survey[Member], votes: int) -> list[str]:
         for host, member in survey.items()
         if (wsrep := member.wsrep) and member.primary and wsrep.arbitrators < votes
     ]
-    return found + agreement_problems(survey)
+    has_primary = any(member.primary for member in survey.values())
+    unknown = [] if has_primary else ["No member is known to be Primary, so no vote is known to count."]
+    return unknown + found + agreement_problems(survey)

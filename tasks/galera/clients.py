@@ -107,7 +107,7 @@ def describe_writes(view: ClientView) -> str:
 
 def login_warnings(view: ClientView) -> list[str]:
     """Warn if a commit should have been tested, but the library has no login for it."""
-    if not view.commits or view.valid_attempts or not view.available:
+    if not view.commits or view.valid_attempts or view.attempts.missing or not view.available:
         return []
     return [f"No commit was tested, because the user {USER} cannot log in. Run galera.deploy to create it."]
 
@@ -119,6 +119,7 @@ def client_path_problems(view: ClientView, lost: Sequence[str] = ()) -> list[str
         action = "A commit" if view.commits else "A login"
         failed = [(host, attempt) for host, attempt in view.valid_attempts if attempt.error]
         problems += [f"{action} from {host} at {attempt.target} failed: {attempt.error}." for host, attempt in failed]
+        problems += [f"{action} could not be tested from {host}: {why}" for host, why in view.attempts.missing.items()]
     for host, why in view.balancers.unreachable.items():
         if host not in lost:  # a member can also be a load balancer
             problems.append(f"No answer from the load balancer {host}: {why}")

@@ -34,6 +34,7 @@ from nornir_stack.tasks.galera.steps.checks import (
     health_stage,
     is_complete,
     members_except,
+    require_result,
 )
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, observe_maintenance
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
@@ -56,6 +57,7 @@ def deploy(run: Run, *, lost: Sequence[str] = ()) -> None:
     prepare_members(run, tuple(lost))
     form_cluster(run, tuple(lost))
     members = run.read(observe_maintenance, members_except(lost), name="result")
+    require_result(run, members)
     run.explain(restart_advice(members))
     states = Survey({name: state.member for name, state in members.items()}, members.missing, members.hosts)
     run.conclude(describe_cluster(states, lost))
@@ -87,6 +89,7 @@ def prepare_members(run: Run, lost: tuple[str, ...]) -> None:
     tls_preflight(run, lost)
     blockers = run.read(setup_blockers, members, name="clients")
     run.refuse([blocker for of_host in blockers.values() for blocker in of_host])
+    run.refuse(blockers.describe_missing(host) for host in blockers.missing if host in survey)
 
     run.stage(
         "prepare",
@@ -120,7 +123,9 @@ def _sync_databases(run: Run) -> None:
     versions = [parse_version(member.version) for member in members.values()]
     has_parsec = all(version and version.release >= PARSEC_RELEASE for version in versions)
     run.stage("write", [bind(sync_accounts, has_parsec=has_parsec), create_heartbeat], writer)
-    for remarks in run.read(account_differences, writer, name="differences").values():
+    differences = run.read(account_differences, writer, name="differences")
+    require_result(run, differences)
+    for remarks in differences.values():
         run.explain(remarks)
 
 

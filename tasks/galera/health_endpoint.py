@@ -11,7 +11,7 @@ from shlex import quote
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, settings_of, sh
+from nornir_stack import ConnectError, ConnectReason, MySqlClient, Node, RefusedError, Result, settings_of, sh
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients
 from nornir_stack.tasks.galera.settings import Galera
@@ -187,8 +187,8 @@ def parse_answer(answer: bytes) -> HealthAnswer:
 def _request(node: Node, address: str, port: int, path: str) -> HealthAnswer:
     try:
         link = node.connection.open_socket((address, port))
-    except ConnectError:
-        if not node.connection.alive:
+    except ConnectError as error:
+        if not node.connection.alive or error.reason is not ConnectReason.CLOSED:
             raise
         return HealthAnswer(0, f"nothing listens on {address}:{port}")
     with link:

@@ -7,9 +7,11 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, chain
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, chain, hosts
+from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.observe import read_member
+from nornir_stack.tasks.galera.member.observe import member_status, read_member
+from nornir_stack.tasks.galera.setup.harmful_options import CHECKED_OPTIONS, describe_harm
 from nornir_stack.text import join_words
 
 _SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema')"
@@ -29,17 +31,9 @@ _EVENTS = f"""
 SELECT EVENT_SCHEMA AS place, EVENT_NAME AS name FROM information_schema.EVENTS
 WHERE STATUS = 'ENABLED' AND EVENT_SCHEMA NOT IN {_SYSTEM}
 """  # noqa: S608  constants
-_VARIABLES = (
-    "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('binlog_format', 'innodb_autoinc_lock_mode', 'event_scheduler',"
-    " 'default_storage_engine', 'wsrep_osu_method', 'binlog_do_db', 'binlog_ignore_db', 'log_output')"
-)
-# Variable, value that Galera needs, consequence of another one.
-_REQUIRED = (
-    ("binlog_format", "ROW", "Galera needs ROW"),
-    ("innodb_autoinc_lock_mode", "2", "Galera needs 2"),
-    ("default_storage_engine", "InnoDB", "new tables would not replicate"),
-    ("wsrep_osu_method", "TOI", "changes of tables stay on one member"),
-)
+# After a crash, the unit starts a member with its recovered position as wsrep_start_position.
+_SETTINGS = tuple(name for name in ("event_scheduler", *CHECKED_OPTIONS) if name != "wsrep_start_position")
+_VARIABLES = f"SHOW GLOBAL VARIABLES WHERE Variable_name IN {_SETTINGS}"
 
 
 @dataclass(frozen=True)
@@ -62,13 +56,16 @@ class Schema:
 def check_schema(run: Run, *, ignore: Sequence[str] = ()) -> None:
     """Find tables, events and settings that Galera does not replicate reliably.
 
-    The command fails with exit code 1 and a sentence for each problem.
+    The command fails with exit code 1 and a sentence for each problem. It also compares schema, accounts and small tables between
+    the members. `galera.compare_members` compares all rows.
 
     Args:
         ignore: Known tables to accept, as database.table.
     """
     schemas = run.read(read_schema, DB, name="databases")
-    run.refuse(schema_problems(schemas, frozenset(ignore)))
+    problems = schema_problems(schemas, frozenset(ignore))
+    comparison = compare(run, run.read(member_status, hosts(*schemas), name="members"), ignore=ignore, quick=True)
+    run.refuse([*problems, *comparison.describe_differences(), *comparison.errors])
     run.explain(["All tables use InnoDB and have a primary key."])
 
 
@@ -102,7 +99,7 @@ def list_local_tables(task: Task) -> Result[tuple[str, ...]]:
 
 def incomplete_backup_warnings(local_tables: Survey[tuple[str, ...]]) -> list[str]:
     """Warn that the backup of a member lacks the rows that other members have in these tables."""
-    warnings = []
+    warnings = local_tables.missing_problems()
     for member, tables in local_tables.items():
         if not tables:
             continue
@@ -138,12 +135,5 @@ def schema_problems(survey: Survey[Schema], ignore: frozenset[str] = frozenset()
 
 
 def _setting_problems(values: Mapping[str, str]) -> list[str]:
-    problems = [f"{name} is {values[name]}: {why}." for name, needed, why in _REQUIRED if values.get(name, needed) != needed]
-    if "TABLE" in values.get("log_output", ""):
-        problems.append(f"log_output is {values['log_output']}: Galera supports query logs only in files.")
-    problems += [
-        f"{name} is {values[name]}: databases without a binary log have no point-in-time recovery."
-        for name in ("binlog_do_db", "binlog_ignore_db")
-        if values.get(name)
-    ]
-    return problems
+    harms = {name: describe_harm(name, value) for name, value in values.items()}
+    return [f"{name} is '{values[name]}', but it {harm}" for name, harm in harms.items() if harm]

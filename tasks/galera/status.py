@@ -10,6 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.clients import ClientView, client_path_problems, describe_effect, describe_writes, login_warnings
+from nornir_stack.tasks.galera.comparison.record import list_recorded_differences
 from nornir_stack.tasks.galera.heartbeat import read_heartbeat_password, try_as_client
 from nornir_stack.tasks.galera.list_backups import local_backups, place_problems
 from nornir_stack.tasks.galera.member.declared import DB
@@ -56,7 +57,8 @@ def status(
 
     The run commits a row to a table of the library, through the virtual IP. A dry run only logs in there, and asks each member
     whether it applies writes. Both take no lock, so they work during other runs. Exit code 3 means warnings: the newest backup is
-    only on its member, binary logs are no longer copied, the time for an IST is short, or a declared user cannot log in.
+    only on its member, binary logs are no longer copied, the time for an IST is short, a declared user cannot log in or has two
+    passwords, or the last `galera.compare_members` found a difference.
 
     Args:
         lost: Members that are lost.
@@ -88,8 +90,12 @@ def status(
         down = [name for name in members.hosts if name not in view.available]
         run.conclude(describe_effect(view), is_outage=view.is_outage, down=down)
         raise explain_problems(view, problems, lost=lost)
-    for remarks in run.read(find_blocked_logins, hosts(*view.available[:1]), name="users").values():
-        run.warn(remarks)
+    run.refuse(stores.describe_missing(name) for name in stores.unreachable if name not in lost)
+    for name, task in (("differences", list_recorded_differences), ("users", find_blocked_logins)):
+        remarks = run.read(task, hosts(*view.available[:1]), name=name)
+        run.refuse(remarks.missing_problems())
+        for sentences in remarks.values():
+            run.warn(sentences)
     health = describe_health(members, thresholds)
     run.explain(health)
     ist_window, is_too_short = _ist_window(members)
@@ -117,7 +123,7 @@ def _look_as_client(run: Run, measured: Survey[MemberMetrics]) -> ClientView:
     passwords = run.read(read_heartbeat_password, hosts(*view.available), name="login")
     password = next(filter(None, passwords.values()), None)
     if password is None:
-        return view
+        return replace(view, attempts=Survey({}, passwords.missing))
     of_members = [name for name, state in view.balancers.items() if any(backend in members for _, backend in state.declared)]
     attempt = bind(try_as_client, password=password, commits=view.commits)
     return replace(view, attempts=run.read(attempt, hosts(*(of_members or view.available)), name="clients"))

@@ -10,7 +10,8 @@ from nornir.core.task import Task
 
 from nornir_stack import DatabaseError, MySqlClient, Node, Result, Run, Secret, Survey, chain, read_script, sh
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member
+from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member, read_member
+from nornir_stack.tasks.galera.planning.components import unresponsive_message
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.certificates import (
     ACCEPT_PLAIN,
@@ -60,6 +61,7 @@ class TlsState:
         unreadable: Files that the user `mysql` cannot read.
         accepts_plain: Whether the next start also accepts unencrypted connections, because `galera.enable_tls` is not complete.
         renewal: The CA of this library, if the member's certificate from it must be renewed.
+        no_answer: Why a running server could not say whether it encrypts.
     """
 
     address: str
@@ -76,13 +78,15 @@ class TlsState:
     unreadable: tuple[str, ...] = ()
     accepts_plain: bool = False
     renewal: Secret | None = None
+    no_answer: str = ""
 
 
 @chain("galera.check_tls", hosts=DB)
 def check_tls(run: Run) -> None:
     """Find certificates that prevent a member from joining. Fail with exit code 1 and a sentence for each problem."""
     survey = run.read(observe_tls, DB, name="certificates")
-    run.refuse(tls_problems(survey) + survey.missing_problems())
+    unasked = [state.no_answer for state in survey.values() if state.no_answer]
+    run.refuse(tls_problems(survey) + unasked + survey.missing_problems())
     run.explain(expiring_certificates(survey))
 
 
@@ -92,7 +96,7 @@ def tls_preflight(run: Run, lost: Sequence[str] = ()) -> None:
     The next step of each command decides about members that do not answer.
     """
     survey = run.read(observe_tls, members_except(lost), name="certificates")
-    run.refuse(tls_problems(survey))
+    run.refuse(tls_problems(survey) + [survey.describe_missing(host) for host in sorted(survey.failed)])
     run.explain(expiring_certificates(survey))
     due = {host: state.renewal for host, state in survey.items() if state.renewal}
     if due:
@@ -104,7 +108,8 @@ def observe_tls(task: Task) -> Result[TlsState]:
     """Read a member's certificate, and whether its server encrypts replication traffic."""
     node = Node(task)
     galera = with_library_tls(node, get_member_settings(node)[0])
-    options = _provider_options(node) if read_last_member(node).wsrep is not None else ""
+    member = read_last_member(node)
+    options = _provider_options(node) if member.wsrep is not None else ""
     server_options = {name.lower().replace("-", "_"): str(value).lower() for name, value in galera.server_options.items()}
     own_option = galera.vendor.encryption_option
     found = TlsState(
@@ -113,6 +118,7 @@ def observe_tls(task: Task) -> Result[TlsState]:
         tls=bool(galera.tls),
         managed=is_managed(galera) or galera.tls == LIBRARY_TLS,
         accepts_plain=has_file(node, ACCEPT_PLAIN),
+        no_answer=unresponsive_message(node.name, member) if member.unresponsive else "",
         encrypts_by_itself="" if server_options.get(own_option) in {"off", "0", "false"} else own_option,
         encrypted=is_encrypted(options) if options else None,
         dynamic=bool(re.search(r"socket\.dynamic = (yes|true|1|on)\b", options, re.IGNORECASE)),
@@ -129,7 +135,9 @@ def _provider_options(node: Node) -> str:
     try:
         return MySqlClient(node).pairs(_OPTIONS).get("wsrep_provider_options", "")
     except DatabaseError:
-        return ""
+        if read_member(node).wsrep is not None:
+            raise
+        return ""  # the server has stopped meanwhile
 
 
 def is_encrypted(options: str) -> bool:

@@ -75,12 +75,14 @@ dangerous:
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_deploy_guards.py
+      - tests/unit/galera/test_unanswered.py
   tasks/galera/deploy.py:
     danger: Bootstraps a cluster, and lets members take an SST.
     tests:
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_recover_guards.py
+      - tests/unit/galera/test_unanswered.py
   tasks/galera/evict.py:
     danger: Stops or kills a member that serves clients.
     tests: [tests/unit/galera/test_stalls.py]
@@ -118,6 +120,7 @@ dangerous:
     danger: Lets a member take an SST, which replaces its data.
     tests:
       - tests/unit/galera/test_add_member_guards.py
+      - tests/unit/galera/test_compare_members.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_enable_tls_guards.py
   tasks/galera/remove_member.py:
@@ -142,15 +145,18 @@ dangerous:
       - tests/unit/galera/test_enable_tls_guards.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_tls_check.py
+      - tests/unit/galera/test_unanswered.py
   tasks/galera/arbitrator.py:
     danger: Overwrites the configuration of garbd, and restarts it.
     tests:
       - tests/unit/galera/test_deploy_arbitrator_guards.py
+      - tests/unit/galera/test_unanswered.py
   tasks/galera/health_endpoint.py:
     danger: Drains members, and restarts the socket that load balancers check.
     tests:
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_rolling_restart_guards.py
+      - tests/unit/galera/test_unanswered.py
   tasks/galera/setup/certificates.py:
     danger: Replaces the certificates with which members connect.
     tests:
@@ -166,6 +172,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_deploy_guards.py
       - tests/unit/galera/test_releases.py
+      - tests/unit/galera/test_harmful_options.py
   tasks/galera/setup/releases.py:
     danger: Refuses a release that cannot work, before it is installed.
     tests:
@@ -175,6 +182,8 @@ dangerous:
     danger: Refuses a configuration that locks out clients.
     tests:
       - tests/unit/galera/test_deploy_guards.py
+      - tests/unit/galera/test_unanswered.py
+      - tests/unit/galera/test_harmful_options.py
   tasks/galera/setup/package_upgrade.py:
     danger: Stops a server and replaces its packages.
     tests:
@@ -192,6 +201,8 @@ dangerous:
     danger: Makes a server bootstrap at each start.
     tests: [tests/unit/galera/test_lone_member.py]
 harmless:
+  tasks/galera/comparison/record.py: Only writes its own table.
+  tasks/galera/setup/own_tables.py: Only creates the library's own tables.
   tasks/galera/setup/view_check.py: Only writes its own script and its own drop-in.
   tasks/galera/backups/origin.py: Only creates its own table.
   tasks/galera/heartbeat.py: Only creates its own tables and its own user.

@@ -375,7 +375,7 @@ def test_drain_keeps_sessions_and_survives_a_reload(deployed: Nornir) -> None:
         assert now["reads", "db2"].state == "drain"
         assert now["reads", "db1"].weight == 2
         assert ask(held) == "db2"
-        assert on(deployed, "lb1", "wc -l </var/lib/haproxy/server-state") == "2"
+        assert on(deployed, "lb1", "grep -o ' db[0-9] ' /var/lib/haproxy/server-state | uniq").strip() == "db2"
     finally:
         weigh(deployed, {})
         run(deployed, "lb1", haproxy)

@@ -112,12 +112,12 @@ def stale_sst_message(name: str, member: Member) -> str:
     return f"{name}: the SST port 4444 is in use by {join_words(processes)}" if processes else ""
 
 
-def archive_blockers(seen: Survey[DiskSpace], name: str) -> list[str]:
+def archive_blockers(seen: Survey[DiskSpace], name: str, command: str = "galera.recover") -> list[str]:
     """Say why the data of `name` cannot be archived next to an SST from the largest of the other members."""
     if name not in seen:
         return []
     mine = seen[name]
-    other = "Or run galera.recover backup_first=no, which overwrites the old data."
+    other = f"Or run {command} backup_first=no, which overwrites the old data."
     if mine.mounted:
         return [f"{name}: the data directory is a mount point and cannot be renamed. Back up the data by hand. {other}"]
     if outside := mine.member.files.outside:

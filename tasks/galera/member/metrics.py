@@ -15,11 +15,12 @@ from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.disk_space import stale_sst_message
 from nornir_stack.tasks.galera.member.inspection import inspect_member
-from nornir_stack.tasks.galera.member.observe import get_member_settings
+from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.probe import PROCESSES
 from nornir_stack.tasks.galera.planning.health import as_synced, deployment_problems, describe_state
 from nornir_stack.tasks.galera.planning.member import DONOR, Member
 from nornir_stack.tasks.galera.planning.stalls import stalled_members, stop_risks
+from nornir_stack.tasks.galera.setup.harmful_options import find_harmful
 from nornir_stack.text import join_words, parse_pairs
 
 _NANOSECONDS = 1e9
@@ -163,7 +164,10 @@ def _read_counters(node: Node, window: float, max_connections: int) -> Counters 
             found = replace(found, busiest_user=sql.read(_BUSIEST_USER)[0]["user"])
         return replace(found, gcache_size=parse_gcache_size(sql.pairs(_OPTIONS).get("wsrep_provider_options", "")))
     except DatabaseError:
-        return None  # the server stopped in between
+        member = read_member(node)
+        if member.in_service and not member.client_blockers:
+            raise
+        return None  # the server has stopped in between, or refuses queries
 
 
 def parse_gcache_size(provider_options: str) -> int:
@@ -260,6 +264,7 @@ def _member_problems(name: str, one: MemberMetrics, thresholds: Thresholds) -> l
             f"{name} has been drained for {one.drained_seconds // 3600} hours ({DRAIN_FLAG}), so load balancers send no clients."
             " Run galera.rolling_restart to return it to service."
         )
+    problems += [f"{name}: in the server's option files, {harm}" for harm in find_harmful(one.member.options)]
     if stale := stale_sst_message(name, one.member):
         problems.append(f"{stale}, left from an interrupted SST. Run galera.recover.")
     if one.disk_size and one.disk_free / one.disk_size < thresholds.disk_free:

@@ -153,7 +153,7 @@ def plan_bootstrap(seen: Survey[Member], hosts: Sequence[str], keep: str | None 
     groups = group_by_cluster_uuid(seen, hosts)
     if len(groups) > 1 and keep is None:
         return Blocked(diverged_message(seen, groups))
-    undecided = members_to_recover(seen, hosts)
+    undecided = members_to_recover(seen, [*hosts, *_waiting_for_upgrade(seen, hosts)])
     if undecided:
         reasons = tuple(_recovery_reason(host, seen[host]) for host in undecided)
         return RecoverPositions(undecided, reasons, _recovery_outcomes(seen, hosts))
@@ -174,6 +174,12 @@ def plan_bootstrap(seen: Survey[Member], hosts: Sequence[str], keep: str | None 
     plan = bootstrap_steps(seen, hosts, best, seen[best].position)
     why = f"{best} will be bootstrapped: {seen[best].position} is the most advanced position of {join_words(hosts)}."
     return replace(plan, discard=tuple(losses), reasons=(why, *plan.reasons), losses=(*losses.values(), *plan.losses))
+
+
+def _waiting_for_upgrade(seen: Survey[Member], hosts: Sequence[str]) -> list[str]:
+    """List the lost members of an older release. With a known position they need not be given up, and galera.upgrade starts them."""
+    newest = max(_release(seen[host]) for host in hosts)
+    return [host for host in seen if host not in hosts and () < _release(seen[host]) < newest]
 
 
 def _rank(member: Member) -> tuple[int, bool, tuple[int, ...], bool]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from typing import Any
 
 from nornir_stack import Check, RefusedError, Run, Selector, Stage, Survey, chain, hosts
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
@@ -61,7 +62,14 @@ def check_replication(run: Run, lost: Sequence[str] = ()) -> None:
 def conclude_with_members(run: Run, lost: Sequence[str] = ()) -> None:
     """End a command with the state of the cluster."""
     members = run.read(last_member_status, members_except(lost), name="result")
+    require_result(run, members)
     run.conclude(describe_cluster(members, lost))
+
+
+def require_result(run: Run, survey: Survey[Any]) -> None:
+    """Fail if a host has not answered a read that follows changes. In a dry run, a host may lack what the read needs."""
+    if not run.dry_run:
+        run.refuse(survey.unreachable_problems())
 
 
 def describe_cluster(members: Survey[Member], lost: Sequence[str]) -> str:
@@ -83,6 +91,8 @@ def replication_problems(survey: Survey[str]) -> list[str]:
 def first_synced(survey: Survey[Member]) -> Selector:
     """Select the first Synced member. Replication brings its changes to the others. Raise RefusedError if there is none."""
     synced = [host for host, member in survey.items() if member.synced]
+    if not synced and survey.missing:
+        raise RefusedError("\n".join(["No member is known to be Synced.", *survey.missing_problems()]), run="galera.status")
     if not synced:
         raise RefusedError("No member is Synced, so no member accepts writes.", run="galera.recover")
     return hosts(synced[0])

@@ -155,7 +155,7 @@ def _build_readmission(plan: Readmit, survey: Survey[Member], context: PlanConte
     discard = bind(actions.discard_data, keep=context.keeps_given_up)
     return Chain(
         "readmit",
-        *archive_space_stages(archived),
+        *_archive_space_stages(archived),
         *context.first_stages(survey),
         *(Stage(f"discard {name}", [discard], hosts(name)) for name in plan.discard),
         *share_exclusions(survey, context.lost, give_up=plan.gives_up, readmit=plan.members),
@@ -329,7 +329,7 @@ def _build_start_chain(plan: StartPlan, survey: Survey[Member], context: PlanCon
         wait = Stage("wait for membership", [], hosts(*others), after=agreed)
         return Chain("wait", wait, context.plan_next(Wait(others, problems[0])), reasons=problems)
 
-    preparation = [*archive_space_stages(archived), *context.first_stages(survey)]
+    preparation = [*_archive_space_stages(archived), *context.first_stages(survey)]
     if plan.target is None and plan.stop_first:  # their files have their final position only after the stop
         exclusions = _exclusion_steps(plan, survey, context.lost)
         stops = _stop_stages(plan, survey, keeps_data=context.keeps_data)
@@ -346,8 +346,7 @@ def _discarded_members(plan: StartPlan, survey: Survey[Member], *, keeps_data: b
     return [name for name in plan.joiners if name in plan.discard or (keeps_data and survey[name].unknown_origin)]
 
 
-def archive_space_stages(names: Sequence[str]) -> list[Stage]:
-    """Check that these members have room for their old data next to a full copy."""
+def _archive_space_stages(names: Sequence[str]) -> list[Stage]:
     stages = []
     for name in names:
         has_space = Check(read_disk_space, partial(archive_blockers, name=name), DB, allow_missing=True)

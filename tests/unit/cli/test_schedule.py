@@ -36,8 +36,8 @@ ODD = Site(Path("/srv/my 100% $cloud/inventory"), "ops", "/usr/bin/true")
     ("roles", "data", "jobs"),
     [
         ({"web": ["w"]}, {}, "health drift audit updates"),
-        ({"db": ["a"]}, {}, "status health backup restore drift certificates audit updates"),
-        ({"db": ["a"]}, {"a": {"galera": {"product": "percona"}}}, "status health drift certificates audit updates"),
+        ({"db": ["a"]}, {}, "status health backup restore members drift certificates audit updates"),
+        ({"db": ["a"]}, {"a": {"galera": {"product": "percona"}}}, "status health members drift certificates audit updates"),
         ({"cloud": ["a"]}, {}, "health endpoints audit updates"),
         ({"rack": ["a"]}, {"a": {"maintenance": {"archive": {"keep": 3}}}}, "health backup audit updates"),
         ({"rack": ["a"]}, {"a": {"maintenance": {"logs": {"journal": "1G"}}}}, "health logs audit updates"),

@@ -380,7 +380,13 @@ class Server:
         self.host.answer_sql(text, answer)
 
     def _answer_sql(self) -> None:
-        for table in ("information_schema.", "mysql.global_priv", "SELECT user, host, privileges", "Max_used_connections"):
+        for table in (
+            "information_schema.",
+            "mysql.global_priv",
+            "SELECT user, host, privileges",
+            ".differences",
+            "Max_used_connections",
+        ):
             self.sql(table, list)
         self.sql("SET GLOBAL", list)
         self.sql("SET SESSION", list)

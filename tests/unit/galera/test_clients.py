@@ -89,6 +89,12 @@ def test_a_lost_member_is_not_missed_as_a_load_balancer() -> None:
     assert client_path_problems(without, lost=["db3"]) == []
 
 
+def test_a_commit_that_could_not_be_tested_is_a_problem() -> None:
+    """The attempt from the other load balancer has succeeded."""
+    seen = replace(view({}), attempts=Survey({"lb1": (GOOD,)}, {"lb2": "timeout"}))
+    assert client_path_problems(seen) == ["A commit could not be tested from lb2: timeout"]
+
+
 def test_a_missing_login_is_a_warning() -> None:
     without = view({}, replace(BAD, has_login=False))
     assert (client_path_problems(without), len(login_warnings(without))) == ([], 1)

@@ -73,6 +73,14 @@ def test_only_a_member_that_may_have_other_commits_is_given_up(galera, lines, ex
     assert excluded(cluster, "db1") == [expected]
 
 
+def test_an_older_member_that_waits_for_its_upgrade_is_not_given_up(galera):
+    """Its position shows that it has no other commits."""
+    cluster = galera("down A 7", "down A 9 last", "crashed A 8")
+    cluster["db1"].version = cluster["db2"].version = "11.8.3"
+    cluster.succeed(recover(lost=["db3"]))
+    assert (cluster.actions[0], excluded(cluster, "db1")) == ("db3: wsrep-recover", [set()])
+
+
 def test_the_end_of_a_split_gives_up_lost_members(galera):
     """They may have been on the other side."""
     cluster = galera("synced A 9", "split A 12", "gone")

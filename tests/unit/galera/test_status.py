@@ -50,6 +50,7 @@ from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_recover import HELD
 from tests.unit.galera.test_rolling_restart import WELL
 from tests.unit.readers import read
+from tests.unit.scripted import lose_answer
 from tests.unit.shells import until
 
 if TYPE_CHECKING:
@@ -430,6 +431,13 @@ def test_an_inventory_without_members(chain: Any) -> None:
     """The message names the missing role. No connection needs a repair."""
     report = chain().run(fleet({"web": ["web1"]}), dry_run=True)
     assert "failed: The inventory has no host with the role 'db'." in headline(report)
+
+
+@pytest.mark.parametrize("step", ["backups", "differences", "users"])
+def test_a_read_without_an_answer_is_not_a_good_answer(measured, monkeypatch, step) -> None:
+    site = measured(watched())
+    sentence = lose_answer(monkeypatch, step, "db1")
+    assert sentence in site.refusal(status())
 
 
 def test_a_given_up_member_is_a_problem_even_if_it_is_synced() -> None:

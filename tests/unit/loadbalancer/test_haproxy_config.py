@@ -13,7 +13,6 @@ from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.settings import settings_of
 from nornir_stack.tasks.galera.health_endpoint import HealthAnswer, parse_answer
 from nornir_stack.tasks.loadbalancer.haproxy import keep_valid_states, parse_alerts
-from nornir_stack.tasks.loadbalancer.server_states import NO_STATE
 from nornir_stack.tasks.loadbalancer.haproxy_config import (
     find_listener,
     find_port_conflicts,
@@ -21,6 +20,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import (
     read_foreign_part,
     render_config,
 )
+from nornir_stack.tasks.loadbalancer.server_states import NO_STATE
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, SocketPath, check_ports
 from nornir_stack.tasks.loadbalancer.virtual_ip import check_address_free, check_supported
 from nornir_stack.text import parse_pairs

@@ -7,8 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import ConnectError, ConnectReason
-from nornir_stack import bind
+from nornir_stack import ConnectError, ConnectReason, bind
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy, install_on_new_host
 from nornir_stack.tasks.loadbalancer.haproxy_config import CONFIG, STATE_FILE
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status, set_server

@@ -13,7 +13,7 @@ from nornir_stack.tasks.maintenance.patch import patch, refresh_lists
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
-from tests.unit.maintenance.models import Systemd, stand_in
+from tests.unit.maintenance.models import Systemd, plain_changes, stand_in
 from tests.unit.scripted import lose_answer, reasons
 from tests.unit.vm.hypervisors import KEY
 
@@ -289,7 +289,7 @@ def test_a_member_is_back_in_service_before_the_next_one_leaves(scripted: Script
     """The packages change only while the server is stopped."""
     site, *_ = database(scripted, monkeypatch)
     assert site.run(patch()).ok
-    assert site.changes == [*on("db1", *MEMBER_STEPS), *on("db2", *MEMBER_STEPS), *on("db3", *MEMBER_STEPS)]
+    assert plain_changes(site) == [*on("db1", *MEMBER_STEPS), *on("db2", *MEMBER_STEPS), *on("db3", *MEMBER_STEPS)]
 
 
 def test_a_member_that_started_at_boot_is_not_restarted(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -297,7 +297,7 @@ def test_a_member_that_started_at_boot_is_not_restarted(scripted: Script, monkey
     site, members, _ = database(scripted, monkeypatch)
     members.faults[f"db1: {REBOOT}"] = {"db1": "synced A 9"}
     assert site.run(patch(nodes=["db1"])).ok
-    assert site.changes == on("db1", *DRAIN, STOP, UPGRADE, REBOOT, *UNDRAIN)
+    assert plain_changes(site) == on("db1", *DRAIN, STOP, UPGRADE, REBOOT, *UNDRAIN)
     assert site["db1"].commands("wait for mariadb-upgrade")
 
 
@@ -326,7 +326,7 @@ def test_a_fault_of_the_cluster_stops_the_patching(  # noqa: PLR0917  a table
     site, members, _ = database(scripted, monkeypatch)
     members.faults[f"db1: {moment}"] = fault
     assert reason in reasons(site.run(patch(nodes=["db1"])))
-    assert site.changes == on("db1", *changes)
+    assert plain_changes(site) == on("db1", *changes)
 
 
 def test_the_run_waits_for_the_sst_of_a_rebooted_member(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -334,7 +334,7 @@ def test_the_run_waits_for_the_sst_of_a_rebooted_member(scripted: Script, monkey
     site, members, _ = database(scripted, monkeypatch)
     members.passing[f"db1: {REBOOT}"] = ["receiving A"] * 6 + ["synced A 9"]
     assert site.run(patch(nodes=["db1"])).ok
-    assert site.changes == on("db1", *DRAIN, STOP, UPGRADE, REBOOT, *UNDRAIN)
+    assert plain_changes(site) == on("db1", *DRAIN, STOP, UPGRADE, REBOOT, *UNDRAIN)
 
 
 def test_accept_does_not_override_the_quorum(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
