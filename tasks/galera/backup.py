@@ -36,8 +36,10 @@ from nornir_stack.tasks.galera.backups.plan import (
 )
 from nornir_stack.tasks.galera.backups.run import install_tools, receive_backup, take_backup
 from nornir_stack.tasks.galera.backups.verify import delete_backups, remove_failed, remove_unfinished, verify_backup
+from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
+from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.galera.schema_check import incomplete_backup_warnings, list_local_tables
 from nornir_stack.tasks.galera.steps.checks import is_ready
 from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
@@ -69,7 +71,7 @@ def backup(
 ) -> Chain:
     """Back up the cluster from one Synced member.
 
-    The source is a member that takes no writes, if there is one. The tool is mariadb-backup. The backup is
+    The source agrees with the majority and takes no writes, if there is such a member. The tool is mariadb-backup. The backup is
     prepared and gets checksums before it counts as complete. A failed run leaves nothing. During the backup the member leaves flow
     control, so it is not Synced, and other commands do not restart members. Binary logs since the last backup of the member are
     included. If the inventory has `galera.backup_bucket`, the backup is copied to it. `galera.backup_password` encrypts it.
@@ -108,7 +110,13 @@ def back_up_to(
     """Run the steps of `galera.backup` for exactly this place. Without `storage_host`, the backup stays on its member."""
     run.refuse(product_blockers(run.inventory))
     survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
-    plan = choose_source(survey, storage_host=storage_host, incremental=incremental)
+    comparison = compare(run, member_survey(rolling_targets(survey)), quick=True)
+    plan = choose_source(survey, storage_host=storage_host, incremental=incremental, avoid=comparison.odd_members)
+    is_doubtful = plan.member in comparison.odd_members or bool(comparison.errors)
+    if is_doubtful:  # a backup is still better than none, but an older one may have the right data
+        keep_full = keep_days = 0
+    else:
+        run.warn(comparison.describe_differences())
     after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
     run.explain([*plan.reasons, *describe_aftercare(plan, after, is_cloud=has_site_backup(run.inventory))])
     if len(DB.resolve(run.inventory)) > 1:
@@ -127,6 +135,9 @@ def back_up_to(
         start_stream(run, after.stream)
     if after.expired_copies:
         run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
+    if is_doubtful:
+        stored = f"The backup {plan.label} is stored, but not verified: {plan.member} may not have the data of the cluster."
+        run.refuse([stored, *comparison.describe_differences(), *comparison.errors])
     run.conclude(describe_backup(plan, after))
 
 

@@ -295,6 +295,7 @@ def test_hosts_delete_before_the_upload(with_bucket: Cluster) -> None:
     with_bucket["db3"].add(OLDEST)
     assert steps(with_bucket.site.run(backup(keep_full=1))) == [
         "preflight",
+        "compare",
         "tables",
         "take backup",
         "delete on db3",
