@@ -47,7 +47,7 @@ def parse_exclusions(text: str) -> tuple[Exclusion, ...]:
     """
     try:
         return tuple(
-            Exclusion(entry["name"], str(IPv4Address(entry["address"])), entry["time"], entry["has_ended"])
+            Exclusion(entry["name"], str(IPv4Address(entry["address"])), entry["time"], int(entry["seqno"]), entry["has_ended"])
             for entry in _FORMAT.parse_json(text, where=RECORD)["exclusions"]
         )
     except (ValueError, KeyError, TypeError):

@@ -12,7 +12,7 @@ from dataclasses import replace
 from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.components import primary_components, unknown_state_problems
 from nornir_stack.tasks.galera.planning.member import Exclusion, Member, Position
-from nornir_stack.tasks.galera.planning.plan import Blocked, Readmit
+from nornir_stack.tasks.galera.planning.plan import Blocked, Readmit, RecoverPositions
 from nornir_stack.text import join_words
 
 
@@ -63,7 +63,9 @@ def _is_contained(position: Position, history: Position) -> bool:
     return position.is_known and position.uuid == history.uuid and position.seqno <= history.seqno
 
 
-def plan_readmission(seen: Survey[Member], lost: Sequence[str], keep: str | None = None) -> Blocked | Readmit | None:
+def plan_readmission(
+    seen: Survey[Member], lost: Sequence[str], keep: str | None = None
+) -> Blocked | Readmit | RecoverPositions | None:
     """Plan the return of given-up members. Do this before positions are compared, because their seqnos mean other commits.
 
     Args:
@@ -75,15 +77,23 @@ def plan_readmission(seen: Survey[Member], lost: Sequence[str], keep: str | None
     if unknown := unknown_state_problems(seen, lost):
         return Blocked(" ".join(unknown))
     others = [host for host in seen if host not in lost and host not in returning]
-    if keep is not None and not seen[keep].has_data:
-        return Blocked(f"keep_data_of={keep}: {keep} has no data. Name another member, or omit the option.")
-    if keep in returning:
-        replaced = [host for host in (*others, *returning) if host != keep]
-        reason = f"The operator chose to keep the data of {keep}, although the cluster was restarted without it."
-        return Readmit(tuple(returning), _with_data(seen, replaced), (reason,), gives_up=tuple(lost))
+    if keep is not None:
+        return _plan_choice(seen, returning, others, keep=keep, lost=lost)
+    return _plan_without_choice(seen, returning, others, lost=lost)
+
+
+def _plan_without_choice(
+    seen: Survey[Member], returning: Sequence[str], others: Sequence[str], *, lost: Sequence[str]
+) -> Blocked | Readmit | RecoverPositions:
+    has_primary = any(seen[host].primary for host in others)
+    crashed = tuple(host for host in others if seen[host].needs_wsrep_recover)
+    if crashed and not has_primary:
+        reason = f"{join_words(crashed)} did not stop cleanly, and may have gone on without {join_words(returning)}."
+        return RecoverPositions(crashed, (reason,), ("If so, a given-up member gets a full copy.",))
+    if others and not lost and not has_primary and not _has_gone_on(seen, others):
+        return Readmit(tuple(returning), (), (f"The cluster has no new commits since it gave up {join_words(returning)}.",))
     discard = _with_data(seen, returning)
-    doubtful = [host for host in discard if not _is_superseded(seen, host, others)]
-    if doubtful and keep is None:
+    if doubtful := [host for host in discard if not _is_superseded(seen, host, others)]:
         positions = "; ".join(f"{host}: {seen[host].position}" for host in (*doubtful, *others))
         return Blocked(
             f"The cluster was restarted without {join_words(doubtful)}, but the data there may be what you need ({positions})."
@@ -91,6 +101,24 @@ def plan_readmission(seen: Survey[Member], lost: Sequence[str], keep: str | None
         )
     reason = f"The cluster was restarted without {join_words(returning)}. Only a full copy makes the data there equal again."
     return Readmit(tuple(returning), discard, (reason,))
+
+
+def _plan_choice(
+    seen: Survey[Member], returning: Sequence[str], others: Sequence[str], *, keep: str, lost: Sequence[str]
+) -> Blocked | Readmit:
+    if not seen[keep].has_data:
+        return Blocked(f"keep_data_of={keep}: {keep} has no data. Name another member, or omit the option.")
+    reason = f"The operator chose to keep the data of {keep}."
+    if keep in others:
+        return Readmit(tuple(returning), _with_data(seen, returning), (reason,))
+    replaced = [host for host in (*others, *returning) if host != keep]
+    return Readmit(tuple(returning), _with_data(seen, replaced), (reason,), gives_up=tuple(lost))
+
+
+def _has_gone_on(seen: Survey[Member], others: Sequence[str]) -> bool:
+    """Return whether these members may have commits from after the exclusions. They have none if the bootstrap failed."""
+    seqno = min(exclusion.seqno for exclusion in known_exclusions(seen) if not exclusion.has_ended)
+    return any(not seen[host].position.is_known or seen[host].position.seqno > seqno for host in others)
 
 
 def _with_data(seen: Survey[Member], hosts: Sequence[str]) -> tuple[str, ...]:

@@ -124,6 +124,8 @@ class Exclusion:
     name: str
     address: str
     time: str
+    seqno: int = -1
+    """Where the other members went on without it. -1: this is not known."""
     has_ended: bool = False
 
 

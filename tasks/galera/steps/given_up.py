@@ -16,12 +16,13 @@ from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 
 
 def share_exclusions(
-    survey: Survey[Member], lost: Sequence[str], *, give_up: Sequence[str] = (), readmit: Sequence[str] = ()
+    survey: Survey[Member], lost: Sequence[str], *, give_up: Sequence[str] = (), seqno: int = -1, readmit: Sequence[str] = ()
 ) -> list[Chain]:
     """Return the step that gives all hosts the same exclusions. A cluster that never gave up a member needs none.
 
     Args:
         give_up: Members to exclude from now on.
+        seqno: Where the cluster goes on without them.
         readmit: Members whose exclusion ends.
     """
     known = known_exclusions(survey, ending=readmit)
@@ -34,7 +35,7 @@ def share_exclusions(
         exclusions = list(known)
         for name in give_up:
             address = settings_of(run.inventory.hosts[name], Galera).address
-            exclusions.append(Exclusion(name, str(address), now))
+            exclusions.append(Exclusion(name, str(address), now, seqno))
 
         # An arbitrator would relay the messages of a member that the others do not talk to.
         arbitrators = run.read(read_exclusions, role("arbitrator"), name="arbitrators")

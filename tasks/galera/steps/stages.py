@@ -238,9 +238,10 @@ def _plan_promotion(survey: Survey[Member], *, plan: Promote, lost: tuple[str, .
         DB,
         timeout=AGREE_SECONDS,
     )
+    give_up = members_to_give_up(survey, lost, plan.target.position)
     return Chain(
         "promote",
-        *share_exclusions(survey, lost, give_up=members_to_give_up(survey, lost, plan.target.position)),
+        *share_exclusions(survey, lost, give_up=give_up, seqno=plan.target.position.seqno),
         Stage("make Primary", [bind(actions.promote, target=plan.target)], hosts(host), after=is_promoted),
     )
 
@@ -370,7 +371,7 @@ def _exclusion_steps(plan: StartPlan, survey: Survey[Member], lost: Sequence[str
     if plan.target:
         give_up = members_to_give_up(survey, lost, plan.target.position)
         readmit = [plan.target.host] if plan.target.host in given_up_members(survey) else []  # a restore replaced its data
-        return share_exclusions(survey, lost, give_up=give_up, readmit=readmit)
+        return share_exclusions(survey, lost, give_up=give_up, seqno=plan.target.position.seqno, readmit=readmit)
     ends_split = any(survey[name].primary for name in plan.discard)
     return share_exclusions(survey, lost, give_up=lost if ends_split else ())
 

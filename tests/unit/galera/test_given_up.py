@@ -126,10 +126,22 @@ def test_a_reinstalled_host_only_joins(galera):
 def test_it_is_not_bootstrapped_for_its_higher_seqno(galera):
     """The commits since the recovery would be lost."""
     cluster = give_up_db3(galera, "down A 500 last")
-    cluster["db1"].stop()
+    cluster["db1"].seqno = 10
+    cluster["db1"].crash()
     cluster["db2"].stop()
     cluster.succeed(recover())
-    assert cluster.actions[:2] == ["db3: archive", "db1: bootstrap"]
+    assert cluster.actions[:3] == ["db1: wsrep-recover", "db3: archive", "db1: bootstrap"]
+
+
+def test_its_data_counts_if_the_cluster_never_went_on(galera):
+    """The bootstrap without it has failed, so its later commits are not in conflict with any others."""
+    cluster = galera("down A 7", "down A 9 last", "gone")
+    cluster["db2"].can_start = False
+    cluster.fail(recover(lost=["db3"]))
+    cluster["db2"].can_start = True
+    cluster["db3"].begin("down A 12")
+    cluster.succeed(recover())
+    assert cluster.actions[:3] == ["db3: bootstrap", "db2: start", "db1: start"]
 
 
 def test_the_operator_can_choose_its_data(galera):
