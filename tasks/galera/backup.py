@@ -112,8 +112,8 @@ def back_up_to(
     survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
     comparison = compare(run, member_survey(rolling_targets(survey)), quick=True)
     plan = choose_source(survey, storage_host=storage_host, incremental=incremental, avoid=comparison.odd_members)
-    is_doubtful = plan.member in comparison.odd_members or bool(comparison.errors)
-    if is_doubtful:  # a backup is still better than none, but an older one may have the right data
+    doubts = comparison.backup_doubts(plan.member)
+    if doubts:  # a backup is still better than none, but an older one may have the right data
         keep_full = keep_days = 0
     else:
         run.warn(comparison.describe_differences())
@@ -135,9 +135,7 @@ def back_up_to(
         start_stream(run, after.stream)
     if after.expired_copies:
         run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
-    if is_doubtful:
-        stored = f"The backup {plan.label} is stored, but not verified: {plan.member} may not have the data of the cluster."
-        run.refuse([stored, *comparison.describe_differences(), *comparison.errors])
+    run.refuse(doubts)
     run.conclude(describe_backup(plan, after))
 
 

@@ -11,6 +11,7 @@ from nornir.core.task import Task
 from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
+from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP, LastBackup, format_record
 from nornir_stack.tasks.maintenance.redundancy import is_one_spare_machine, machine_of
@@ -171,7 +172,8 @@ def _save_cloud(run: Run, states: Survey[HostState], store: Store, controller: s
     manager, running = hosts(store.manager), hosts(*states)
     run.stage("leftovers", [remove_work_folder], running)
     members = read_backup_hosts(run, "databases", folder=DATABASE_FOLDER, storage_host="")
-    plan = choose_source(members)
+    comparison = compare(run, member_survey(rolling_targets(members)), quick=True)
+    plan = choose_source(members, avoid=comparison.odd_members)
     timeline = member_survey(rolling_targets(members))[plan.member].position.uuid
     identity = Identity(label=plan.label.partition("-")[0], origin=plan.origin, timeline=timeline)
     # This comes first, because a full store and the lock of a killed run would stop each backup before its end.
@@ -197,6 +199,8 @@ def _save_cloud(run: Run, states: Survey[HostState], store: Store, controller: s
     deleted = read_from(run, controller, deleted_instances, name="deleted instances")
     if orphans := [disk for resource in resources if resource.id in deleted for disk in resource.disks(disks)]:
         run.stage("deleted disks", [bind(remove_disks, disks=tuple(orphans))], manager)
+    run.refuse(comparison.backup_doubts(plan.member))
+    run.warn(comparison.describe_differences())
 
 
 def _choose_disks(run: Run, store: Store, controller: str) -> tuple[Sequence[Resource], dict[str, str]]:

@@ -61,6 +61,13 @@ class Comparison:
         """The members whose data may be wrong."""
         return sorted({name for difference in self.differences for name in difference.odd_members})
 
+    def backup_doubts(self, member: str) -> list[str]:
+        """Say why a backup of this member is not verified. The list is empty if it has the data of the majority."""
+        if member not in self.odd_members and not self.errors:
+            return []
+        verdict = f"The backup is stored, but not verified: {member} may not have the data of the cluster."
+        return [verdict, *self.describe_differences(), *self.errors]
+
     def describe_differences(self) -> list[str]:
         """Return a sentence for each difference, and the way to end them."""
         if not self.differences:

@@ -17,6 +17,7 @@ import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, Survey, UsageError, hosts
 from nornir_stack.secret import reveal
 from nornir_stack.tasks import site
+from nornir_stack.tasks.galera.comparison.compare import Comparison, Difference
 from nornir_stack.tasks.galera.list_backups import local_backups
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
 from nornir_stack.tasks.openstack.secret_record import RECORD
@@ -61,7 +62,7 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
     members = {"control1": SimpleNamespace(position=SimpleNamespace(uuid=NEW.timeline))}
     galera = Chain("take backup", Stage("back up", [note_task("mariadb-backup")], hosts("control1")))
     replaced = {"read_backup_hosts": None, "rolling_targets": None, "choose_source": plan, "member_survey": members}
-    for name, value in {**replaced, "backup_chain": galera}.items():
+    for name, value in {**replaced, "backup_chain": galera, "compare": Comparison()}.items():
         monkeypatch.setattr(module, name, partial(lambda value, *_, **__: value, value))
 
     def create(**settings: Any) -> SavedCloud:
@@ -84,6 +85,16 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
 def saved_manifest(cloud: SavedCloud, manager: str = "host1") -> Any:
     (command,) = cloud.site[manager].commands("save the manifest")
     return parse_manifest(command.argv[-1])
+
+
+@pytest.mark.parametrize(("others", "exit_code"), [((), 1), (("control3",), 3)])
+def test_members_that_differ_are_named(new_cloud: NewCloud, monkeypatch, others, exit_code) -> None:
+    """The backup is stored in any case. It fails unless its member agrees with the majority."""
+    comparison = Comparison([Difference("nova.instances", ("rows",), (("control1", *others), ("control2",)))])
+    monkeypatch.setattr(import_module("nornir_stack.tasks.site.backup"), "compare", lambda *_, **__: comparison)
+    cloud = new_cloud(host="vault")
+    assert cloud.site.run(site.backup()).exit_code == exit_code
+    assert saved_manifest(cloud)
 
 
 def test_the_manifest_comes_last_and_names_all_parts(new_cloud: NewCloud) -> None:
