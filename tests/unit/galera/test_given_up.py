@@ -70,7 +70,8 @@ def test_only_a_member_that_may_have_other_commits_is_given_up(galera, lines, ex
     """While the cluster runs, a lost member only falls behind."""
     cluster = galera(*lines)
     cluster.succeed(recover(lost=["db3"]))
-    assert excluded(cluster, "db1") == [expected]
+    assert excluded(cluster, "db1", "db3") == [expected, set()]
+    assert (RECORD in cluster.site["db1"].files) is bool(expected)
 
 
 def test_an_older_member_that_waits_for_its_upgrade_is_not_given_up(galera):
@@ -97,6 +98,16 @@ def test_each_command_that_starts_it_gives_it_a_full_copy(galera, command):
     cluster.assert_order("db3: archive", f"db1: remove {UNIT}", "db1: delete rule for 10.0.0.3", "db3: start by SST")
     assert excluded(cluster, "db1", "db2", "db3") == [set()] * 3
     assert cluster.backends["db3"].state == "ready"
+    changes = len(cluster.site.changes)
+    report = cluster.succeed(recover())
+    assert cluster.site.changes[changes:] == []
+    assert [stage.name for stage in report.stages if "load balancers" in stage.name] == []
+
+
+def test_a_load_balancer_that_does_not_know_it_stays_unchanged(galera):
+    cluster = galera("down A 7", "down A 9 last", "gone")
+    del cluster.backends["db3"]
+    cluster.succeed(recover(lost=["db3"]))
 
 
 @pytest.mark.parametrize(
