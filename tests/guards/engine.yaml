@@ -7,16 +7,19 @@ dangerous:
       - tests/unit/test_changes_recent.py
       - tests/unit/test_promises.py
     rules: [Deadline.with_timeout, Deadline.check, Deadline.check_finished, _is_dry_run, ChangeGate.read, ChangeGate.recent]
+    survivors:
+      "ChangeGate.recent: no operand: self.pending": The pending change has also discarded all earlier answers.
   nornir_stack/node.py:
     danger: Overwrites and deletes files, and runs commands that can cut the connection.
     tests:
       - tests/unit/test_changes.py
       - tests/unit/rollback/test_apply_guards.py
       - tests/unit/execution/test_peers.py
+      - tests/unit/execution/test_turns.py
       - tests/unit/test_node.py
       - tests/unit/test_foreign_files.py
       - tests/unit/test_promises.py
-    rules: [Node.wait_for_turn, Node.check_replaceable, Node.remove_file]
+    rules: [Node.wait_for_turn, Node.remove_file]
   nornir_stack/rollback/apply.py:
     danger: Changes the network of a host, and stops the timer that would restore it.
     tests: [tests/unit/rollback/test_apply_guards.py, tests/unit/rollback/test_apply.py]
@@ -28,6 +31,8 @@ dangerous:
     danger: Chooses the checks that must pass before a host is interrupted.
     tests: [tests/unit/execution/test_safety_rules.py, tests/unit/execution/test_peers.py]
     rules: [guard_checks, _may_run_on]
+    survivors:
+      "_may_run_on: no operand: {}": The mutant has the same value.
   nornir_stack/execution/runner.py:
     danger: Runs the tasks of nr.run, which can stop services.
     tests: [tests/unit/execution/test_safety_rules.py, tests/unit/test_promises.py]
@@ -40,6 +45,9 @@ dangerous:
     danger: Bootstraps a user's cluster, and restarts its members.
     tests: [tests/unit/test_cluster.py]
     rules: [MemberState.has_started, forming_blockers, barrier_problems]
+    survivors:
+      "forming_blockers: no filter: states[host].problem": The refusal only gets longer.
+      "barrier_problems: no operand: 'no member'": Only a word of the message.
   nornir_stack/watching.py:
     danger: Hands out connections in a dry run.
     tests: [tests/unit/test_promises.py]
@@ -76,6 +84,12 @@ dangerous:
       - ChainRun._ask_guards
       - ChainRun._check_result
       - ChainRun._wait_for_check
+    survivors:
+      "ChainRun.lock: no call: interruption.wait(_MAX_PAUSE / 2)": Only a pause between two attempts.
+      "ChainRun._wait_for_check: no call: self.state.aborted.wait(pause)": Only a pause between two reads.
+      "ChainRun._wait_for_check: never: problems != reported": Only a line of the progress.
+      "ChainRun._wait_for_check: no operand: problems": Without problems, the lines below change nothing.
+      "ChainRun._judge_batch: no operand: report.reason": Only the text of the problem.
   nornir_stack/chain.py:
     danger: Decides whether a check passes, and what may run in the background.
     tests:
@@ -89,4 +103,4 @@ dangerous:
   nornir_stack/redaction.py:
     danger: Keeps secrets out of reports, and decides which files others must not read.
     tests: [tests/unit/test_redaction.py, tests/unit/test_secret.py, tests/unit/remote_files/test_secret_files.py]
-    rules: [contains_secret, redact_data, redact_line, _is_secret, redact_lines, _redact_removed]
+    rules: [contains_secret, redact_data, redact_line, _is_secret, redact_lines, _redact_key_line, _redact_removed]

@@ -97,6 +97,13 @@ def test_what_stands_beside_a_secret() -> None:
     assert shown.endswith("+wifi:\n+  password: ********\n+  dhcp4: true\n")
 
 
+def test_empty_lines_are_not_hidden():
+    """A line that is only a secret hides the removed lines, but not the empty ones."""
+    assert redact_lines("password: s3cret\n  \nport: 1") == [f"password: {MASK}", "  ", "port: 1"]
+    secret = Secret(literal="s3cret of today").reveal()
+    assert f"-{MASK}\n-\n" in redacted_diff("/x", "OLD\n\n", f"{secret}\n")
+
+
 def test_equal_files_have_no_diff() -> None:
     """If only the line endings differ, the diff says so."""
     assert redacted_diff("/x", OLD, OLD) == ""

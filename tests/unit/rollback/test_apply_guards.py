@@ -132,6 +132,37 @@ def test_a_failed_check_starts_the_rollback(site: Site, changes: NetworkChanges)
     assert site["n1"].commands(scripts.CONFIRM) == []
 
 
+def answer_states(site, *states):
+    """Let the host report these states, and then always the last one."""
+    rest = list(states)
+    site["n1"].answer(scripts.READ_STATE, lambda _: rest.pop(0) if len(rest) > 1 else rest[0])
+
+
+def test_a_slow_rollback_is_waited_for(site, changes):
+    """Each read counts as ten seconds, so it takes longer than the timeout. The error has the reason for the rollback."""
+    answer_states(site, *["rolling-back 0"] * 16, "rolled-back 0 timer")
+    assert "was rolled back. The change was not confirmed in time." in reasons(site.run(applying()))
+
+
+def test_a_confirmation_that_came_too_late_is_not_repeated(site, changes):
+    answer_states(site, "pending 0", "rolling-back 0", "rolled-back 0 timer")
+    site["n1"].answer(scripts.CONFIRM, Reply(exit_code=1))
+    assert "just before the confirmation" in reasons(site.run(applying()))
+    assert len(site["n1"].commands(scripts.CONFIRM)) == 1
+
+
+def test_the_confirmed_state_of_another_change_is_left_alone(site, changes):
+    """This run has sent no confirmation, so it neither succeeds nor deletes that state."""
+    answer_states(site, "confirmed 0")
+    assert site.run(applying()).exit_code == 1
+    assert site["n1"].commands(scripts.CONFIRM) == []
+
+
+def test_the_error_has_the_first_problem_of_a_change(site, changes):
+    answer_states(site, "pending -", "rolled-back - timer")
+    assert "was rolled back. The steps did not end within 60 s." in reasons(site.run(applying()))
+
+
 @pytest.mark.parametrize("task", [bind(restart, script="true", timeout=5), bind(change_network, script="true")])
 def test_exec_interrupts_one_host_of_a_role_at_a_time(
     scripted: Script, monkeypatch: pytest.MonkeyPatch, task: BoundTask
