@@ -131,5 +131,6 @@ def test_complete_or_refused(saved, kind, harm, seed) -> None:
     report = site.restore().run(saved.nr)
     if not has_newest_data(saved, report):
         assert (report.exit_code, report.changed) == (1, ())
-        assert (f"backup={OLD}" in reasons(report)) == (kind not in SHARED), reasons(report)
+        is_shared = kind in SHARED or (kind == "index" and harm != "remove")  # restic reads all files of the index
+        assert (f"backup={OLD}" in reasons(report)) != is_shared, reasons(report)
     assert site.verify_backups().run(saved.nr).ok == ((kind, harm) == ("seal", "remove"))

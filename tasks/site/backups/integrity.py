@@ -90,5 +90,8 @@ def refuse_with_alternative(
                 f"The newest backup that can be restored is {backup.label}. To use it, give site.restore backup={backup.label}."
             )
             raise RefusedError("\n".join([*problems, way]))
-    way = "No other backup can be restored. Check the disk and the connection of the store, or put back a copy of the store."
+    way = (
+        "No other backup can be restored. Check the disk and the connection of the store, or put back a copy of the store."
+        " If only its index is damaged, `restic repair index` rebuilds it."
+    )
     raise RefusedError("\n".join([*problems, way]))

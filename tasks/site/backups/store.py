@@ -147,6 +147,8 @@ def _describe_failure(store: Store, output: Output) -> str:
     if reason.startswith("{"):  # otherwise it is from ssh
         reason = json.loads(reason)["message"].splitlines()[0]
     remedy = "Check 'site_backup: bucket'" if store.bucket else f"The SSH server of {store.host} must accept this host"
+    if "is damaged" in reason:
+        remedy = "Put back a copy of its file 'config' and its folder 'keys'"
     return f"cannot read {store}: {reason.removesuffix('.')}. {remedy}."
 
 

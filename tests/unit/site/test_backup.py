@@ -299,6 +299,7 @@ def test_a_cloud_without_ceph_is_refused() -> None:
             Reply(exit_code=1, err=json.dumps({"message": "Fatal: Access Denied.\nIs there a repository?"})),
             "Access Denied. The",
         ),
+        (Reply(exit_code=1, err="Fatal: config or key 1f is damaged"), "Put back a copy"),
         (Reply(exit_code=10), "has no backup"),
         (Reply(json.dumps(snapshots(OLD, "databases"))), "has no backup"),
     ],
