@@ -23,7 +23,7 @@ RECORD = "/var/lib/nornir-stack/galera-given-up.json"  # also in probe.sh
 UNIT = "nornir-stack-galera-given-up.service"
 _FORMAT = StoredFormat("the record of given-up members", version=1)
 _PRIORITY = "45"  # before the rules that choose a table
-_SHOWN_RULE = re.compile(r" to (\S+) ipproto \S+ ([sd]port) 4567 prohibit")
+_SHOWN_RULE = re.compile(r" to (\S+) ipproto \S+ ([sd]port) 4567\b")
 _UNIT_TEXT = """\
 # Written by nornir_stack (galera.recover). Keeps given-up members out after a reboot.
 [Unit]
