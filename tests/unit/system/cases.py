@@ -12,5 +12,5 @@ from tests import CASES_DIR
 
 def cases(file: str) -> list[Any]:
     """Load the cases of a file. Their names are the IDs of the tests."""
-    found = YAML(typ="safe").load((CASES_DIR / file).read_text())
+    found = YAML(typ="safe", pure=True).load((CASES_DIR / file).read_text())
     return [pytest.param(case or {}, id=name) for name, case in found.items()]
