@@ -29,4 +29,4 @@ def test_packstack_overwrites_only_a_copy_of_the_answers(tmp_path: Path) -> None
     shell.write({"answers": "declared"})
     shell.run(run._RUN, "/run", "/answers", "packstack", "checksum")
     assert (tmp_path / "answers").read_text() == "declared"
-    assert shell.read("run") == {"answers.txt": "guessed\n", "output": "", "status": "3 checksum\n"}
+    assert shell.read("run") == {"answers.txt": "guessed\n", "output": "", "status": "format 1\n3 checksum\n"}
