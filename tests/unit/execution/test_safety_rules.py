@@ -257,6 +257,13 @@ def test_no_turn_follows_a_host_that_was_abandoned(site, monkeypatch):
     assert "web1 failed in its turn" in report.stages[0].host("web2").error
 
 
+def test_a_subtask_that_interrupts_its_host_waits_for_its_turn(site):
+    """The stage cannot see such a task, so it does not separate the hosts."""
+    site["web1"].answer("write", Reply(exit_code=1))
+    site.run(lambda task: task.run(interrupts_host(write)))
+    assert site.changes == ["web1: write"]
+
+
 @pytest.mark.parametrize("in_subtask", [False, True])
 def test_a_failed_result_ends_the_turns_of_nr_run(site, in_subtask):
     """The tasks of Nornir's plugins return a failure instead of raising it. One of a subtask counts even if it is caught."""
