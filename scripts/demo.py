@@ -5,14 +5,19 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+from rich.console import Console
 
 import nornir_stack
 from nornir_stack.errors import Interrupted, NornirStackError
 from nornir_stack.lab import lab_of_inventory
 from nornir_stack.lab.keys import write_keys
 from nornir_stack.reports.progress import show_progress
+from nornir_stack.reports.summary import summary_lines
 from nornir_stack.reports.terminal import print_report
 from nornir_stack.tasks.site import deploy_database
 
@@ -22,6 +27,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack import Chain, Report
+    from nornir_stack.execution.events import Event, Listener
 
 INVENTORY = "inventory"
 AS_ROOT = Path(__file__).with_name("as-root")
@@ -50,11 +56,20 @@ def boot_lab(nr: Nornir, inventory: str) -> int:
 
 
 def show_run(chain: Chain, nr: Nornir) -> Report:
-    """Run a chain, and print its progress and its summary."""
+    """Run a chain, and print its steps and its result. `nornir-stack report` has the rest."""
     with show_progress() as listener:
-        report = chain.run(nr, listeners=[listener])
-    print_report(report, stages=False)
+        report = chain.run(nr, listeners=[partial(show_event, listener)])
+    # The hosts are new, so the files that the run has replaced are only Debian's defaults.
+    lines = summary_lines(report, destructive=False)
+    Console(highlight=False).print("", *lines, sep="\n", soft_wrap=True)
     return report
+
+
+def show_event(listener: Listener, event: Event) -> None:
+    """Pass on an event, unless it is a decision. Only the outermost chains get a heading, which background stages would repeat."""
+    if event.kind != "decided":
+        heading, slash, step = event.path.partition("/")
+        listener(replace(event, path=heading + slash + step.replace("/", " > ")))
 
 
 def main(words: list[str]) -> int:

@@ -25,12 +25,18 @@ _MOST_SINGLE_FILES = 6
 _REPLACED = re.compile(r"write (\S+), and keep the old file as (\S+/replaced)/")
 
 
-def summary_lines(report: Report) -> list[Text]:
-    """Return the summary of a run. Warnings, refusals and destructive changes are complete, however long they are."""
+def summary_lines(report: Report, *, destructive: bool = True) -> list[Text]:
+    """Return the summary of a run. Warnings, refusals and destructive changes are complete, however long they are.
+
+    Args:
+        report: The report.
+        destructive: False leaves out the destructive changes of a run that succeeded, for hosts that were empty before.
+    """
     if not report.ok:
         return _failure_summary(report)
     answer = [line for sentence in answer_of(report) for line in sentence.splitlines()]
-    details = [*_values(report), *_remarks(report, answer), *_notes(report, "\n".join(answer))]
+    destroyed = _destroyed(report) if destructive else []
+    details = [*_values(report), *_remarks(report, answer), *destroyed, *_notes(report, "\n".join(answer))]
     if report.dry_run and report.changed:  # the plan above is the answer
         return [*details, summary_line(report)]
     if not answer and not report.hosts:
@@ -84,6 +90,7 @@ def _failure_summary(report: Report) -> list[Text]:
     lines = [Text(first, "bold red"), *map(_indented, others)]
     unreached = unreached_hosts(report.stages)
     lines += [Text(line, "bold red") for line in report.unfinished if line not in unreached]
+    lines += _destroyed(report)
     lines += _notes(report, "\n".join([first, *others]))
     lines += [Text(line) for line in (_skipped_steps(report), _progress(report)) if line]
     then, command = next_step(report)
@@ -160,8 +167,7 @@ def _progress(report: Report) -> str:
 
 def _notes(report: Report, shown: str) -> list[Text]:
     """List what must not be overlooked. `shown` is the text above, which may name silent hosts already."""
-    lines = [] if report.dry_run else _destroyed(report)
-    lines += _silent_hosts(report, shown)
+    lines = _silent_hosts(report, shown)
     lines += _skipped_hosts(report)
     lines += _unknown_steps(report)
     warnings = [*(line for stage in report.stages for line in stage.warnings), *report.warnings]
@@ -170,6 +176,8 @@ def _notes(report: Report, shown: str) -> list[Text]:
 
 def _destroyed(report: Report) -> list[Text]:
     """List the destructive changes. If many files were replaced, those of one host share a line."""
+    if report.dry_run:  # its plan has them
+        return []
     changes = [change for step in group_changes(report, diffs=False) for change in step.changes if change.is_destructive]
     is_long = len(changes) > _MOST_SINGLE_FILES
     lines = []

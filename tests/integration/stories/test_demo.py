@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -67,9 +68,11 @@ def test_the_demo(python: Callable[..., str]) -> None:
     """The first run prints what README shows, and the second one changes nothing. A status and a failure are short."""
     (block,) = shown_blocks()["scripts/demo"]
     first = python(DEMO)
+    sys.stdout.write(first)
     assert unprinted_lines(block.replace("'demo'", "'trial'"), first) == []
-    summary = first[first.rindex("Clients can connect") : first.index("The demo is running")]
-    assert len(summary.splitlines()) <= 25
+    assert "/etc/hosts" not in first
+    headings = re.findall(r"^[\d:]{8} +(\S+)$", first, re.MULTILINE)
+    assert headings == ["galera.deploy", "loadbalancer.deploy", "web.deploy"]
     assert first.count(" + ") == count_changed_stages(python(*COMMAND, "report", "--json"))
     second = python(DEMO)
     assert "site.deploy_database: 0 changed" in second
