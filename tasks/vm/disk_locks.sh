@@ -6,7 +6,12 @@ export LC_ALL=C
 command -v qemu-img >/dev/null || { echo 'qemu-img is not installed. It is needed to find open disks.' >&2; exit 127; }
 for path; do
     lock=free
-    case $(qemu-img info -f qcow2 -- "$path" 2>&1 >/dev/null) in *'"write" lock'*) lock=held ;; esac
+    case $(qemu-img info -f qcow2 -- "$path" 2>&1 >/dev/null) in
+        *'"write" lock'*) lock=held ;;
+        '' | *'No such file or directory'*) ;;
+        # Another format or a damaged header does no harm. But a file that cannot be opened at all may have a lock.
+        *) qemu-img info -f raw -- "$path" >/dev/null || exit 1 ;;
+    esac
     stamp=$(stat -L -c '%i %.9Y' -- "$path" 2>/dev/null) || stamp='absent absent'
     echo "$lock $stamp $path"
 done

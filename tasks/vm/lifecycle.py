@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -108,15 +107,15 @@ def check_not_paused(domain: DomainState) -> None:
         )
 
 
-def start(task: Task, *, vm: str) -> Result[bool]:
+def start(task: Task, *, vm: str, confirm: str = "") -> Result[bool]:
     """Start a VM.
 
     Args:
         vm: Its name.
+        confirm: The token that the refusal shows if another hypervisor does not answer.
 
     Raises:
-        RefusedError: If the VM is paused, if the inventory has it on another hypervisor, or if another hypervisor runs it.
-            A hypervisor that is unreachable does not prevent the start: it may never come back.
+        RefusedError: If the VM is paused, if the inventory has it on another hypervisor, or if another hypervisor may run it.
     """
     node = Node(task)
     domain = get_domain(node, vm)
@@ -129,22 +128,30 @@ def start(task: Task, *, vm: str) -> Result[bool]:
                 raise RefusedError(
                     f"{vm} belongs to {home} in the inventory. The VM on {node.name} is the old one that a migration kept."
                 )
-            if other := _other_host_running(node, vm):
-                raise RefusedError(
-                    f"{vm} runs on {other}, and the VM on {node.name} is older. To move it here: vm.migrate vm={vm}",
-                    run=f"vm.migrate vm={vm}",
-                )
+            _check_off_elsewhere(node, vm, confirm)
         LibvirtClient(node).change(f"start {vm}", with_domain(vm, lambda found: found.create()), idempotent=True)
     return node.result(True)
 
 
-def _other_host_running(node: Node, vm: str) -> str:
-    for name, host in node.task.nornir.inventory.hosts.items():
-        if name != node.name and host.has_parent_group("hypervisor"):
-            with suppress(ConnectError):
-                if LibvirtClient(node, host=name).read(f"whether {vm} runs on {name}", partial(_is_running, vm=vm)):
-                    return name
-    return ""
+def _check_off_elsewhere(node: Node, vm: str, confirm: str) -> None:
+    """Raise RefusedError if another hypervisor runs the VM. For one that does not answer, the operator must vouch."""
+    unreachable = []
+    for other in role("hypervisor").resolve(node.task.nornir.inventory):
+        if other == node.name:
+            continue
+        try:
+            is_running = LibvirtClient(node, host=other).read(f"whether {vm} runs on {other}", partial(_is_running, vm=vm))
+        except ConnectError:
+            unreachable.append(other)
+            continue
+        if is_running:
+            raise RefusedError(
+                f"{vm} runs on {other}, and the VM on {node.name} is older. To move it here: vm.migrate vm={vm}",
+                run=f"vm.migrate vm={vm}",
+            )
+    if unreachable:
+        question = f"{node.name}: start {vm} only if you know that it is off on these hypervisors, which do not answer:"
+        require_confirmation(confirm, question, unreachable)
 
 
 def stop(task: Task, *, vm: str, timeout: float = 120.0, force: bool = False) -> Result[bool]:
@@ -269,6 +276,11 @@ def exclusive_disks(node: Node, domain: DomainState, domains: Mapping[str, Domai
     files: dict[str, list[str]] = {}
     for line in node.read(command, ignore_pending=True).lines:
         file, _, path = line.partition(" ")
+        if file == "unreadable" and path in others:
+            raise RefusedError(
+                f"{node.name}: qemu-img cannot read {path}, which may need a disk of {domain.name} as its backing file."
+                f" Repair or remove it. This shows the reason: qemu-img info --force-share --backing-chain {path}"
+            )
         files.setdefault(path, []).append(file)
     used = {file for path in others for file in files.get(path, [])}
     return [path for path in candidates if path not in others and used.isdisjoint(files.get(path, [])[:1])]

@@ -132,6 +132,7 @@ class Hypervisor:
         self.calls: list[str] = []
         self.files: dict[str, bytes] = {}
         self.locked: set[str] = set()
+        self.unreadable: set[str] = set()
         self.inode = int(shell.name.removeprefix("hv"))
         self.free = 100 * MIB
         self.guests_obey = True
@@ -215,7 +216,7 @@ class Hypervisor:
 
     def _answer_shell(self) -> None:
         self._answer_paths(STAMP_FORMAT, self._stamp)  # first, because disk_locks.sh contains this text too
-        self._answer_paths("look for other users of the disks", lambda path: f"{self.inode}:{path} {path}")
+        self._answer_paths("look for other users of the disks", self._list_image_files)
         self._answer_paths("look for open disks", self._describe_lock)
         self._answer_paths("look for the files of", self._describe_lock)
         self._answer_paths(CHECKSUMS, self._checksum)
@@ -236,6 +237,10 @@ class Hypervisor:
 
     def _stamp(self, path: str) -> str:
         return f"{self.inode} 1.0" if path in self.files else ""
+
+    def _list_image_files(self, path: str) -> str:
+        line = f"{self.inode}:{path} {path}"
+        return f"{line}\nunreadable {path}" if path in self.unreadable else line
 
     def _describe_lock(self, path: str) -> str:
         lock = "held" if path in self.locked else "free"

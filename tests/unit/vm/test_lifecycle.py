@@ -139,9 +139,9 @@ def test_migrated_vm_starts_with_libvirt(tmp_path: Path, monkeypatch: pytest.Mon
     assert dry_run(tmp_path, "hv1", finish_migration, {"hv1": _VM}, vm="vm1").changed == ()
 
 
-def test_vm_starts_while_another_hypervisor_is_down(tmp_path: Path) -> None:
-    """Only a hypervisor that runs the VM prevents the start."""
-    assert dry_run(tmp_path, "hv1", start, {"hv1": _OFF, "hv2": "<no libvirt"}, vm="vm1").changed
+def test_vm_starts_if_it_is_known_to_be_off_elsewhere(tmp_path: Path) -> None:
+    """A hypervisor that is down needs a confirmation."""
+    assert not dry_run(tmp_path, "hv1", start, {"hv1": _OFF, "hv2": "<no libvirt"}, vm="vm1").changed
     assert dry_run(tmp_path, "hv1", start, {"hv1": _OFF, "hv2": _OFF}, vm="vm1").changed
 
 

@@ -57,6 +57,20 @@ def test_start_never_runs_a_vm_twice(site: Site, hv1: Hypervisor, hv2: Hyperviso
     assert "vm1 runs on hv2" in site.refusal(bind(start, vm="vm1"), on=HV1)
 
 
+def test_start_asks_about_a_hypervisor_that_does_not_answer(site, hv1, hv2) -> None:
+    """It may run the VM. Its token covers no other hypervisor."""
+    hv1.add_vm(state="off")
+    site["hv2"].reachable = False
+    question = site.refusal(bind(start, vm="vm1"), on=HV1)
+    assert "which do not answer:\n  hv2" in question
+    confirmed = bind(start, vm="vm1", confirm=token_in(question))
+    site["hv3"].reachable = False
+    assert "hv3" in site.refusal(confirmed, on=HV1)
+    site["hv3"].reachable = True
+    assert reasons(site.run(confirmed, on=HV1)) == ""
+    assert hv1.calls == ["create vm1"]
+
+
 @pytest.mark.parametrize("task", [start, stop])
 def test_paused_vm_is_left_to_the_operator(site: Site, hv1: Hypervisor, task: Callable[..., Any]) -> None:
     """Its memory may have data that a full disk did not take."""
@@ -138,6 +152,17 @@ def test_delete_keeps_a_disk_that_another_vm_has_only_while_it_runs(site: Site, 
     assert hv1.calls == ["undefine vm1"]
 
 
+def test_delete_refuses_while_the_image_of_another_vm_is_unreadable(site, hv1) -> None:
+    """Its backing file is unknown. The VM that has the damaged image can be deleted."""
+    hv1.add_vm(state="off")
+    hv1.add_vm("web", state="off")
+    hv1.unreadable = {"/pool/web-root.qcow2"}
+    assert "qemu-img cannot read /pool/web-root.qcow2" in site.refusal(bind(delete, vm="vm1"), on=HV1)
+    hv1.unreadable = {ROOT_DISK}
+    assert reasons(site.run(confirmed_deletion(site), on=HV1)) == ""
+    assert hv1.calls == [f"delete {ROOT_DISK}", "undefine vm1"]
+
+
 def test_token_of_a_deletion_covers_each_disk_and_snapshot(site: Site, hv1: Hypervisor) -> None:
     """The operator has not seen what was added after the refusal."""
     hv1.add_vm(state="off")
@@ -179,6 +204,15 @@ def test_script_finds_the_backing_file_of_a_running_vm(tmp_path: Path) -> None:
         fcntl.lockf(image, fcntl.LOCK_SH, 1, 101)
         output = subprocess.check_output(["sh", "-c", IMAGE_FILES, "sh", clone], text=True)
     assert f":{base.stat().st_ino} {clone}\n" in output
+
+
+def test_scripts_tell_an_unreadable_image_from_an_unused_one(tmp_path: Path) -> None:
+    """The lock of an image with a damaged header can still be read, but not its backing file. A folder cannot be opened."""
+    damaged = tmp_path / "damaged"
+    damaged.write_bytes(b"QFI\xfb\0\0\0\3")
+    assert subprocess.check_output(["sh", "-c", IMAGE_FILES, "sh", damaged], text=True).endswith(f"unreadable {damaged}\n")
+    assert subprocess.check_output(["sh", "-c", DISK_LOCKS, "sh", damaged], text=True).startswith("free ")
+    assert subprocess.run(["sh", "-c", DISK_LOCKS, "sh", tmp_path], capture_output=True, check=False).returncode == 1
 
 
 @pytest.mark.parametrize("script", [DISK_LOCKS, IMAGE_FILES], ids=["disk_locks", "image_files"])
