@@ -17,9 +17,14 @@ def read(path: str) -> str:
     return (ROOT / "tasks" / path).read_text()
 
 
+FIREWALL = read("system/firewall_backends/probe.sh")
+
+
 @pytest.fixture
 def shell(tmp_path):
     shell = Shell(tmp_path, "systemctl", "apt-get", "ip", "pvs", "vgs", "lvs", "dpkg", "ethtool", "nmcli", "modprobe")
+    for program in ("nft", "iptables", "iptables-save", "ip6tables-save"):
+        shell.replace(program, "")
     shell.write({"run/systemd/system/booted": ""})
     return shell
 
@@ -37,6 +42,9 @@ def run(shell, script):
         ("dpkg-query", read("system/package_managers/query_dpkg.sh")),
         ("ovs-vsctl", read("networking/observe.sh")),
         ("systemctl", _PROBE),
+        ("nft", FIREWALL),
+        ("iptables-save", FIREWALL),
+        ("ip6tables-save", FIREWALL),
     ],
     ids=lambda value: value if " " not in value else "",
 )
@@ -60,3 +68,10 @@ def test_a_broken_dnf_is_not_up_to_date(shell) -> None:
     shell.replace("dnf", "exit 1")
     with pytest.raises(RefusedError, match="cannot list updates"):
         parse_pending_updates(run(shell, script).stdout)
+
+
+def test_a_kernel_without_ipv6_has_no_rules_for_it(shell) -> None:
+    shell.replace("iptables-save", "echo ':INPUT DROP'; echo a warning >&2")
+    shell.replace("ip6tables-save", "echo 'Cannot initialize: Address family not supported by protocol' >&2; exit 1")
+    done = run(shell, FIREWALL)
+    assert (done.returncode, done.stdout.partition("@@v4\n")[2]) == (0, ":INPUT DROP\n\n@@v6\n")
