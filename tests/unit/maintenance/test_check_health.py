@@ -72,6 +72,7 @@ def disk(percent: int) -> Disk:
         (MEMORY, Memory(swap=4 * GIB, swap_free=GIB), "warning", "swap", "3G of 4G are used"),
         (RAID, (Array("md0", "1 of 2 disks"), Array("md1")), "severe", "RAID md0", "1 of 2 disks"),
         (SMART, (Drive("sda", warnings=("8 reallocated sectors",)),), "warning", "disk sda", "8 reallocated"),
+        (SMART, (Drive("sda", has_answered=False),), "warning", "disk sda", "cannot read its health"),
         (SMART, (Drive("sda", "FAILED!"),), "severe", "disk sda", "Replace the disk"),
         (UNITS, (FailedUnit("x.service", "failed", "exit-code", 0, 5),), "severe", "x.service", "The unit failed"),
         (UNITS, (FailedUnit("x.service", "auto-restart", "", 9, 5),), "severe", "x.service", "Crash loop, 9 restarts"),

@@ -11,6 +11,9 @@ from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, He
 # Attributes of ATA disks whose raw value should be 0, smartctl(8).
 _SECTORS = {"5": "reallocated sectors", "197": "sectors that wait for reallocation", "198": "unreadable sectors"}
 _MAX_WEAR = 90  # percent of the life that the maker of an NVMe disk states
+_VERDICT = re.compile(r"(?:self-assessment test result|SMART Health Status): *(.+)")
+# A disk that sleeps, one without SMART, and a virtual one have no verdict. For the last, and for a RAID controller, smartctl asks for -d.
+_NO_VERDICT = re.compile(r"Device is in .+ mode|[ ']-d |lacks SMART capability")
 
 
 @dataclass(frozen=True)
@@ -20,16 +23,21 @@ class Drive:
     name: str
     failure: str = ""
     warnings: tuple[str, ...] = ()
+    has_answered: bool = True
 
 
 def parse_drives(text: str) -> tuple[Drive, ...]:
     """Parse `smartctl -H -A` of each disk (ATA, SCSI or NVMe)."""
-    parts = (part.partition("\n") for part in text.split("\x1d")[1:])
-    return tuple(Drive(name, _find_failure(output), tuple(_find_warnings(output))) for name, _, output in parts)
+    drives = []
+    for part in text.split("\x1d")[1:]:
+        name, _, output = part.partition("\n")
+        has_answered = bool(_VERDICT.search(output) or _NO_VERDICT.search(output))
+        drives.append(Drive(name, _find_failure(output), tuple(_find_warnings(output)), has_answered=has_answered))
+    return tuple(drives)
 
 
 def _find_failure(output: str) -> str:
-    verdict = re.search(r"(?:self-assessment test result|SMART Health Status): *(.+)", output)
+    verdict = _VERDICT.search(output)
     if verdict and verdict[1].strip() not in {"PASSED", "OK"}:
         return verdict[1].strip()
     warning = re.search(r"Critical Warning: *(0x\w+)", output)
@@ -56,13 +64,16 @@ def drive_problems(drives: tuple[Drive, ...], _: Context) -> Iterator[HealthProb
             yield HealthProblem("severe", f"disk {drive.name}", f"SMART reports a failure: {drive.failure}. Replace the disk.")
         elif drive.warnings:
             yield HealthProblem("warning", f"disk {drive.name}", f"SMART reports {', '.join(drive.warnings)}.")
+        elif not drive.has_answered:
+            remedy = f"This shows the reason: smartctl -H /dev/{drive.name}"
+            yield HealthProblem("warning", f"disk {drive.name}", f"smartctl cannot read its health. {remedy}")
 
 
 SMART = HealthCheck(
     name="smart",
     script=r"""
 if [ $container = no ] && has smartctl; then
-    for disk in $(lsblk -dnro NAME,TYPE | sed -n 's/ disk$//p'); do
+    for disk in $(ask 20 lsblk -bdnro NAME,TYPE,SIZE | sed -n 's/ disk [1-9].*//p'); do
         printf '\035%s\n' "$disk"; limit 20 smartctl -n standby -H -A "/dev/$disk"
     done
 fi""",

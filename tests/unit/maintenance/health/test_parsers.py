@@ -270,6 +270,22 @@ def test_drives() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    ("output", "has_answered"),
+    [
+        ("/dev/vda: Unable to detect device type\nPlease specify device type with the -d option.", True),
+        ("Smartctl open device: /dev/sda failed: DELL or MegaRaid controller, please try adding '-d megaraid,N'", True),
+        ("SMART support is: Unavailable - device lacks SMART capability.", True),
+        ("Smartctl open device: /dev/sda failed: Permission denied", False),
+        ("Read Device Identity failed: Input/output error", False),
+        ("", False),
+    ],
+)
+def test_a_drive_without_a_verdict(output, has_answered) -> None:
+    """A disk that cannot be asked is not a healthy one."""
+    assert parse_drives(f"\x1dsda\n{output}\n") == (Drive("sda", has_answered=has_answered),)
+
+
 def pem(name: str, ends: datetime) -> str:
     key = generate_private_key(SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
