@@ -225,6 +225,8 @@ class _Confirmation:
             return locks
         self._saving = time.monotonic() - began
         name = self._node.name
+        if output.exit_code == scripts.LATER_FORMAT:
+            scripts.STATE_FORMAT.check_version(int(output.text), where=f"{name}:{ROLLBACK_FOLDER}")
         if output.exit_code == scripts.PENDING:
             raise RefusedError(f"{name}: another network change is pending: {output.text}. Try again later.")
         if output.exit_code == scripts.NO_SYSTEMD:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.commands import read_script
 from nornir_stack.paths import HOST_FOLDER, ROLLBACK_FOLDER
 from nornir_stack.secret import reveal
+from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,7 +26,8 @@ if TYPE_CHECKING:
 RECORD = f"{HOST_FOLDER}/rolled-back"
 UNIT = "nornir-stack-rollback"
 LOCK = "/run/lock/nornir-stack"  # the lock of a host, as in execution/locks.py
-PENDING, NO_SYSTEMD, TOO_LATE = 75, 76, 77  # exit codes of the scripts
+PENDING, NO_SYSTEMD, TOO_LATE, LATER_FORMAT = 75, 76, 77, 78  # exit codes of the scripts
+STATE_FORMAT = StoredFormat("the state of a network change")
 
 
 def _assign(**values: str) -> str:
@@ -66,7 +68,8 @@ class NetworkChange:
 def start_script(change: NetworkChange) -> str:
     """Write the script that saves the state, starts the timer, and starts the steps apart from the connection.
 
-    Its exit code is PENDING if another change is pending (the script prints the owner), and NO_SYSTEMD without systemd.
+    Its exit code is PENDING if another change is pending (the script prints the owner), NO_SYSTEMD without systemd, and
+    LATER_FORMAT if a later release has left its state (the script prints the version).
     """
     scripts = {
         "rollback.sh": _read("network_state.sh", "rollback.sh"),
@@ -77,7 +80,7 @@ def start_script(change: NetworkChange) -> str:
     }
     return "".join(
         [
-            _assign(OWNER=change.owner, TIMEOUT=f"{change.timeout:.3f}"),
+            _assign(OWNER=change.owner, TIMEOUT=f"{change.timeout:.3f}", FORMAT=str(STATE_FORMAT.version)),
             _read("network_state.sh", "start.sh"),
             "prepare\n",
             *(f"put_script {name} <<'END'\n{_encode(text)}\nEND\n" for name, text in scripts.items()),

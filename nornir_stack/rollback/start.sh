@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2086,SC2154  # the lists have paths without spaces; common.sh sets them
-# Start a network change. OWNER and TIMEOUT (seconds) are set. The generated end of the script calls, in this order:
+# Start a network change. OWNER, TIMEOUT (seconds) and FORMAT are set. The generated end of the script calls, in this order:
 # prepare, put_script NAME <BASE64, save_file PATH, start.
-# Exit codes: 75 if another change is pending (its owner is printed), 76 without systemd.
+# Exit codes: 75 if another change is pending (its owner is printed), 76 without systemd,
+# 78 if the state of a change has a later format (its version is printed).
 set -e
 NEW=$STATE.new
 
@@ -20,6 +21,11 @@ prepare() {
     exec 7>>"$START_LOCK"
     flock 7
     rm -rf -- "$NEW"
+    version=$(sed -n 's/^format \([0-9][0-9]*\)$/\1/p' "$STATE/format" 2>/dev/null) || version=
+    if [ "${version:-1}" -gt "$FORMAT" ]; then
+        echo "$version"
+        exit 78
+    fi
     if [ -d "$STATE" ] && is_abandoned; then
         mv -T -- "$STATE" "$NEW"
         rm -rf -- "$NEW"
@@ -94,6 +100,7 @@ wait_for_old_units() {
 start() {
     holder=$(cat "$LOCK" 2>/dev/null) || holder=
     echo "${holder:-$OWNER}" >"$NEW/owner"
+    echo "format $FORMAT" >"$NEW/format"
     save_network "$NEW/network"
     put_units
     wait_for_old_units

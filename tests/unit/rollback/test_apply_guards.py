@@ -197,6 +197,17 @@ def test_the_host_saves_its_files_and_starts_its_timer_before_the_steps(tmp_path
     assert (tmp_path / ROLLBACK_FOLDER.lstrip("/") / "files/1").read_text() == "old"
 
 
+def test_the_state_of_a_later_release_is_refused_by_name(site, changes, tmp_path) -> None:
+    """This release cannot tell whether that change was abandoned."""
+    start_on_host(tmp_path)
+    version = tmp_path / ROLLBACK_FOLDER.lstrip("/") / "format"
+    assert version.read_text() == "format 1\n"
+    version.write_text("format 2\n")
+    assert start_on_host(tmp_path) == (scripts.LATER_FORMAT, [])
+    site["n1"].answer("sh", lambda sent: Reply("2\n", exit_code=scripts.LATER_FORMAT) if sent.stdin else None)
+    assert f"{ROLLBACK_FOLDER}: the state of a network change has format 2" in reasons(site.run(applying()))
+
+
 def test_no_step_runs_without_a_timer(tmp_path: Path) -> None:
     """systemd refuses the timer."""
     assert start_on_host(tmp_path, "exit 1") == (1, [f"{scripts.UNIT} --on-active=60.000s"])
