@@ -60,6 +60,32 @@ def test_an_application_has_tls_and_triggers_in_only_its_database(cluster):
     assert inside(cluster.lab, "db2", f"mariadb -h {cluster.virtual} -u page -p\"{PASSWORD}\" --ssl -Ne 'SELECT 1'") == "1\n"
 
 
+def test_a_grant_of_an_earlier_release_is_narrowed_unless_it_covers_another_database(cluster):
+    r"""Release 0.1.0 granted `my_test_db` with its wildcards. `%` and `\_` in the inventory keep their meaning."""
+
+    def list_databases():
+        link = pymysql.connect(host=cluster.address("db3"), user="shop", password=PASSWORD)
+        with closing(link), link.cursor() as cursor:
+            cursor.execute("SET wsrep_sync_wait = 15")
+            cursor.execute("SHOW DATABASES WHERE `Database` != 'information_schema'")
+            return {name for (name,) in cursor.fetchall()}
+
+    sql(cluster, "db1", "CREATE DATABASE IF NOT EXISTS my2test2db; CREATE DATABASE shop_a; CREATE DATABASE shop2a")
+    sql(cluster, "db1", "CREATE USER shop; GRANT ALL ON my_test_db.* TO shop")
+    grants = r"['ALL ON my_test_db.*', 'SELECT ON `shop\_%`.*']"
+    cluster.inventory(f"        - {{name: shop, password: !secret file:{cluster.folder}/password, grants: {grants}}}\n")
+    try:
+        assert "also covers the database my2test2db" in problems(cluster.form())
+        sql(cluster, "db1", "DROP DATABASE my2test2db")
+        well(cluster.form())
+        assert well(cluster.form()).changed == ()
+        sql(cluster, "db1", "CREATE DATABASE my2test2db")
+        assert list_databases() == {"my_test_db", "shop_a"}
+    finally:
+        sql(cluster, "db1", "DROP USER shop")
+        cluster.inventory()
+
+
 def test_the_status_names_a_second_password_and_a_filter(cluster):
     sql(cluster, "db1", "ALTER USER page IDENTIFIED VIA mysql_native_password USING PASSWORD('old')")
     well(cluster.run(galera.rotate_password(user="page")))
