@@ -105,14 +105,19 @@ def _is_outside(address: str, machine: CloudMachine) -> bool:
         return False
 
 
-def create_secrets(folder: Path) -> str:
-    """Write random passwords and an SSH key pair, unless they exist. Git ignores them. Return the public key."""
+def create_secrets_folder(folder: Path) -> None:
+    """Create a folder that only this user can read, and that Git ignores."""
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     ignored = folder / ".gitignore"
     ignored.touch(mode=0o600)
     if _IGNORE_ALL not in ignored.read_text("utf-8", "replace"):
         with ignored.open("a", encoding="utf-8") as file:
             file.write(_IGNORE_ALL)
+
+
+def create_secrets(folder: Path) -> str:
+    """Write random passwords and an SSH key pair, unless they exist. Git ignores them. Return the public key."""
+    create_secrets_folder(folder)
     for name in ("master", "admin"):
         create_password(folder / name)
     vrrp = folder / "vrrp"  # also for one machine, which may grow

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import json
+import re
 import shlex
 import sys
+from copy import deepcopy
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.cloud_answers import QUESTIONS, ask
-from nornir_stack.cli.cloud_inventory import IMAGE_URL, create_secrets, print_next_steps, render
+from nornir_stack.cli.cloud_inventory import IMAGE_URL, create_secrets, create_secrets_folder, print_next_steps, render
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.schedule import site_of
 from nornir_stack.errors import UsageError
@@ -16,8 +20,10 @@ from nornir_stack.inventory import load
 from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
 from nornir_stack.inventory.yaml_source import INVENTORY_FORMAT
+from nornir_stack.lab.keys import create_password
 from nornir_stack.scheduler.files import crontab_files
 from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.secret import Secret
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -30,6 +36,8 @@ _TEMPLATES = Path(__file__).with_name("templates")
 _INVENTORY = ("hosts.yaml", "groups.yaml", "defaults.yaml")
 _EDITOR_FILE = ".vscode/settings.json"
 _EDITOR = '{"yaml.customTags": ["!secret scalar"]}\n'  # VS Code takes no tags from a schema
+_PASSWORD_EXAMPLE = re.compile(r"#backup_password: [^#]*")
+_KEEP_A_COPY = "{file} encrypts the backups of the database. Keep a copy away from the cluster: without it, they are lost."
 _NEXT = """\
 {folder} has:
   inventory/     your hosts and their settings. Begin with hosts.yaml
@@ -59,14 +67,34 @@ def command(args: Namespace) -> int:
     if args.cloud:
         return _write_cloud(args, folder)
     found = _read_source(args)
-    inventory = found.files() if found else {name: _read(name) for name in _INVENTORY}
+    password_file = folder / "secrets" / "backup-password"
+    inventory = _declare_password(found, password_file)
     loaded = _write_folder(folder, inventory)
+    notes = list(found.notes) if found else []
+    if "backup_password" in inventory["groups.yaml"]:
+        create_secrets_folder(password_file.parent)
+        create_password(password_file)
+        notes.insert(0, _KEEP_A_COPY.format(file=password_file))
     chain = found.first_check if found else "galera.deploy"
     print_line(_NEXT.format(folder=folder, directory=shlex.quote(str(folder)), chain=chain))
-    for note in found.notes if found else ():
+    for note in notes:
         print_line(f"\n{note}")
     loaded.require()
     return 0
+
+
+def _declare_password(found: InventoryData | None, file: Path) -> dict[str, str]:
+    """Return the files of the template, or of the hosts that exist. A Galera cluster gets a password for its backups."""
+    if found is None:
+        files = {name: _read(name) for name in _INVENTORY}
+        setting = f"backup_password: !secret {json.dumps(f'file:{file}', ensure_ascii=False)} "
+        files["groups.yaml"] = _PASSWORD_EXAMPLE.sub(lambda _: setting, files["groups.yaml"])
+        return files
+    groups = deepcopy(dict(found.groups))
+    galera = groups.get("db", {}).get("data", {}).get("galera")
+    if galera:
+        galera.setdefault("backup_password", Secret(f"file:{file}"))
+    return replace(found, groups=groups).files()
 
 
 def _write_cloud(args: Namespace, folder: Path) -> int:

@@ -13,6 +13,7 @@ import pytest
 from nornir_stack.cli import schedule
 from nornir_stack.cli.main import main
 from nornir_stack.inventory import load
+from nornir_stack.tasks.galera.backups.encryption import get_password
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -20,7 +21,8 @@ if TYPE_CHECKING:
 
 FILES = [
     *(".vscode/settings.json", "cron.d/nornir-stack-my-cloud", "explore.ipynb", "inventory/.schema.json"),
-    *("inventory/defaults.yaml", "inventory/groups.yaml", "inventory/hosts.yaml", "status.py"),
+    *("inventory/defaults.yaml", "inventory/groups.yaml", "inventory/hosts.yaml"),
+    *("secrets/.gitignore", "secrets/backup-password", "status.py"),
 ]
 
 
@@ -42,6 +44,13 @@ def test_the_inventory_has_no_problems(folder: Path) -> None:
     """The first `inventory check` finds nothing."""
     loaded = load(folder / "inventory")
     assert (list(content(folder)), loaded.problems, loaded.warnings) == (FILES, (), ())
+
+
+def test_backups_have_a_password(folder: Path) -> None:
+    """Only its owner can read it."""
+    file = folder / "secrets/backup-password"
+    assert get_password(load(folder / "inventory").inventory) == file.read_text().strip() != ""
+    assert file.stat().st_mode & 0o077 == 0
 
 
 def test_the_script_runs(folder: Path) -> None:
