@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, UsageError, bind, chain, hosts
-from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, start_stream, stop_receiver
-from nornir_stack.tasks.galera.backups.bucket import delete_copies, install_rclone, upload_backups
+from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, can_stream, start_stream, stop_receiver, stop_stream
+from nornir_stack.tasks.galera.backups.bucket import UNENCRYPTED_PROBLEM, delete_copies, install_rclone, upload_backups
 from nornir_stack.tasks.galera.backups.catalog import (
     BUCKET,
     FOLDER,
@@ -32,6 +32,7 @@ from nornir_stack.tasks.galera.backups.plan import (
     backup_blockers,
     choose_source,
     expired_backups,
+    previous_label,
     rolling_targets,
 )
 from nornir_stack.tasks.galera.backups.run import install_tools, receive_backup, take_backup
@@ -58,12 +59,16 @@ class Aftercare:
         uploads: The labels that the bucket needs: the new backup and those that it continues. Empty without a bucket.
         expired_copies: The labels to delete in the bucket.
         stream: None if the binary logs cannot leave the member.
+        previous_copy: The label of the newest copy in the bucket so far, or ''.
+        lacks_password: The inventory declares a bucket, but nothing may be copied to it.
     """
 
     expired: Mapping[str, tuple[str, ...]]
     uploads: tuple[str, ...]
     expired_copies: tuple[str, ...]
     stream: BinlogStream | None
+    previous_copy: str = ""
+    lacks_password: bool = False
 
 
 def backup(
@@ -74,10 +79,9 @@ def backup(
     The source agrees with the majority and takes no writes, if there is such a member. The tool is mariadb-backup. The backup is
     prepared and gets checksums before it counts as complete. A failed run leaves nothing. During the backup the member leaves flow
     control, so it is not Synced, and other commands do not restart members. Binary logs since the last backup of the member are
-    included. If the inventory has `galera.backup_bucket`, the backup is copied to it. `galera.backup_password` encrypts it.
+    included. `galera.backup_password` encrypts the backup. With that password, it is also copied to `galera.backup_bucket`.
 
-    From then on, the member copies its binary logs every ten seconds to the bucket, or to the storage host if there is no bucket.
-    While it does not, the other members copy theirs.
+    From then on, the members copy their binary logs every ten seconds to the bucket, or to the storage host if there is no bucket.
 
     Args:
         incremental: Back up only changes since the last backup. If that is not possible, the backup is full.
@@ -105,9 +109,20 @@ def backup(
 
 
 def back_up_to(
-    run: Run, *, folder: str, storage_host: str, incremental: bool = False, keep_full: int = 0, keep_days: int = 0
+    run: Run,
+    *,
+    folder: str,
+    storage_host: str,
+    incremental: bool = False,
+    keep_full: int = 0,
+    keep_days: int = 0,
+    is_last_step: bool = False,
 ) -> None:
-    """Run the steps of `galera.backup` for exactly this place. Without `storage_host`, the backup stays on its member."""
+    """Run the steps of `galera.backup` for exactly this place. Without `storage_host`, the backup stays on its member.
+
+    Args:
+        is_last_step: Of another command, whose work is done. A bucket without a password is then only a warning.
+    """
     run.refuse(product_blockers(run.inventory))
     survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
     comparison = compare(run, member_survey(rolling_targets(survey)), quick=True)
@@ -119,6 +134,9 @@ def back_up_to(
         run.warn(comparison.describe_differences())
     after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
     run.explain([*plan.reasons, *describe_aftercare(plan, after, is_cloud=has_site_backup(run.inventory))])
+    if after.stream and not can_stream(run, after.stream):
+        after = replace(after, stream=None)
+    plan = replace(plan, is_streamed=after.stream is not None)
     if len(DB.resolve(run.inventory)) > 1:
         run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(plan.member), name="tables")))
     run.include(backup_chain(survey, plan, folder=folder))
@@ -129,10 +147,15 @@ def back_up_to(
         run.stage(f"delete on {host}", [bind(stop_receiver, folder=folder), delete], hosts(host))
     storage = hosts(plan.storage_host)
     if after.uploads:
-        upload = bind(upload_backups, folder=folder, labels=after.uploads)
+        upload = bind(upload_backups, folder=folder, labels=after.uploads, previous=after.previous_copy)
         run.stage("copy to the bucket", [install_rclone, upload], storage)
     if after.stream:
         start_stream(run, after.stream)
+    if after.lacks_password:
+        if not after.stream:  # an earlier release may have started streams to the bucket
+            run.stage("stop streams", [stop_stream], DB - hosts(*survey.missing))
+        report = run.warn if is_last_step else run.refuse
+        report([f"{describe_backup(plan, after)} {UNENCRYPTED_PROBLEM}"])
     if after.expired_copies:
         run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
     run.refuse(doubts)
@@ -154,16 +177,17 @@ def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: st
 
     store = stores[plan.storage_host]
     needed = restore_chain(store.backups[-1], store.backups) or ()
-    bucket = bucket_after(store, needed)
+    bucket = bucket_after(store, needed) if plan.password_id else None
     stream = _choose_stream(survey, plan, folder=folder, to_bucket=bucket is not None)
-    if bucket is None:
-        return Aftercare(expired, uploads=(), expired_copies=(), stream=stream)
+    if store.bucket is None or bucket is None:
+        return Aftercare(expired, uploads=(), expired_copies=(), stream=stream, lacks_password=store.bucket is not None)
     copies = expired_backups(Survey({BUCKET: bucket}), keep_full=keep_full, keep_days=keep_days, origin=plan.origin)
     return Aftercare(
         expired,
         uploads=tuple(copy.label for copy in needed),
         expired_copies=tuple(copy.label for _, copy in copies),
         stream=stream,
+        previous_copy=previous_label(store.bucket, plan.origin),
     )
 
 
@@ -172,9 +196,11 @@ def describe_aftercare(plan: BackupPlan, after: Aftercare, *, is_cloud: bool = F
     reasons = []
     if after.uploads:
         reasons.append("The backup is also copied to the bucket.")
+    if after.lacks_password:
+        reasons.append(UNENCRYPTED_PROBLEM)
     if after.stream:
         place = "the bucket" if after.stream.to_bucket else plan.storage_host
-        reasons.append(f"From then on, {plan.member} copies its binary logs to {place} every ten seconds.")
+        reasons.append(f"From then on, the members copy their binary logs to {place} every ten seconds.")
     elif plan.member == plan.storage_host and not is_cloud:
         reasons.append(
             f"The backup stays on {plan.member}, the member that it protects. Set storage_host=, or galera.backup_bucket in the"
@@ -196,8 +222,8 @@ def _choose_stream(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: st
     if plan.member == plan.storage_host and not to_bucket:
         return None
     others = tuple(name for name, one in rolling_targets(survey).items() if one.maintenance and name != plan.member)
-    standbys = {name: survey[name].binlogs[-1][0] for name in others if survey[name].binlogs}
-    return BinlogStream(plan.member, plan.storage_host, plan.label, folder, others, to_bucket, standbys)
+    other_logs = {name: survey[name].binlogs[-1][0] for name in others if survey[name].binlogs}
+    return BinlogStream(plan.member, plan.storage_host, plan.label, folder, others, to_bucket, other_logs)
 
 
 def bucket_after(store: BackupStore, copied: Sequence[Backup]) -> BackupStore | None:
@@ -228,7 +254,7 @@ def backup_chain(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str,
         "take backup",
         Stage(
             "install tools",
-            [bind(install_tools, receiver=plan.storage_host if is_remote else "", remedy=remedy)],
+            [bind(install_tools, receiver=plan.storage_host if is_remote else "", remedy=remedy, release=plan.release)],
             member | storage,
         ),
         *([Stage("install rclone", [install_rclone], storage)] if plan.password_id else []),
@@ -251,6 +277,12 @@ def plan_backup_before_change(
     except RefusedError as error:
         raise RefusedError(f"{error} {_WITHOUT_BACKUP}") from None
     return backup_chain(survey, replace(plan, precedes_restore=precedes_restore), folder=folder, remedy=_WITHOUT_BACKUP)
+
+
+def backup_after_change(*, folder: str, storage_host: str, unfinished: str) -> Chain:
+    """Return a backup as the last part of a command after which the older backups no longer fit the cluster."""
+    steps = chain("galera.backup", hosts=backup_hosts(storage_host))(back_up_to)
+    return Chain("protect", steps(folder=folder, storage_host=storage_host, is_last_step=True), unfinished=unfinished)
 
 
 def backup_before_change(

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
-from nornir_stack.tasks.galera.backups.binlogs import format_time
 from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket, provide_rclone
 from nornir_stack.tasks.galera.backups.catalog import (
     Backup,
@@ -18,10 +18,15 @@ from nornir_stack.tasks.galera.backups.catalog import (
     newest_backup,
     read_store,
     restore_chain,
+    unread_store_problems,
 )
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
+from nornir_stack.tasks.galera.backups.integrity import check_bucket, check_store
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
 from nornir_stack.tasks.galera.backups.observe import choose_place, has_site_backup, product_blockers
+from nornir_stack.tasks.galera.backups.recovery import lost_stream_problems
+from nornir_stack.tasks.galera.backups.releases import can_restore, release_of
+from nornir_stack.tasks.galera.backups.target import format_time
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
@@ -35,8 +40,9 @@ _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the b
 def list_backups(*, folder: str = "", storage_host: str = "", max_age: str = "") -> Chain:
     """List the backups with their host, kind, age and size, and the times that can be restored.
 
-    With `max_age` this is a check for cron: it fails with exit code 1 if the newest usable backup is older, if the stored binary
-    logs after it end more than an hour ago, or if no backup is from the present cluster.
+    The stored files are compared with their checksums. The command fails if a place cannot be asked, or if something is damaged. With
+    `max_age` it is a check for cron: it also fails if the newest usable backup is older, if the stored binary logs after it end more
+    than an hour ago, or if no backup is from the present cluster.
     `nornir-stack check galera.list_backups` needs no lock.
 
     Args:
@@ -50,36 +56,74 @@ def list_backups(*, folder: str = "", storage_host: str = "", max_age: str = "")
     def steps(run: Run, folder: str, storage_host: str) -> None:
         folder, storage_host = choose_place(run.inventory, folder, storage_host)
         run.refuse(product_blockers(run.inventory))
-        members: Survey[Member] = run.read(member_status, DB, name="members") if max_age else Survey()
-        stores = read_stores(run, folder=folder, storage_host=storage_host)
+        members = run.read(member_status, DB, name="members")
+        stores = read_stores(run, folder=folder, storage_host=storage_host, checks_files=True)
         password = password_id(get_password(run.inventory))
-        usable = replace(stores, answers={place: _with_password(store, password) for place, store in stores.items()})
-        lines = describe_windows(find_windows(usable)) + describe_backups(stores, password)
-        uuids = [member.position.uuid for member in members.values() if member.in_service]
-        if max_seconds is not None and (problems := age_problems(usable, max_seconds) or timeline_problems(usable, uuids)):
+        states = list(members.values())
+        usable = replace(stores, answers={place: _keep_usable(store, password, states) for place, store in stores.items()})
+        lines = describe_windows(find_windows(usable)) + describe_backups(stores, password, states)
+        unread = unread_store_problems(stores)
+        problems = unread + damage_problems(stores)
+        if max_seconds is not None and not unread:
+            uuids = [member.position.uuid for member in states if member.in_service]
+            problems += age_problems(usable, max_seconds) or timeline_problems(usable, uuids)
+            for uuid in set(uuids):
+                problems += lost_stream_problems(usable, uuid)
+        if problems:
             run.refuse([*problems, *lines])
         run.explain(lines or [f"{', '.join(stores.hosts)}: no backups."])
 
     return steps(folder, storage_host)
 
 
-def read_stores(run: Run, *, folder: str, storage_host: str) -> Survey[BackupStore]:
-    """Read the backups on the storage host or on the members, and in the bucket."""
+def read_stores(run: Run, *, folder: str, storage_host: str, checks_files: bool = False) -> Survey[BackupStore]:
+    """Read the backups on the storage host or on the members, and in the bucket. `checks_files` leaves out what is damaged."""
     places = hosts(storage_host) if storage_host else DB
-    stores = run.read(bind(list_store, folder=folder), places, name="backups")
+    read = bind(list_store, folder=folder, checks_files=checks_files)
+    stores = run.read(read, places, name="backups")
     if provide_rclone(run, stores):
-        stores = run.read(bind(list_store, folder=folder), places, name="backups")
+        stores = run.read(read, places, name="backups")
+    readers = [host for host, store in stores.items() if store.bucket and not store.bucket.unreadable]
+    if checks_files and readers:  # one download is enough
+        buckets = run.read(bind(check_copies, bucket=stores[readers[0]].bucket), hosts(readers[0]), name="backups")
+        bucket = buckets.get(readers[0]) or BackupStore(unreadable=tuple(buckets.missing_problems()))
+        stores = replace(stores, answers={host: replace(store, bucket=bucket) for host, store in stores.items()})
     return add_bucket(stores)
 
 
-def _with_password(store: BackupStore, password: str) -> BackupStore:
-    return replace(store, backups=tuple(backup for backup in store.backups if backup.password_id in {"", password}))
+def _keep_usable(store: BackupStore, password: str, members: Collection[Member]) -> BackupStore:
+    backups = [backup for backup in store.backups if backup.password_id in {"", password} and can_restore(backup, members)]
+    return replace(store, backups=tuple(backups))
 
 
-def list_store(task: Task, *, folder: str) -> Result[BackupStore]:
+def list_store(task: Task, *, folder: str, checks_files: bool = False) -> Result[BackupStore]:
     """List the backups in a folder of this host, and the copies in the bucket."""
     node = Node(task)
-    return node.result(replace(read_store(node, folder), bucket=list_bucket(node)))
+    store = read_store(node, folder)
+    if checks_files:
+        store = check_store(node, store, folder)
+    return node.result(replace(store, bucket=list_bucket(node)))
+
+
+def check_copies(task: Task, *, bucket: BackupStore) -> Result[BackupStore]:
+    """Compare the files in the bucket with their checksums."""
+    node = Node(task)
+    plain = bucket.plain_copies and check_bucket(node, bucket.plain_copies, is_plain=True)
+    return node.result(replace(check_bucket(node, bucket), plain_copies=plain))
+
+
+def damage_problems(stores: Survey[BackupStore]) -> list[str]:
+    """Return a sentence for each damaged backup or stream, and what to do about them."""
+    problems = []
+    for place, store in stores.items():
+        problems += [f"{place}: {problem}." for problem in store.damaged.values()]
+        foreign = {backup.label for backup in store.foreign}
+        problems += [
+            f"{place}: {stream.problem}." for stream in store.streams if stream.problem and stream.label not in foreign
+        ]
+    if problems:
+        problems.append("Run galera.backup. Delete the folder of a damaged backup when you no longer need its time.")
+    return problems
 
 
 def parse_age(text: str) -> int:
@@ -98,7 +142,7 @@ def local_backups(task: Task) -> Result[BackupStore]:
     if get_bucket(inventory) or storage_host or has_site_backup(inventory):
         return node.result(stream)
     store = read_store(node, folder)
-    return node.result(replace(store, streamed={**store.streamed, **stream.streamed}))
+    return node.result(replace(store, streams=(*store.streams, *stream.streams)))
 
 
 def place_problems(survey: Survey[BackupStore]) -> list[str]:
@@ -107,7 +151,7 @@ def place_problems(survey: Survey[BackupStore]) -> list[str]:
     Binary logs follow only a backup that has left its member.
     """
     found = newest_backup(survey)
-    if found is None or any(label >= found[1].label for store in survey.values() for label in store.streamed):
+    if found is None or any(stream.label >= found[1].label for store in survey.values() for stream in store.streams):
         return stream_problems(survey)
     host, backup = found
     text = (
@@ -116,16 +160,17 @@ def place_problems(survey: Survey[BackupStore]) -> list[str]:
     return [text] if host == backup.member else []
 
 
-def describe_backups(survey: Survey[BackupStore], password: str = "") -> list[str]:
-    """Return a line for each backup, newest first, then those of other clusters, and unfinished or unreadable ones.
+def describe_backups(survey: Survey[BackupStore], password: str = "", members: Collection[Member] = ()) -> list[str]:
+    """Return a line for each backup, newest first, then those of other clusters, and unfinished ones.
 
     Args:
         password: Identifies the declared password.
+        members: Only their release of MariaDB counts as restorable.
     """
     rows = sorted(((one, host) for host, store in survey.items() for one in store.backups), key=lambda row: row[0].label)
     lines = [
         f"{host} {one.label}: {one.kind} backup of {one.cluster} from {one.member}, {format_age(survey[host].now - one.finished)}"
-        f" old, {format_size(one.size)}, {one.uuid}:{one.seqno}, {_restorability(one, survey[host], password)}."
+        f" old, {format_size(one.size)}, {one.uuid}:{one.seqno}, {_restorability(one, survey[host], password, members)}."
         for one, host in reversed(rows)
     ]
     for host, store in survey.items():
@@ -133,11 +178,12 @@ def describe_backups(survey: Survey[BackupStore], password: str = "") -> list[st
             f"{host} {one.label}: from another cluster with this name, on {join_words(one.members)}." for one in store.foreign
         ]
     lines += [f"{host}: {name} is unfinished and not usable." for host, store in survey.items() for name in store.unfinished]
-    lines += [f"{host}: {problem}." for host, store in survey.items() for problem in store.unreadable]
-    return lines + survey.missing_problems()
+    return lines
 
 
-def _restorability(one: Backup, store: BackupStore, password: str) -> str:
+def _restorability(one: Backup, store: BackupStore, password: str, members: Collection[Member]) -> str:
+    if not can_restore(one, members):
+        return f"not restorable by the members, because it needs MariaDB {release_of(one.server)}"
     if one.password_id not in {"", password}:
         return "not restorable with the declared galera.backup_password"
     if restore_chain(one, store.backups) is None:
@@ -160,10 +206,10 @@ def age_problems(survey: Survey[BackupStore], max_seconds: int) -> list[str]:
 def stream_problems(survey: Survey[BackupStore], newest: str = "") -> list[str]:
     """Return a problem if the stream of binary logs after the newest backup has stopped."""
     found = [
-        (label, store.streamed_until(label), store.now - store.streamed_until(label))
+        (stream.label, stream.time, store.now - stream.time)
         for store in survey.values()
-        for label in store.streamed
-        if newest in {"", label}
+        for stream in store.streams
+        if newest in {"", stream.label} and stream.time
     ]
     label, time, age = max(found, default=("", 0, 0))
     if age <= _STREAM_SECONDS:

@@ -7,13 +7,15 @@ from dataclasses import replace
 from functools import partial
 
 from nornir_stack import ConnectReason, Run, Survey, chain
+from nornir_stack.tasks.galera.backups.markers import unfinished_restore_problems
+from nornir_stack.tasks.galera.backups.restore_run import forget_restore
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import Blocked, Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery, plan_unblocking
-from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members
+from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, members_except
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.text import join_words
@@ -52,11 +54,15 @@ def recover(
         confirm=confirm,
     )
     start_members(run, "recover", context, observe=inspect_member)
+    if keep_data_of:
+        run.stage("give up a restore", [forget_restore], members_except(lost))
     conclude_with_members(run, lost)
 
 
 def plan_recover(survey: Survey[Member], *, lost: tuple[str, ...], keep_data_of: str | None) -> Decision:
     """Plan the recovery. A cluster without any data is blocked, because its members are not prepared."""
+    if not keep_data_of and (problems := unfinished_restore_problems(survey)):
+        return Blocked(problems[0])
     plan = plan_unblocking(survey) or plan_recovery(survey, lost=lost, keep=keep_data_of)
     if isinstance(plan, StartPlan) and plan.target and plan.target.new_cluster:
         return Blocked(

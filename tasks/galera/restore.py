@@ -7,35 +7,26 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from nornir_stack import Chain, Check, Run, Stage, Survey, bind, chain, hosts, role
-from nornir_stack.tasks.galera.backup import back_up_to, backup_before_change
-from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
-from nornir_stack.tasks.galera.backups.binlogs import format_time, parse_time
-from nornir_stack.tasks.galera.backups.catalog import BUCKET, DATA, FOLDER
+from nornir_stack import Chain, Run, Survey, bind, chain, hosts, role
+from nornir_stack.tasks.galera.backup import backup_after_change, backup_before_change
+from nornir_stack.tasks.galera.backups.catalog import FOLDER
+from nornir_stack.tasks.galera.backups.fetch import fetch_stages
+from nornir_stack.tasks.galera.backups.markers import RestoreMarker
 from nornir_stack.tasks.galera.backups.observe import backup_hosts, choose_place
+from nornir_stack.tasks.galera.backups.replacement import replace_data
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
-from nornir_stack.tasks.galera.backups.restore_plan import (
-    LATEST,
-    RestorePlan,
-    RestoreRequest,
-    decide_restore,
-    has_data,
-    member_survey,
-)
+from nornir_stack.tasks.galera.backups.restore_plan import RestorePlan, RestoreRequest, decide_restore, member_survey
 from nornir_stack.tasks.galera.backups.restore_run import (
-    create_staging,
-    decrypt_stages,
+    forget_restore,
     mark_complete,
     prepare_data,
-    swap_datadir,
-    transfer_stages,
+    prepare_while_serving,
+    read_placed,
 )
-from nornir_stack.tasks.galera.backups.run import install_tools
+from nornir_stack.tasks.galera.backups.return_to_service import check_clients, enable_restored_events, open_to_clients
+from nornir_stack.tasks.galera.backups.target import future_problems, parse_target
 from nornir_stack.tasks.galera.list_backups import read_stores
-from nornir_stack.tasks.galera.member.datadir import stop_and_discard
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.galera.planning.health import describe_state
+from nornir_stack.tasks.galera.member.observe import last_member_status
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
@@ -48,13 +39,11 @@ from nornir_stack.tasks.galera.setup.install import (
     write_config,
 )
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
-from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, members_except
+from nornir_stack.tasks.galera.steps.checks import check_replication, describe_cluster, members_except
 from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.transfer import new_tls_identity
 
-_CLOCK_SECONDS = 60  # by which the clock of a member may be ahead of this machine
 _CLOUD_ADVICE = "The backup has the passwords of its time. Run site.deploy_cloud if the secret of the cloud has changed since."
 
 
@@ -71,15 +60,17 @@ def restore(
 ) -> Chain:
     """Restore a backup to the cluster, also up to a point in time.
 
-    The data is verified and prepared next to the data directory while the cluster still serves clients. Then all members stop. One gets
-    the restored data and is bootstrapped with a new cluster UUID, and the others join by SST. The old data of that member stays on its
-    disk. At the end a new backup protects the restored cluster. An interrupted run can simply be started again. After a completed
+    The data is verified and prepared next to the data directory while the cluster still serves clients. If a file is missing or damaged,
+    the run stops there, and names the latest point that it can reach. Then all members stop. One gets the restored data and is
+    bootstrapped with a new cluster UUID, and the others join by SST. The old data stays on the disk. At the end a new backup protects the
+    restored cluster, and a client commits through the virtual IP. An interrupted run can simply be started again. After a completed
     restore, the same command restores again if the data has changed since.
 
     Args:
         backup: Label of the backup, as `galera.list_backups` shows it.
-        until: Restore transactions before this time, such as "2026-11-24 18:00:00". The time is UTC, or has an offset (+01:00).
-            `latest` restores the last known state of this cluster. It never returns to data that an earlier restore has replaced.
+        until: Restore transactions before a time, such as "2026-11-24 18:00:00". The time is UTC, or has an offset (+01:00).
+            A position, SEQNO or UUID:SEQNO, is the last transaction to restore. `latest` restores all commits of this cluster, even
+            those during the restore. It never returns to data that an earlier restore has replaced.
         replace_cluster: Name of the cluster whose data may be replaced. It is required if members have data.
         folder: Folder of the backups. The default is `schedule.backup_folder`, or else /var/backups/galera.
         storage_host: Host that stores the backups. The default is `schedule.backup_host`, or else all members.
@@ -90,8 +81,7 @@ def restore(
     """
     request = RestoreRequest(
         backup=backup,
-        until=parse_time(until) if until not in {"", LATEST} else None,
-        latest=until == LATEST,
+        until=parse_target(str(until)),
         replace_cluster=replace_cluster,
         member=member,
         lost=tuple(lost),
@@ -102,49 +92,79 @@ def restore(
     def steps(run: Run) -> None:
         run.refuse(future_problems(request.until, now=int(time.time())))
         chosen_folder, chosen_host = choose_place(run.inventory, folder, storage_host)
-        if restore_cluster(run, replace(request, storage_host=chosen_host), folder=chosen_folder):
+        marker = restore_cluster(run, replace(request, storage_host=chosen_host), folder=chosen_folder, serves_clients=True)
+        if marker:
             if role("controller").resolve(run.inventory):
                 run.warn([_CLOUD_ADVICE])
-            conclude_with_members(run, request.lost)
+            members = run.read(last_member_status, members_except(request.lost), name="result")
+            run.conclude(" ".join([describe_cluster(members, request.lost), *_describe_end(marker)]))
 
     return steps()
 
 
-def future_problems(until: int | None, *, now: int) -> list[str]:
-    """Report a point in time that has not come yet. Usually that is local time, east of Greenwich."""
-    if until is None or until <= now + _CLOCK_SECONDS:
-        return []
-    problem = f"until: {format_time(until)} UTC is in the future. It is now {format_time(now)} UTC."
-    return [f"{problem} Add the offset to a local time, such as +01:00."]
+def _describe_end(marker: RestoreMarker) -> list[str]:
+    return [f"The last restored transaction is {marker.reached}."] if marker.reached else []
 
 
-def restore_cluster(run: Run, request: RestoreRequest, *, folder: str = FOLDER) -> bool:
-    """Run the steps of a restore. Return False if an earlier run has completed it."""
-    storage_host = request.storage_host
-    tls_preflight(run, request.lost)
+def restore_cluster(
+    run: Run, request: RestoreRequest, *, folder: str = FOLDER, serves_clients: bool = False
+) -> RestoreMarker | None:
+    """Run the steps of a restore. Return its marker, or None if an earlier run has completed it.
+
+    Args:
+        serves_clients: Install what clients need, and prove that they can commit. Otherwise the caller deploys the cluster next.
+    """
+    storage_host, lost = request.storage_host, request.lost
+    tls_preflight(run, lost)
     survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
     plan = decide_restore(survey, request)
     run.explain(plan.reasons)
     if plan.phase == "done":
-        run.include(check_replication(request.lost))
-        return False
+        run.include(check_replication(lost))
+        if serves_clients:
+            run.include(check_clients(plan.member))
+        return None
 
     members = member_survey(survey)
-    for stage in lost_member_stages(request.lost):
+    for stage in lost_member_stages(lost):
         run.include(stage)
     if plan.backup_first:
         place = "" if plan.is_foreign else storage_host  # a test system keeps out of the store of its source
         run.include(backup_before_change(folder=folder, storage_host=place, precedes_restore=True))
     # An interrupted run continues after the phase that it reached.
     if not plan.phase:
-        _prepare_stopped_members(run, members, request.lost)
-        _prepare_data(run, plan, folder=folder)
+        _prepare_stopped_members(run, members, lost)
+        for stage in fetch_stages(plan.recovery, plan.member, folder=folder):
+            run.include(stage)
+        prepare = prepare_while_serving if plan.catches_up else prepare_data
+        run.stage("prepare data", [bind(prepare, plan=plan)], hosts(plan.member))
     if plan.phase != "placed":
-        run.include(replace_chain(plan, members, request.lost))
-    _start_cluster(run, plan, members, request.lost)
+        run.include(replace_data(plan, members, lost, folder=folder, storage_host=storage_host))
+    _start_cluster(run, plan, members, lost)
+    marker = _read_result(run, plan)
+    if serves_clients:
+        run.include(open_to_clients(lost))
+    run.include(enable_restored_events(plan.backup, marker, lost))
+    run.stage("end of the replacement", [forget_restore], members_except(lost))
     _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
-    run.stage("mark as complete", [mark_complete], hosts(plan.member))
-    return True
+    try:
+        if serves_clients:
+            run.include(check_clients(plan.member))
+    finally:  # otherwise a broken load balancer would make the next run restore again
+        run.stage("mark as complete", [mark_complete], hosts(plan.member), always=True)
+    return marker
+
+
+def _read_result(run: Run, plan: RestorePlan) -> RestoreMarker:
+    """Report what the restored data has. A dry run does not know that."""
+    if run.dry_run:
+        return RestoreMarker(plan.backup.label)
+    markers = run.read(read_placed, hosts(plan.member), name="restored data")
+    markers.require_all()
+    marker = markers[plan.member] or RestoreMarker(plan.backup.label)
+    run.explain(_describe_end(marker))
+    run.warn(marker.warnings)
+    return marker
 
 
 def _prepare_stopped_members(run: Run, members: Survey[Member], lost: Sequence[str]) -> None:
@@ -155,51 +175,6 @@ def _prepare_stopped_members(run: Run, members: Survey[Member], lost: Sequence[s
     run.stage("prepare members", [check_secrets, hosts_file, install_packages, open_galera_ports], hosts(*stopped))
     run.include(certificates(lost))
     run.stage("configure members", [write_config], hosts(*stopped))
-
-
-def _prepare_data(run: Run, plan: RestorePlan, *, folder: str) -> None:
-    """Prepare the data next to the data directory. All checks happen here, before any member stops."""
-    senders = {plan.member, plan.storage_host, plan.binlog_host} - {"", BUCKET}
-    run.stage("install tools", [bind(install_tools, receiver=plan.member)], hosts(*senders))
-    run.stage("create staging folder", [create_staging], hosts(plan.member))
-    for stage in fetch_stages(plan, folder=folder):
-        run.include(stage)
-    run.stage("prepare data", [bind(prepare_data, plan=plan)], hosts(plan.member))
-
-
-def fetch_stages(plan: RestorePlan, *, folder: str) -> list[Stage]:
-    """Build the stages that bring the backups and the binary logs to the staging folder, and decrypt them."""
-    paths = [f"{one.label}/{name}" for one in plan.backups for name in (f"{DATA}*", "files.sha256")]
-    paths += [f"{path}*" for path in plan.binlogs.stored]
-    if plan.binlogs.stream:
-        paths.append(plan.binlogs.parts)
-    identity = new_tls_identity()
-    size = sum(backup.size for backup in plan.backups)
-    stages = transfer_stages(plan.storage_host, plan.member, "backup", identity, folder=folder, paths=tuple(paths), size=size)
-    stages += decrypt_stages(plan.member, plan.sources)
-    if plan.binlog_host:
-        stages += transfer_stages(
-            plan.binlog_host, plan.member, "binary logs", identity, folder=folder, first_binlog=plan.binlogs.live
-        )
-    return stages
-
-
-def replace_chain(plan: RestorePlan, members: Survey[Member], lost: Sequence[str]) -> Chain:
-    """Stop all members, and replace the data of one. The first Ctrl-C does not interrupt this."""
-    old = {host: one for host, one in members.items() if host not in lost and has_data(one)}
-    stops = [Stage(f"stop {host}", [bind(stop_and_discard, seen=one.position)], hosts(host)) for host, one in old.items()]
-    all_stopped = Check(member_status, partial(running_problems, lost=lost), DB)
-    swap = Stage("replace data directory", [swap_datadir], hosts(plan.member), before=all_stopped)
-    # Otherwise the logs of the new cluster could continue a backup of the old one.
-    end_streams = Stage("stop streams", [stop_stream], members_except(lost))
-    unfinished = "The restore is incomplete. Run galera.restore again with the same parameters to continue."
-    return Chain("replace", *stops, end_streams, swap, uninterruptible=True, unfinished=unfinished)
-
-
-def running_problems(survey: Survey[Member], *, lost: Sequence[str] = ()) -> list[str]:
-    """Return a problem for each member that still runs, or may run because it does not answer and is not lost."""
-    running = [f"{describe_state(host, one)}. It must stop before the restore." for host, one in survey.items() if one.running]
-    return running + [survey.describe_missing(host) for host in survey.unreachable if host not in lost]
 
 
 def _start_cluster(run: Run, plan: RestorePlan, members: Survey[Member], lost: tuple[str, ...]) -> None:
@@ -229,5 +204,4 @@ def _protect_cluster(run: Run, plan: RestorePlan, *, folder: str, storage_host: 
             run.explain([f"{copy} If you need one, run galera.backup."])
             return
     unfinished = "The data is restored and in service, but it has no backup yet. Run galera.restore again to continue."
-    backup = chain("galera.backup", hosts=backup_hosts(storage_host))(back_up_to)
-    run.include(Chain("protect", backup(folder=folder, storage_host=storage_host), unfinished=unfinished))
+    run.include(backup_after_change(folder=folder, storage_host=storage_host, unfinished=unfinished))

@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import re
+import time
 
 from nornir.core.task import Task
 
 from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Survey, UsageError, bind, chain, hosts, read_script, sh
+from nornir_stack.tasks.galera.backups.fetch import UNIT, fetch_stages, remove_staging, staging_folder
 from nornir_stack.tasks.galera.backups.observe import choose_place, product_blockers
-from nornir_stack.tasks.galera.backups.private_restore import (
-    PrivateRestore,
-    choose_private_restore,
-    private_restore_stages,
-    remove_staging,
-)
+from nornir_stack.tasks.galera.backups.private_restore import PrivateRestore, choose_private_restore
+from nornir_stack.tasks.galera.backups.recovery import describe_recovery
+from nornir_stack.tasks.galera.backups.replay import PRIVATE_SERVER, prepare_to_target, read_progress
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import least_space
-from nornir_stack.tasks.galera.backups.restore_run import PRIVATE_SERVER, UNIT, prepare_backups, staging_folder
+from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.system.transient_unit import run_transient_unit
 
@@ -31,19 +30,28 @@ mariadb --user=root -N -B -e "SELECT CONCAT('comment ', schema_comment) FROM inf
 
 @chain("galera.restore_database", hosts=DB)
 def restore_database(
-    run: Run, *, database: str, target: str, table: str = "", backup: str = "", folder: str = "", storage_host: str = ""
+    run: Run,
+    *,
+    database: str,
+    target: str,
+    table: str = "",
+    backup: str = "",
+    until: str = "",
+    folder: str = "",
+    storage_host: str = "",
 ) -> None:
     """Restore one database or table into a new database, next to the present one.
 
     The cluster continues to serve. A member without writes restores the backup to a private server, and copies the tables and views
-    from there, without triggers, routines and events. A second run changes nothing. Delete the new database when you do not need it any
-    longer.
+    from there, with their triggers and foreign keys, but without routines and events. A second run changes nothing. Delete the new
+    database when you do not need it any longer.
 
     Args:
         database: Name of the database in the backup.
         target: Name of the new database.
         table: Restore only this table.
         backup: Label of the backup. The default is the newest.
+        until: Replay the binary logs up to a time, a position or `latest`, as `galera.restore` does.
         folder: Folder of the backups. The default is `schedule.backup_folder`, or else /var/backups/galera.
         storage_host: Host that stores the backups. The default is `schedule.backup_host`, or else all members.
             Backups in the bucket are always found.
@@ -52,42 +60,59 @@ def restore_database(
         if not _NAME.fullmatch(name):
             raise UsageError(f"{name!r} is not a plain name: up to 64 letters, digits, _, $ and -.")
     source = f"{database}.{table}" if table else database
+    end = parse_target(str(until))
 
-    run.refuse(product_blockers(run.inventory))
+    run.refuse(product_blockers(run.inventory) or future_problems(end, now=int(time.time())))
     comments = run.read(bind(read_comment, database=target), DB, name="target")
-    if comment := find_complete_copy(comments, target=target, source=source, label=backup):
+    if comment := find_complete_copy(comments, target=target, source=source, label=backup, until=end):
         run.explain([f"The database {target} exists already. It has {comment}."])
         return
 
     folder, storage_host = choose_place(run.inventory, folder, storage_host)
     survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
-    plan = choose_private_restore(survey, backup)
+    plan = choose_private_restore(survey, backup, end)
     copy = bind(
         copy_tables,
         plan=plan,
         database=database,
         table=table,
         target=target,
-        comment=f"{source} from {plan.label}",
-        least=least_space(survey, plan.member, plan.backups),
+        comment=f"{source} from {plan.label}{_describe_until(end)}",
+        least=least_space(survey, plan.member, plan.recovery),
     )
-    run.explain([f"Restore {source} from {plan.label} on {plan.place} into the new database {target}, by {plan.member}."])
-    run.include(_copy_and_clean_up(plan, copy, folder=folder))
-    run.conclude(f"The new database {target} has {source} from the backup {plan.label}.")
+    run.explain(
+        [f"Restore {source} from {describe_recovery(plan.recovery)}, into the new database {target}, by {plan.member}."]
+    )
+    reached = _copy_and_clean_up(run, plan, copy, folder=folder)
+    run.conclude(f"The new database {target} has {source} from the backup {plan.label}, up to the transaction {reached}.")
 
 
-@chain("copy", hosts=DB)
-def _copy_and_clean_up(run: Run, plan: PrivateRestore, copy: BoundTask, *, folder: str) -> None:
-    """Copy the tables through the staging folder. As a separate chain, it deletes nothing after Ctrl-C in the preflight."""
+def _describe_until(end: Target) -> str:
+    return f" until {end}" if end else ""
+
+
+def _copy_and_clean_up(run: Run, plan: PrivateRestore, copy: BoundTask, *, folder: str) -> str:
+    """Copy the tables through the staging folder. Return the last restored transaction."""
     member = hosts(plan.member)
-    try:
-        for stage in private_restore_stages(plan, folder=folder):
-            run.include(stage)
-        run.stage("copy tables", [copy], member)
-        warnings = run.read(read_warnings, member, name="warnings")
-        run.warn([f"{plan.member}: {line}" for line in warnings.get(plan.member, ())])
-    finally:
-        run.stage("clean up", [clean_up], member, always=True)
+    reached = ""
+
+    @chain("copy", hosts=DB)
+    def steps(run: Run) -> None:  # as a separate chain, it deletes nothing after Ctrl-C in the preflight
+        nonlocal reached
+        try:
+            for stage in fetch_stages(plan.recovery, plan.member, folder=folder):
+                run.include(stage)
+            run.stage("copy tables", [copy], member)
+            if progress := run.read(read_progress, member, name="restored data").get(plan.member):
+                reached = progress.reached
+                run.warn(progress.warnings)
+            warnings = run.read(read_warnings, member, name="warnings")
+            run.warn([f"{plan.member}: {line}" for line in warnings.get(plan.member, ())] + warnings.missing_problems())
+        finally:
+            run.stage("clean up", [remove_staging], member, always=True)
+
+    run.include(steps())
+    return reached
 
 
 def read_comment(task: Task, *, database: str) -> Result[str | None]:
@@ -97,7 +122,7 @@ def read_comment(task: Task, *, database: str) -> Result[str | None]:
     return node.result(output.removeprefix("comment ").strip() if output.startswith("comment") else None)
 
 
-def find_complete_copy(comments: Survey[str | None], *, target: str, source: str, label: str) -> str:
+def find_complete_copy(comments: Survey[str | None], *, target: str, source: str, label: str, until: Target) -> str:
     """Return the comment of the new database if it is the wanted copy, or '' if it is missing or the rest of an interrupted run.
 
     Raises:
@@ -106,7 +131,7 @@ def find_complete_copy(comments: Survey[str | None], *, target: str, source: str
     comment = next((text for text in comments.values() if text is not None), UNFINISHED)
     if comment == UNFINISHED:
         return ""
-    if comment.startswith(f"{source} from {label}"):
+    if re.fullmatch(rf"{re.escape(source)} from {re.escape(label) or '[^ ]+'}{re.escape(_describe_until(until))}", comment):
         return comment
     raise RefusedError(f"The database {target} exists already. Use another target=, or delete the database.")
 
@@ -120,7 +145,7 @@ def copy_tables(
         least: The member with the least free disk space, and its bytes. The copy must fit there.
     """
     node = Node(task)
-    prepare_backups(node, plan.backups)
+    prepare_to_target(node, plan.recovery)
     fullest, free = least
     values = (staging_folder(node), database, table, target, comment, fullest, str(free >> 20))
     run_transient_unit(node, UNIT, _COPY, *values, description=f"copy {comment} into {target}", diff=f"+database {target}\n")
@@ -132,10 +157,3 @@ def read_warnings(task: Task) -> Result[tuple[str, ...]]:
     node = Node(task)
     text = node.read_file(f"{staging_folder(node)}/warnings.txt", ignore_pending=True) or ""
     return node.result(tuple(text.splitlines()))
-
-
-def clean_up(task: Task) -> Result[None]:
-    """Stop the private server, and delete its data."""
-    node = Node(task)
-    remove_staging(node)
-    return node.result()

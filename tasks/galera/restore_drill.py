@@ -1,34 +1,36 @@
-"""`galera.test_restore`: restore the newest backup to a private server, and compare its tables with what the backup recorded."""
+"""`galera.test_restore`: restore the newest backup and its binary logs to a private server, and compare its tables."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, read_script
+from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, sh
+from nornir_stack.tasks.galera.backups.binlogs import binlog_number
 from nornir_stack.tasks.galera.backups.catalog import Backup
+from nornir_stack.tasks.galera.backups.fetch import fetch_stages, remove_staging, source_folder, staging_folder
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
+from nornir_stack.tasks.galera.backups.log_index import Entry, Track
 from nornir_stack.tasks.galera.backups.observe import backup_hosts, choose_place
-from nornir_stack.tasks.galera.backups.private_restore import (
-    PrivateRestore,
-    choose_private_restore,
-    private_restore_stages,
-    remove_staging,
+from nornir_stack.tasks.galera.backups.private_restore import PrivateRestore, choose_drill
+from nornir_stack.tasks.galera.backups.recovery import describe_recovery
+from nornir_stack.tasks.galera.backups.replay import (
+    plan_to_target,
+    prepare_backups,
+    read_progress,
+    read_tracks,
+    replay_and_save,
+    replay_entries,
 )
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import backup_places, first_replaceable, member_survey
-from nornir_stack.tasks.galera.backups.restore_run import (
-    PRIVATE_SERVER,
-    UNIT,
-    prepare_backups,
-    staging_folder,
-)
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.system.transient_unit import RUN_DIRECTORY, run_transient_unit
+from nornir_stack.tasks.system.transient_unit import RUN_DIRECTORY
 
-_QUERY = PRIVATE_SERVER + read_script("backups/query_tables.sh")
+_COUNT_LINES = '''awk -v end="$2" 'NF == 2 && $1 < end + 0 { count++ } END { print count + 0 }' "$1"'''
 _RECORD = "tables/results.txt"
 _LOG = f"{RUN_DIRECTORY}/{BACKUP_UNIT}/tables.log"
 
@@ -48,10 +50,11 @@ class RestoredTables:
 
 
 def test_restore(*, folder: str = "", storage_host: str = "") -> Chain:  # noqa: PT028  a chain, not a test of pytest
-    """Test that the newest backup can be restored. Fail if a table differs from what the backup recorded.
+    """Test that the newest backup and the binary logs after it can be restored. Fail if a file is damaged, or a table differs.
 
     A member without writes restores the backup next to its data, to a private server without network. The rows of all tables and the
-    checksums of small ones must be those of the cluster at the time of the backup. Then the copy is deleted.
+    checksums of small ones must be those of the cluster at the time of the backup. Then the server replays the binary logs, as a
+    restore with `until=latest` does, and the copy is deleted.
 
     Args:
         folder: Folder of the backups. The default is `schedule.backup_folder`, or else /var/backups/galera.
@@ -63,13 +66,13 @@ def test_restore(*, folder: str = "", storage_host: str = "") -> Chain:  # noqa:
     def steps(run: Run, folder: str, storage_host: str) -> None:
         folder, storage_host = choose_place(run.inventory, folder, storage_host)
         survey = read_restore_inputs(run, folder=folder, storage_host=storage_host)
-        plan = choose_private_restore(survey)
+        plan = choose_drill(survey)
         members = member_survey(survey)
         first_replaceable(survey, list(members))  # as the real restore does
         run.warn(timeline_problems(backup_places(survey), [members[plan.member].position.uuid]))
-        run.explain([f"Restore {plan.label} on {plan.place} to a private server on {plan.member}."])
+        run.explain([f"Restore {describe_recovery(plan.recovery)}, to a private server on {plan.member}."])
         run.include(_query_and_compare(plan, folder=folder))
-        run.conclude(f"The backup {plan.label} can be restored.")
+        run.conclude(f"The backup {plan.label} can be restored{' with its binary logs' if plan.recovery.target else ''}.")
 
     return steps(folder, storage_host)
 
@@ -79,11 +82,14 @@ def _query_and_compare(run: Run, plan: PrivateRestore, *, folder: str) -> None:
     """Query the tables in the staging folder. As a separate chain, it deletes nothing after Ctrl-C in the preflight."""
     member = hosts(plan.member)
     try:
-        for stage in private_restore_stages(plan, folder=folder):
+        for stage in fetch_stages(plan.recovery, plan.member, folder=folder):
             run.include(stage)
         is_missing = run.read(bind(lacks_record, label=plan.label), member, name="record")
-        run.warn(record_warnings(is_missing, backup=plan.backups[-1]))
+        run.warn(record_warnings(is_missing, backup=plan.recovery.backup))
         run.stage("query tables", [bind(query_tables, plan=plan)], member)
+        if progress := run.read(read_progress, member, name="restored data").get(plan.member):
+            run.explain([f"The last restored transaction is {progress.reached}."])
+            run.warn(progress.warnings)
     finally:
         run.stage("compare and clean up", [bind(compare_tables, label=plan.label)], member, always=True)
 
@@ -106,20 +112,77 @@ def record_warnings(survey: Survey[bool], *, backup: Backup) -> list[str]:
 
 
 def query_tables(task: Task, *, plan: PrivateRestore) -> Result[None]:
-    """Restore the backup to a private server, and repeat the queries that the backup recorded."""
+    """Restore the backup to a private server, repeat the queries that it recorded, and replay the binary logs after them.
+
+    Raises:
+        RefusedError: Binary logs are missing or damaged, even if those of another member would make up for them.
+    """
     node = Node(task)
-    prepare_backups(node, plan.backups)
-    last = plan.backups[-1]
-    values = (staging_folder(node), last.label, last.binlog, str(last.offset))
-    run_transient_unit(node, UNIT, _QUERY, *values, description=f"query the tables of {last.label} on a private server")
+    recovery, backup = plan.recovery, plan.recovery.backup
+    prepare_backups(node, recovery.backups)
+    snapshot = _read_snapshot(node, backup) if recovery.sources else None
+    tracks = read_tracks(node, recovery)
+    replay = plan_to_target(recovery, tracks, backup.seqno)
+    if replay.damage:
+        raise RefusedError(f"{' '.join(replay.damage)} A restore would need the logs of another member. Run galera.backup.")
+    if len({source.member for source in recovery.sources}) > 1:  # one stream is always a few seconds ahead of the others
+        replay = replace(replay, doubt="")
+    if snapshot and tracks:
+        recorded, later = split_entries(replay.entries, tracks[0], _count_lines(node, *snapshot))
+        replay_entries(node, recorded, f"query the tables of {backup.label} on a private server", record=backup.label)
+        replay = replace(replay, entries=later)
+    replay_and_save(node, recovery, replay)
     return node.result()
+
+
+def _read_snapshot(node: Node, backup: Backup) -> tuple[str, str] | None:
+    """Return the binary log and the offset at which the backup recorded its tables, if it did."""
+    record = None if node.dry_run else node.read_file(f"{staging_folder(node)}/from/{backup.label}/{_RECORD}")
+    values = dict(line.split("\t") for line in (record or "").splitlines())
+    if "Binlog_snapshot_file" not in values:
+        return None
+    return values["Binlog_snapshot_file"], values["Binlog_snapshot_position"]
+
+
+def _count_lines(node: Node, log: str, offset: str) -> tuple[str, int]:
+    """Return a log of the backup with the number of its transactions before an offset."""
+    table = f"{staging_folder(node)}/from/{source_folder(0)}.index/{log}"
+    count = sh(_COUNT_LINES, table, offset, label="find the recorded position in the binary logs")
+    return log, int(node.read(count).text)
+
+
+def split_entries(
+    entries: Sequence[Entry], own: Track, snapshot: tuple[str, int]
+) -> tuple[tuple[Entry, ...], tuple[Entry, ...]]:
+    """Split the transactions into those before the record of the tables, and those after it.
+
+    Args:
+        own: The track of the backup's own logs.
+        snapshot: One of these logs, and the number of its transactions before the record.
+    """
+    log, lines = snapshot
+    position, statements = 0, 0
+    for entry in own.entries[own.start :]:
+        if (binlog_number(entry.log), entry.line) > (binlog_number(log), lines):
+            break
+        if not entry.seqno:
+            statements += entry.count
+        elif binlog_number(entry.log) < binlog_number(log):
+            position, statements = entry.last, 0
+        else:
+            position, statements = min(entry.last, entry.seqno + lines - entry.line), 0
+    count = max((number for number, entry in enumerate(entries, 1) if 0 < entry.seqno <= position), default=0)
+    if count and entries[count - 1].last > position:
+        divided = entries[count - 1]
+        return (*entries[: count - 1], divided.up_to(position)), (divided.after(position), *entries[count:])
+    return tuple(entries[: count + statements]), tuple(entries[count + statements :])
 
 
 def compare_tables(task: Task, *, label: str) -> Result[RestoredTables | None]:
     """Delete the staging folder, after a comparison of the tables in it with those that the backup recorded.
 
     Returns:
-        The result, or None if an earlier step failed.
+        The result, or None if the backup has no record, or an earlier step failed.
 
     Raises:
         RefusedError: Tables differ.
@@ -128,7 +191,7 @@ def compare_tables(task: Task, *, label: str) -> Result[RestoredTables | None]:
     stage = staging_folder(node)
     found = node.read_file(f"{stage}/found.txt")
     recorded = node.read_file(f"{stage}/from/{label}/{_RECORD}") or ""
-    remove_staging(node)
+    node.run_task(remove_staging)
     if found is None:
         return node.result(None)
     if problems := table_problems(recorded, found):

@@ -9,6 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
+from nornir_stack.tasks.galera.backups.markers import unfinished_restore_problems
 from nornir_stack.tasks.galera.clients import ClientView, client_path_problems, describe_effect, describe_writes, login_warnings
 from nornir_stack.tasks.galera.comparison.record import list_recorded_differences
 from nornir_stack.tasks.galera.heartbeat import read_heartbeat_password, try_as_client
@@ -86,6 +87,9 @@ def status(
     run.refuse([] if members.hosts else [NO_MEMBERS])
     view = _look_as_client(run, members)
     run.warn(login_warnings(view))
+    if problems := unfinished_restore_problems(view.members):
+        run.conclude(describe_effect(view), is_outage=view.is_outage)
+        run.refuse(problems)
     if problems := metric_problems(members, thresholds=thresholds, lost=lost) + client_path_problems(view, lost):
         down = [name for name in members.hosts if name not in view.available]
         run.conclude(describe_effect(view), is_outage=view.is_outage, down=down)

@@ -4,23 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, Result, Run, Survey, UsageError, bind, chain
-from nornir_stack.tasks.galera.backup import backup_before_change
+from nornir_stack import Check, MySqlClient, Node, Result, Run, Survey, UsageError, bind, chain
+from nornir_stack.tasks.galera.backup import backup_after_change, backup_before_change
+from nornir_stack.tasks.galera.backups.catalog import unread_store_problems
 from nornir_stack.tasks.galera.backups.observe import choose_place
+from nornir_stack.tasks.galera.backups.releases import release_of
+from nornir_stack.tasks.galera.list_backups import read_stores
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
+from nornir_stack.tasks.galera.member.time_limits import RETURN_SECONDS
 from nornir_stack.tasks.galera.planning.compatibility import (
     downgrade_problems,
+    format_release,
     refuse_upgrade,
     unsupported_path_problems,
     upgrade_blockers,
     upgrade_warnings,
 )
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.galera.planning.restart_order import RestartStep
+from nornir_stack.tasks.galera.planning.restart_order import RestartStep, stop_blockers
 from nornir_stack.tasks.galera.planning.upgrade_order import (
     NO_RELEASE,
     UpgradeState,
@@ -52,10 +58,10 @@ def upgrade(run: Run, *, backup_first: bool = True, folder: str = "", storage_ho
     Set the release first: `galera: release: {version: '11.8'}`. The preflight of all members checks their options, plugins, tables,
     packages and disk space. Then each member is drained, upgraded, and returned to service, and the member that takes the writes is
     last. The first problem ends the run, and the other members keep serving clients. A new run continues there. A downgrade is not
-    possible, so a full backup is taken first.
+    possible, so a full backup is taken first. The new release cannot restore older backups, so another one follows at the end.
 
     Args:
-        backup_first: False skips the backup.
+        backup_first: False skips the first backup.
         folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera.
         storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
     """
@@ -64,15 +70,16 @@ def upgrade(run: Run, *, backup_first: bool = True, folder: str = "", storage_ho
     observe = bind(observe_upgrade).with_timeout(_PREFLIGHT_SECONDS)
     survey = run.read(observe, DB | LOADBALANCER, name="members")
     early = before_repositories(survey)
-    is_due = bool(plan_upgrade_order(early))  # it refuses before the first change
+    first_steps = plan_upgrade_order(early)  # it refuses before the first change
+    is_due = bool(first_steps)
     needs_backup = backup_first and is_due and none_upgraded(survey)
     folder, storage_host = choose_place(run.inventory, folder, storage_host)
-    backup = backup_before_change(folder=folder, storage_host=storage_host)
+    first_backup = partial(_back_up_first, run, first_steps, early, folder=folder, storage_host=storage_host)
 
     if is_due and not all(preflight.has_repository for preflight in member_preflights(early).values()):
         run.explain(["First configure the package repositories of the new release."])
         if needs_backup:  # now, because it uses the tools of the old release
-            run.include(backup)
+            first_backup()
             needs_backup = False
         run.stage("repositories", [configure_repository], DB)
         survey = run.read(observe, DB | LOADBALANCER, name="check again")
@@ -80,14 +87,36 @@ def upgrade(run: Run, *, backup_first: bool = True, folder: str = "", storage_ho
     steps = plan_upgrade_order(survey)
     if not steps:
         run.explain(["All members run the release in the inventory."])
+        _protect_new_release(run, survey, folder=folder, storage_host=storage_host)
         return
     run.explain(describe_upgrade(steps, survey))
     if needs_backup:
-        run.include(backup)
+        first_backup()
     for position, step in enumerate(steps):
         waiting = down_until_upgrade(steps[position + 1 :], survey)
         run.include(member_chain(step, command="galera.upgrade", upgrade=upgrade_release, waiting=waiting))
     run.include(check_replication())
+    _protect_new_release(run, survey, folder=folder, storage_host=storage_host)
+
+
+def _back_up_first(
+    run: Run, steps: Sequence[RestartStep], survey: Survey[UpgradeState], *, folder: str, storage_host: str
+) -> None:
+    """Take a backup, and wait until the load balancers use its member again. They take it for down during the backup."""
+    run.include(backup_before_change(folder=folder, storage_host=storage_host))
+    blockers = partial(stop_blockers, name=steps[0].name, waiting=tuple(down_until_upgrade(steps[1:], survey)))
+    is_back = Check(observe_target, blockers, DB | LOADBALANCER, timeout=RETURN_SECONDS)
+    run.stage("wait for the load balancers", [], DB, after=is_back)
+
+
+def _protect_new_release(run: Run, survey: Survey[UpgradeState], *, folder: str, storage_host: str) -> None:
+    """Take a backup if the cluster has backups, but none that its new release can restore."""
+    release = format_release(next(state.release for state in survey.values() if state.release))
+    stores = read_stores(run, folder=folder, storage_host=storage_host)
+    releases = {release_of(one.server) for store in stores.values() for one in store.backups}
+    if release not in releases and (releases or unread_store_problems(stores)):
+        unfinished = f"All members are upgraded, but MariaDB {release} cannot restore the older backups. Run galera.backup."
+        run.include(backup_after_change(folder=folder, storage_host=storage_host, unfinished=unfinished))
 
 
 def observe_upgrade(task: Task) -> Result[UpgradeState]:

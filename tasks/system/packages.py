@@ -117,6 +117,13 @@ def download_packages(node: Node, names: Sequence[str]) -> None:
         node.change(apt.download_command(transaction.install, LOCK_SECONDS), timeout=TRANSACTION_SECONDS, idempotent=True)
 
 
+def upgrade_packages(node: Node, names: Sequence[str], *, protected: Mapping[str, str]) -> None:
+    """Install the newest versions of packages, and start no service. `protected` is that of `packages`."""
+    manager = MANAGERS[get_family(node).manager]
+    node.change(manager.refresh_command(LOCK_SECONDS), description="fetch the lists of packages", idempotent=True)
+    _run_transaction(node, manager, PackageTransaction(install=tuple(names), no_start=True), protected)
+
+
 def _run_transaction(
     node: Node, manager: PackageManager, transaction: PackageTransaction, protected: Mapping[str, str]
 ) -> None:

@@ -50,9 +50,24 @@ dangerous:
   tasks/galera/backups/lineage.py:
     danger: Decides whose data a restore brings.
     tests: [tests/unit/galera/test_lineage.py]
-  tasks/galera/backups/binlogs.py:
-    danger: Decides whether binary logs continue a backup without a gap.
+  tasks/galera/backups/recovery.py:
+    danger: Chooses the backup of a restore, and refuses if a later one may be hidden.
+    tests: [tests/unit/galera/test_lineage.py, tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
+  tasks/galera/backups/replay_plan.py:
+    danger: Decides whether binary logs reach the end of a restore without a gap.
+    tests: [tests/unit/galera/test_history.py]
+  tasks/galera/backups/replacement.py:
+    danger: Builds the chain that stops all members and replaces their data.
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
+  tasks/galera/backups/replay.py:
+    danger: Writes the data that replaces that of the cluster.
+    tests: [tests/unit/galera/test_restore_guards.py, tests/unit/galera/test_restore_database.py]
+  tasks/galera/backups/events.py:
+    danger: Enables scheduled events, which may delete rows.
+    tests: [tests/unit/galera/test_restore_guards.py]
+  tasks/galera/backups/fetch.py:
+    danger: Fills and deletes the staging folder.
+    tests: [tests/unit/galera/test_restore_guards.py, tests/unit/galera/test_restore_database.py]
   tasks/galera/backups/restore_run.py:
     danger: Replaces the data directory, and deletes the staging folder.
     tests: [tests/unit/galera/test_restore_guards.py, tests/unit/galera/test_backup_scripts.py]

@@ -86,8 +86,13 @@ class Kept(Life):
 
     def streamed(self, name: str) -> int:
         """Return the time before which all commits are in the store of the backups, in seconds since 1970."""
-        words = inside(self.lab, name, f"cat {POSITION}").split()
-        return int(words[4]) if len(words) > 4 else 0
+        words = inside(self.lab, name, f"cat {POSITION} 2>/dev/null; true").split()
+        return int(words[4]) if words else 0
+
+    def wait_for_streams(self, *names: str) -> None:
+        """Wait until these members, by default all, have copied their commits up to now to the store."""
+        now = int(inside(self.lab, STORE, "date +%s"))
+        wait_for(lambda: min(map(self.streamed, names or self.names)) > now, 120, "the binary logs in the store")
 
     def transfers(self, name: str) -> set[int]:
         """Return the transfers that a member has. Assert that the sum of all accounts is unchanged."""

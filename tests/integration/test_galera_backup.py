@@ -292,18 +292,23 @@ def blocks_of_the_guide(language: str) -> list[str]:
 
 
 def test_a_dropped_table(cluster: Kept) -> None:
-    """The guide finds the second of the mistake on another member, and brings the table back. db1 also stands for the spare host."""
-    _, find_time, fetch = blocks_of_the_guide("sh")
+    """The guide finds the second of the mistake on another member, and brings the table back with its trigger."""
+    _, move_back, find_time, _ = blocks_of_the_guide("sh")
+    well(cluster.run(backup()))
+    inside(
+        cluster.lab,
+        "db1",
+        'mariadb my_test_db -e "CREATE TRIGGER low BEFORE INSERT ON kept FOR EACH ROW SET NEW.v = LOWER(NEW.v)"',
+    )
     cluster.insert("one", "two")
-    inside(cluster.lab, "db1", re.sub(r"ssh root@\w+ ", "", fetch.partition("\n")[2]))
-    before = cluster.next_second()
+    cluster.next_second()
     inside(cluster.lab, "db1", 'mariadb -e "DROP TABLE my_test_db.kept"')
-    after = cluster.next_second()
     day, second, *_ = inside(cluster.lab, "db2", find_time).splitlines()[-1].split()
-    assert before <= f"20{day[1:3]}-{day[3:5]}-{day[5:]} {second:0>8}" < after
-    (statements,) = blocks_of_the_guide("sql")
-    inside(cluster.lab, "db3", f"mariadb <<'END'\n{statements}DROP DATABASE rescue;\nEND")
-    assert set(cluster.rows(ROWS).values()) == {"one\ntwo\n"}
+    until = f"20{day[1:3]}-{day[3:5]}-{day[5:]} {second:0>8}"
+    well(cluster.run(restore_database(database="my_test_db", table="kept", target="rescue", until=until)))
+    inside(cluster.lab, "db3", f"{move_back}mariadb -e 'DROP DATABASE rescue'")
+    inside(cluster.lab, "db2", """mariadb -e "SET wsrep_sync_wait = 1; INSERT INTO my_test_db.kept VALUES ('THREE')" """)
+    assert set(cluster.rows(f"SET wsrep_sync_wait = 1; {ROWS}").values()) == {"one\nthree\ntwo\n"}
 
 
 def test_all_members_lost_under_load(cluster: Kept) -> None:

@@ -56,8 +56,8 @@ def wait_for_copy(cluster: Kept, pattern: str = "until") -> int:
     now = time.time()
 
     def read_end() -> int:
-        words = inside(cluster.lab, STORE, f"cat {HOME}/*/stream/{pattern} 2>/dev/null; true").split()
-        return max((int(word) for word in words if word.isdigit()), default=0)
+        marks = inside(cluster.lab, STORE, f"cat {HOME}/*/stream/{pattern} 2>/dev/null; true").splitlines()
+        return max((int(mark.split()[3]) for mark in marks), default=0)
 
     wait_for(lambda: read_end() > now + 1, 120, "the binary logs in the store")
     return read_end()

@@ -205,7 +205,7 @@ def test_encrypted_backups(cluster: Site) -> None:
     assert PASSWORD not in report.to_json()
     assert [label.rpartition("-")[2] for label in cluster.labels()] == ["full", "incremental"]
     files = inside(cluster.lab, STORE, f"cd {HOME} && find . -type f ! -path '*/data/*' ! -name '*.bin' -printf '%f\\n'")
-    assert set(files.split()) == {"manifest.json", "files.sha256", "unpacked.kib", "until"}
+    assert {name.partition(".")[0] for name in files.split()} == {"manifest", "files", "unpacked", "until", "followed-by"}
     assert inside(cluster.lab, STORE, f"grep -r -l -a my_test_db {HOME} || true") == ""
     (cluster.folder / "other").write_text("another password")
     cluster.write(galera=f"      backup_password: !secret file:{cluster.folder}/other\n")

@@ -8,16 +8,18 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks.galera.backups.catalog import FOLDER
+from nornir_stack.tasks import galera
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.galera.upgrade import upgrade
 from nornir_stack.tasks.loadbalancer.deploy import deploy
+from tests.integration.backup_lab import STORE
 from tests.integration.cluster_lab import DB, changed_between, inside
 from tests.integration.life import refusal, well
 from tests.integration.next_release import Repository, repository
-from tests.integration.test_galera_rolling_restart import Balanced, under_load
+from tests.integration.test_galera_restore_complete import Served
+from tests.integration.test_galera_rolling_restart import under_load
 
 if TYPE_CHECKING:
     import subprocess
@@ -30,7 +32,7 @@ BAD = "/etc/mysql/mariadb.conf.d/a-bad.cnf"
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    return boot(*DB, "lb1", image="db", suite="bookworm")
+    return boot(*DB, "lb1", STORE, image="db", suite="bookworm")
 
 
 @pytest.fixture(scope="module")
@@ -40,8 +42,8 @@ def newer(lab: Lab) -> Iterator[Repository]:
 
 
 @pytest.fixture(scope="module")
-def life(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Balanced:
-    cluster = Balanced(lab, tmp_path_factory.mktemp("upgrade") / "inventory")
+def life(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Served:
+    cluster = Served(lab, tmp_path_factory.mktemp("upgrade") / "inventory")
     cluster.inventory()
     well(cluster.form())
     well(cluster.run(deploy()))
@@ -49,24 +51,25 @@ def life(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Balanced:
     return cluster
 
 
-def releases(cluster: Balanced) -> list[str]:
+def releases(cluster: Served) -> list[str]:
     return [version[:5].rstrip(".") for version in cluster.rows("SELECT VERSION()").values()]
 
 
-def upgrade_until_db3(cluster: Balanced) -> subprocess.Popen[str]:
+def upgrade_until_db3(cluster: Served) -> subprocess.Popen[str]:
     """Start the command, and return its process when it has drained db3 or has ended."""
-    process = cluster.start_cli("run", "galera.upgrade")
+    process = cluster.start_cli("run", "galera.upgrade", f"storage_host={STORE}")
     look = f"ls {DRAIN_FLAG} 2>/dev/null; true"
     wait_for(lambda: process.poll() is not None or inside(cluster.lab, "db3", look) != "", 600, "db3's turn")
     return process
 
 
-def test_to_the_next_release(life: Balanced, newer: Repository) -> None:
+def test_to_the_next_release(life: Served, newer: Repository) -> None:
     """All members get the new release one after the other, the writer last. No acknowledged transfer is lost.
 
     The chain refuses before the first member if the new release rejects an option of any member. After a killed controller, the
     cluster runs with two releases, and the next run continues. A backup of the old release is taken first, because a downgrade
-    is impossible. The system tables of each member are upgraded. A recovery after a crash of all members works with the new
+    is impossible. One of the new release follows, for which the storage host gets the new tool.
+    The system tables of each member are upgraded. A recovery after a crash of all members works with the new
     release.
     """
     started = life.started()
@@ -83,12 +86,6 @@ def test_to_the_next_release(life: Balanced, newer: Repository) -> None:
     assert changed_between(before, life.tree("/etc")) == {}
 
     process = upgrade_until_db3(life)
-    if process.poll() is not None:
-        # A known limit, which the guide names: HAProxy may still count the source of the backup as down.
-        said = "".join(process.communicate())
-        assert "lb1: reads: db3 is DOWN" in said, said
-        wait_for(lambda: life.run(upgrade(), dry_run=True).ok, 30, "HAProxy's checks of db3")
-        process = upgrade_until_db3(life)
     assert process.poll() is None, "".join(process.communicate())
     wait_for(lambda: life.says("db3", "unit") != "active", 120, "db3 goes down")
     process.send_signal(signal.SIGKILL)
@@ -100,15 +97,22 @@ def test_to_the_next_release(life: Balanced, newer: Repository) -> None:
         problem for stage in life.run(rolling_restart(upgrade=True)).stages for problem in stage.problems
     )
 
-    report = under_load(life, lambda: life.run(upgrade()), "release upgrade", members=DB)
+    report = under_load(life, lambda: life.run(upgrade(storage_host=STORE)), "release upgrade", members=DB)
     assert releases(life) == ["11.8"] * 3
     assert [
         reason.partition(" ")[0] for reason in report.stage("members").decided if "upgrade from" in reason or "still" in reason
     ]
     life.uuid()
     assert life.out_of_service() == []
-    assert well(life.run(upgrade())).changed == ()
-    assert '"server": "10.11.' in inside(life.lab, "db3", f"cat {FOLDER}/t/*/manifest.json")
+    assert well(life.run(upgrade(storage_host=STORE))).changed == ()
+    old, new = life.labels()
+    assert [str(life.manifest(label)["server"])[:4] for label in (old, new)] == ["10.1", "11.8"]
+    listed = " ".join(well(life.run(galera.list_backups(storage_host=STORE, max_age="1h"))).stage("backups").decided)
+    assert "not restorable by the members, because it needs MariaDB 10.11" in listed
+    assert f"{old} is from MariaDB 10.11" in refusal(
+        life.run(galera.restore(backup=old, storage_host=STORE, replace_cluster="t"))
+    )
+    well(life.run(galera.test_restore(storage_host=STORE)))
     due = "mariadb-upgrade --check-if-upgrade-is-needed --silent >/dev/null; echo $?"
     assert {inside(life.lab, name, due) for name in DB} == {"1\n"}
 

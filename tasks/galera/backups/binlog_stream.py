@@ -1,12 +1,11 @@
 """Copy the binary logs of a member to the store of its newest backup, while the server writes them.
 
-The logs are in the folder of the backup that they continue, so both expire together. The next backup starts a new stream. The other
-members are standbys: they copy their own logs while the member of the backup is silent. `binlogs` explains how these fit.
+The logs are in the folder of the backup that they continue, so both expire together. The next backup starts a new stream. Each
+member copies its own logs, because one member may be lost, or may not have logged a commit. `history` explains how these fit.
 """
 
 from __future__ import annotations
 
-import json
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,10 +15,11 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Secret, Stage, bind, hosts, read_script, sh
 from nornir_stack.tasks.galera.backups.binlogs import next_binlog
-from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access
+from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access, require_password
 from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest, read_store
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password
 from nornir_stack.tasks.galera.backups.run import transfer_address
+from nornir_stack.tasks.galera.backups.streams import STREAM_FORMAT, Stream
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_last_member
 from nornir_stack.tasks.system.firewall import firewall
@@ -34,7 +34,6 @@ STORAGE_HOST = READ_PASSWORD + read_script("storage_host.sh")
 STREAM_BINLOGS = read_script("stream_binlogs.sh")
 _IDENTITY_DAYS = 3650  # a stream ends with the next backup
 _START_SECONDS = 180.0
-_POSITION_WORDS = 5  # label, log, offset, ID of the log, time. There is no time before the first complete copy
 _NOTE = "# Written by nornir_stack (galera.backup)."
 # The copy has the normal priority. With a lower one, it falls behind on a busy member, and a restore loses more commits.
 _SERVICE = """{note}
@@ -72,7 +71,7 @@ class BinlogStream:
         folder: Folder of the backups.
         others: The other members. Their old streams end.
         to_bucket: Stream to the bucket, not to the storage host.
-        standbys: Those of the others that can take over, each with the binary log that it wrote when the backup began.
+        other_logs: For the others that copy their logs too, the binary log that each wrote when the backup began.
     """
 
     member: str
@@ -81,7 +80,7 @@ class BinlogStream:
     folder: str
     others: tuple[str, ...]
     to_bucket: bool
-    standbys: Mapping[str, str] = field(default_factory=dict)
+    other_logs: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -91,16 +90,33 @@ class StreamInputs:
     Attributes:
         logs: The binary logs in the backup.
         address: The address at which the members reach the host.
-        other_cluster: The name of another cluster whose logs the host receives, or ''.
     """
 
     logs: tuple[str, ...]
     address: str
-    other_cluster: str = ""
+
+
+def can_stream(run: Run, stream: BinlogStream) -> bool:
+    """Tell whether the receiver of the binary logs is free. If it is not, say so in the report."""
+    host = stream.storage_host
+    if stream.to_bucket:
+        return True
+    others = run.read(bind(read_other_cluster, folder=stream.folder), hosts(host), name="receiver")
+    others.require_all()
+    if others[host]:
+        text = f"{host} already receives the binary logs of another cluster ({others[host]})"
+        run.explain([f"{text}, so these stay on the members. Use galera.backup_bucket."])
+    return not others[host]
+
+
+def read_other_cluster(task: Task, *, folder: str) -> Result[str]:
+    """Return the name of another cluster whose binary logs this host receives, or ''."""
+    node = Node(task)
+    return node.result(_other_cluster(node, folder))
 
 
 def start_stream(run: Run, stream: BinlogStream) -> None:
-    """Let a member stream its binary logs after a backup, if the backup has any and their receiver is free."""
+    """Let the members stream their binary logs after a backup, if the backup has any."""
     host = stream.storage_host
     read = bind(read_logs, folder=stream.folder, label=stream.label)
     sources = run.read(read, hosts(host), name="binary logs")
@@ -108,21 +124,17 @@ def start_stream(run: Run, stream: BinlogStream) -> None:
     source = sources[host]
     if not source.logs:
         return
-    if source.other_cluster and not stream.to_bucket:
-        text = f"{host} already receives the binary logs of another cluster ({source.other_cluster})"
-        run.explain([f"{text}, so those of {stream.member} stay there. Use galera.backup_bucket."])
-        return
     for stage in stream_stages(stream, source):
         run.include(stage)
 
 
 def read_logs(task: Task, *, folder: str, label: str) -> Result[StreamInputs]:
-    """List the binary logs in a backup, and read whose logs this host receives."""
+    """List the binary logs in a backup."""
     node = Node(task)
     home = cluster_folder(node, folder)
     text = node.read_file(f"{home}/{label}/{MANIFEST}")
-    logs = parse_manifest(json.loads(text)).logs if text else ()
-    return node.result(StreamInputs(logs, transfer_address(task.nornir.inventory, node.name), _other_cluster(node, folder)))
+    logs = parse_manifest(text, label).logs if text else ()
+    return node.result(StreamInputs(logs, transfer_address(task.nornir.inventory, node.name)))
 
 
 def _other_cluster(node: Node, folder: str) -> str:
@@ -147,7 +159,7 @@ def receiver_target(script: str) -> PurePosixPath | None:
 def stream_stages(stream: BinlogStream, source: StreamInputs) -> list[Stage]:
     """Build the stages that start a stream after the last log of the backup. The old streams end last, so that there is no gap."""
     host, label = stream.storage_host, stream.label
-    logs = {stream.member: next_binlog(source.logs[-1]), **stream.standbys}
+    logs = {stream.member: next_binlog(source.logs[-1]), **stream.other_logs}
     stages = []
     if stream.to_bucket:
         start = bind(stream_to_bucket, label=label, member=stream.member, logs=logs)
@@ -157,15 +169,15 @@ def stream_stages(stream: BinlogStream, source: StreamInputs) -> list[Stage]:
         stages.append(Stage("receive binary logs", [receive], hosts(host)))
         start = bind(stream_to_host, storage_host=host, label=label, member=stream.member, logs=logs, identity=identity)
     stages.append(Stage("stream binary logs", [start], hosts(stream.member)))
-    if stream.standbys:
-        stages.append(Stage("standby streams", [start], hosts(*stream.standbys)))
-    if stopped := [name for name in stream.others if name not in stream.standbys]:
+    if stream.other_logs:
+        stages.append(Stage("streams of other members", [start], hosts(*stream.other_logs)))
+    if stopped := [name for name in stream.others if name not in stream.other_logs]:
         stages.append(Stage("stop other streams", [stop_stream], hosts(*stopped)))
     return stages
 
 
 def stream_to_bucket(task: Task, *, label: str, member: str, logs: Mapping[str, str]) -> Result[None]:
-    """Copy the binary logs of this member to the bucket from now on, or be ready to.
+    """Copy the binary logs of this member to the bucket from now on.
 
     Args:
         label: The backup that they continue.
@@ -173,9 +185,10 @@ def stream_to_bucket(task: Task, *, label: str, member: str, logs: Mapping[str, 
         logs: The first log to copy, by member.
     """
     node = Node(task)
+    require_password(task.nornir.inventory)
     access, secrets = bucket_access(node)
     what = (f"/{label}/{STREAM}", label, logs[node.name])
-    _start_stream(node, what, RCLONE, access=access, secrets=secrets, is_standby=node.name != member)
+    _start_stream(node, what, RCLONE, access=access, secrets=secrets, is_other=node.name != member)
     return node.result()
 
 
@@ -193,7 +206,7 @@ def stream_to_host(
     # rclone finds the key in the same file: text before a PEM block is permitted (RFC 7468, section 2).
     secrets = Secret(literal=f"{get_password(task.nornir.inventory)}\n{identity.reveal()}")
     what = ("", label, logs[node.name])
-    _start_stream(node, what, STORAGE_HOST, access=(url, _secrets(UNIT)), secrets=secrets, is_standby=node.name != member)
+    _start_stream(node, what, STORAGE_HOST, access=(url, _secrets(UNIT)), secrets=secrets, is_other=node.name != member)
     return node.result()
 
 
@@ -237,16 +250,22 @@ def stop_stream(task: Task) -> Result[None]:
 
 
 def read_stream(node: Node) -> BackupStore:
-    """Read how far the binary logs of this member are in the store. `streamed` is empty if the member does not send any."""
+    """Read how far the binary logs of this member are in the store. `streams` is empty if the member does not send any."""
     now, *words = node.read(sh(_READ, POSITION, label="read how far the binary logs are copied")).text.split()
-    streamed = {words[0]: int(words[-1])} if len(words) == _POSITION_WORDS else {}
-    return BackupStore(now=int(now), streamed=streamed)
+    match words:
+        case [label, _, _, _, time]:  # format 1
+            pass
+        case [label, _, _, _, time, *_, version]:
+            STREAM_FORMAT.check_version(int(version), where=POSITION)
+        case _:
+            label, time = "", "0"
+    return BackupStore(now=int(now), streams=(Stream(label, time=int(time)),) if int(time) else ())
 
 
 def _start_stream(
-    node: Node, what: tuple[str, str, str], store: str, *, access: Sequence[str], secrets: Secret, is_standby: bool
+    node: Node, what: tuple[str, str, str], store: str, *, access: Sequence[str], secrets: Secret, is_other: bool
 ) -> None:
-    """Start to copy binary logs. Unless the member is a standby, wait until all present ones are in the store.
+    """Start to copy binary logs. On the member of the backup, wait until all present ones are in the store.
 
     Args:
         node: The member.
@@ -254,14 +273,15 @@ def _start_stream(
         store: A script that sets `$store`.
         access: Its arguments.
         secrets: Its standard input.
+        is_other: This member did not make the backup.
     """
     files = read_last_member(node).files
     packages(node.task, present=("rclone",))
-    values = (*access, *what, files.binlog_folder, files.binlog_index, POSITION, node.name if is_standby else "")
+    values = (*access, *what, files.binlog_folder, files.binlog_index, POSITION, node.name if is_other else "")
     description = "Copies the binary logs of this Galera member to the store of its backups"
     node.make_directory(POSITION.rpartition("/")[0])
     _start_service(node, UNIT, store + STREAM_BINLOGS, values, description=description, secrets=secrets)
-    if not is_standby:
+    if not is_other:
         wait = sh(_WAIT, UNIT, POSITION, what[1], label="wait until the binary logs are in the store")
         node.change(wait, timeout=_START_SECONDS, idempotent=True)
 

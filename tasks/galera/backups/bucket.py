@@ -6,20 +6,20 @@ is complete. Each password has its own folder, because rclone reads no file of a
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Command, Node, RefusedError, Result, Run, Secret, hosts, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import (
+    PRINT_BACKUPS,
     BackupStore,
     cluster_folder,
     declared_addresses,
-    parse_manifest,
-    parse_standby_streams,
+    parse_store,
     separate_foreign,
 )
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
@@ -30,13 +30,15 @@ from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
 from nornir_stack.text import parse_lists
 
-_LIST_SECONDS = 90.0
+_LIST_SECONDS = 120.0
 _NO_COMMAND = 127  # the shell's exit code if a program is not installed
-_NO_FOLDER = 3  # rclone's exit code before the first upload
-_WORD_LINES = re.compile(r"^(?:streamed|standby|folder) .*\n", re.MULTILINE)
 RCLONE = READ_PASSWORD + read_script("bucket.sh")
-_LIST = read_script("list_bucket.sh")
+LIST_BUCKET = PRINT_BACKUPS + read_script("list_bucket.sh")
 UPLOAD = read_script("upload.sh")
+UNENCRYPTED_PROBLEM = (
+    "Nothing is copied to the bucket, because it would leave the site unencrypted. Declare galera.backup_password, for example"
+    " `!secret file:PATH` of a file with a long random line, and keep a copy of it away from the cluster."
+)
 _DOWNLOAD = read_script("download_backups.sh")
 _DELETE = r"""
 for label; do rclone deletefile -- "$store/$label/manifest.json" && rclone purge -- "$store/$label" || exit; done
@@ -73,70 +75,77 @@ def list_bucket(node: Node) -> BackupStore | None:
     """
     if get_bucket(node.task.nornir.inventory) is None:
         return None
-    done = node.read(_rclone(node, _LIST, label="list the backups in the bucket"), timeout=_LIST_SECONDS, exit_codes=None)
+    return _list_folder(node, is_plain=False)
+
+
+def _list_folder(node: Node, *, is_plain: bool) -> BackupStore:
+    listing = rclone_command(node, LIST_BUCKET, label="list the backups in the bucket", is_plain=is_plain)
+    done = node.read(listing, timeout=_LIST_SECONDS, exit_codes=None)
     if done.exit_code == _NO_COMMAND:
         return BackupStore(unreadable=(f"rclone is not installed on {node.name}",), needs_rclone=True)
-    if done.exit_code not in {0, _NO_FOLDER}:
+    if not done.ok:
         reason = (done.stderr.strip() or "no answer").splitlines()[-1]
         return BackupStore(unreadable=(f"{node.name} cannot read the bucket: {reason}",))
-    name = cluster_folder(node, "/").lstrip("/")
-    return separate_foreign(parse_bucket(done.stdout, name), declared_addresses(node.task.nornir.inventory))
+    cluster = cluster_folder(node, "/").lstrip("/")
+    bucket = separate_foreign(parse_store(done.stdout, is_bucket=True), declared_addresses(node.task.nornir.inventory))
+    if is_plain:
+        return bucket
+    folders = parse_lists(done.stdout)["folder"]
+    if f"{cluster}/" in folders:
+        bucket = replace(bucket, plain_copies=_list_folder(node, is_plain=True))
+    if not (bucket.backups or bucket.foreign) and has_other_password(folders, cluster):
+        problem = f"The bucket has backups of '{cluster}', but with another password. Check galera.backup_password"
+        return replace(bucket, unreadable=(problem,))
+    return bucket
 
 
-def parse_bucket(text: str, cluster: str) -> BackupStore:
-    """Parse the output of list_bucket.sh: the time in seconds since 1970, manifests, and lines that begin with a word."""
-    now, _, files = text.partition("\n")
-    values = parse_lists("".join(_WORD_LINES.findall(files)))
-    manifests = _WORD_LINES.sub("", files)
-    found, unreadable = [], []
-    if any(re.fullmatch(rf"{re.escape(cluster)}(\.[0-9a-f]{{12}})?/", folder) for folder in values["folder"]):
-        unreadable.append(f"The bucket has backups of '{cluster}', but with another password. Check galera.backup_password")
-    for one in re.split(r"(?<=^\})\n", manifests, flags=re.MULTILINE):
-        if one.strip():
-            try:
-                found.append(parse_manifest(json.loads(one)))
-            except ValueError as error:
-                unreadable.append(str(error))
-    backups = tuple(sorted(found, key=lambda one: one.label))
-    return BackupStore(
-        backups,
-        unreadable=tuple(unreadable),
-        now=int(now),
-        streamed={label: int(time) for label, time in map(str.split, values["streamed"])},
-        standby_streams=parse_standby_streams(values["standby"]),
-    )
+def has_other_password(folders: Sequence[str], cluster: str) -> bool:
+    """Tell whether one of the other folders of the bucket has encrypted copies of this cluster."""
+    return any(re.fullmatch(rf"{re.escape(cluster)}\.[0-9a-f]{{12}}/", folder) for folder in folders)
 
 
-def upload_backups(task: Task, *, folder: str, labels: Sequence[str]) -> Result[None]:
-    """Copy backups of this host to the bucket, in this order. Skip those that are there."""
+def upload_backups(task: Task, *, folder: str, labels: Sequence[str], previous: str = "") -> Result[None]:
+    """Copy backups of this host to the bucket, in this order. Skip those that are there.
+
+    Args:
+        previous: The newest copy so far. It gets a note of its successor.
+    """
     node = Node(task)
+    require_password(task.nornir.inventory)
     bucket = list_bucket(node)
     existing = {one.label for one in bucket.backups} if bucket else set()
     if new := [label for label in labels if label not in existing]:
-        upload = _rclone(node, UPLOAD, cluster_folder(node, folder), *new, label=f"copy {', '.join(new)} to the bucket")
+        values = (cluster_folder(node, folder), previous, *new)
+        upload = rclone_command(node, UPLOAD, *values, label=f"copy {', '.join(new)} to the bucket")
         node.change(upload, timeout=DAY_SECONDS, diff="".join(f"+{label}\n" for label in new), idempotent=True)
     return node.result()
+
+
+def require_password(inventory: Inventory) -> None:
+    """Raise RefusedError if what is written to the bucket would not be encrypted."""
+    if not get_password(inventory):
+        raise RefusedError(UNENCRYPTED_PROBLEM)
 
 
 def delete_copies(task: Task, *, labels: Sequence[str]) -> Result[None]:
     """Delete backups in the bucket, in this order."""
     node = Node(task)
-    delete = _rclone(node, _DELETE, *labels, label=f"delete {', '.join(labels)} in the bucket")
+    delete = rclone_command(node, _DELETE, *labels, label=f"delete {', '.join(labels)} in the bucket")
     node.change(delete, timeout=DAY_SECONDS, diff="".join(f"-{label}\n" for label in labels))
     return node.result()
 
 
-def download_files(node: Node, folder: str, paths: Sequence[str]) -> None:
+def download_files(node: Node, folder: str, paths: Sequence[str], *, is_plain: bool) -> None:
     """Copy files and folders of backups from the bucket.
 
     Args:
         folder: The new place on this host.
         paths: Relative to the cluster's folder. They may have a `*`.
+        is_plain: They are among the copies without a password.
     """
     labels = ", ".join(dict.fromkeys(path.partition("/")[0] for path in paths))
-    node.change(
-        _rclone(node, _DOWNLOAD, folder, *paths, label=f"copy {labels} from the bucket"), timeout=DAY_SECONDS, idempotent=True
-    )
+    download = rclone_command(node, _DOWNLOAD, folder, *paths, label=f"copy {labels} from the bucket", is_plain=is_plain)
+    node.change(download, timeout=DAY_SECONDS, idempotent=True)
 
 
 def copies_folder(folder: str, bucket: str, password: str) -> str:
@@ -144,17 +153,18 @@ def copies_folder(folder: str, bucket: str, password: str) -> str:
     return f"{folder}.{password_id(password, bucket)}" if password else folder
 
 
-def bucket_access(node: Node) -> tuple[tuple[str, ...], Secret]:
+def bucket_access(node: Node, *, is_plain: bool = False) -> tuple[tuple[str, ...], Secret]:
     """Return the first arguments and the standard input of a script that begins with `RCLONE`."""
     bucket = get_bucket(node.task.nornir.inventory)
     if bucket is None:
         raise RefusedError(f"{node.name}: galera.backup_bucket is not declared.")
-    password = get_password(node.task.nornir.inventory)
+    password = "" if is_plain else get_password(node.task.nornir.inventory)
     place = f"{bucket.name}{copies_folder(cluster_folder(node, '/'), bucket.name, password)}"
     secrets = Secret(literal=f"{password}\n{bucket.secret_key.reveal()}\n")
     return (bucket.url, bucket.region, bucket.access_key, place), secrets
 
 
-def _rclone(node: Node, script: str, *values: str, label: str) -> Command:
-    access, secrets = bucket_access(node)
+def rclone_command(node: Node, script: str, *values: str, label: str, is_plain: bool = False) -> Command:
+    """Build the command for a script that uses the bucket as `$store`. `is_plain` selects the copies without a password."""
+    access, secrets = bucket_access(node, is_plain=is_plain)
     return sh(RCLONE + script, *access, *values, stdin=secrets, label=label)

@@ -6,6 +6,7 @@ begins with a dot.
 
 from __future__ import annotations
 
+import hashlib
 import itertools
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -14,7 +15,9 @@ from typing import Any, Literal
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import Node, Survey, UsageError, read_script, settings_of, sh
+from nornir_stack import LaterFormatError, Node, Survey, UsageError, read_script, settings_of, sh
+from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.tasks.galera.backups.streams import Stream, parse_streams
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.text import parse_lists
@@ -24,9 +27,12 @@ MANIFEST, DATA, LOGS, STREAM = "manifest.json", "data", "binlogs", "stream"
 UNFINISHED = ".unfinished-"
 BUCKET = "bucket"
 """The place of copies in S3-compatible storage, next to the hosts."""
+PLAIN_BUCKET = "bucket (unencrypted)"
+"""The place of copies from the time before the inventory had a password."""
+BUCKETS = frozenset({BUCKET, PLAIN_BUCKET})
 FULL: Literal["full"] = "full"
 INCREMENTAL: Literal["incremental"] = "incremental"
-_FORMAT = 2  # 1 was not compressed
+_FORMAT = StoredFormat("the manifest", version=3)  # 1 was not compressed, and 2 had no checksum of itself
 # Older manifests do not have these.
 _LATER_FIELDS = {
     "unpacked_size": 0,
@@ -35,9 +41,12 @@ _LATER_FIELDS = {
     "members": (),
     "origin": "",
     "precedes_restore": False,
+    "is_streamed": False,
+    "events": None,
 }
 _ALIVE_SECONDS = 60  # a member reports every ten seconds
-_READ_STORE = read_script("read_store.sh")
+PRINT_BACKUPS = read_script("print_backups.sh")
+READ_STORE = PRINT_BACKUPS + read_script("read_store.sh")
 
 
 @dataclass(frozen=True)
@@ -58,6 +67,8 @@ class Backup:
         members: The addresses of the declared members. They tell clusters with the same name apart.
         origin: Equal in all backups of a cluster, even after a restore. See origin.py.
         precedes_restore: The backup has the data that a restore was about to replace.
+        is_streamed: The members copy their binary logs to a store after this backup.
+        events: The scheduled events that were enabled on any member. See events.py. None if an old manifest does not tell.
     """
 
     label: str
@@ -85,10 +96,17 @@ class Backup:
     members: tuple[str, ...] = ()
     origin: str = ""
     precedes_restore: bool = False
+    is_streamed: bool = False
+    events: tuple[str, ...] | None = None
 
     def as_json(self) -> str:
         """Return the text of the manifest."""
-        return json.dumps({"format": _FORMAT, **asdict(self)}, indent=2) + "\n"
+        data = {"format": _FORMAT.version, **asdict(self)}
+        return json.dumps({**data, "manifest_checksum": _hash_manifest(data)}, indent=2) + "\n"
+
+
+def _hash_manifest(data: Mapping[str, Any]) -> str:
+    return hashlib.sha256(json.dumps(data, sort_keys=True).encode()).hexdigest()
 
 
 @dataclass(frozen=True)
@@ -98,11 +116,12 @@ class BackupStore:
     Attributes:
         backups: Those of this cluster. All rules apply only to them.
         foreign: Those of other clusters with the same name, such as the source of a test system.
-        unreadable: Problems with manifests.
+        unreadable: Why the whole store could not be read.
+        damaged: By label, why a backup is not among the others although it was stored.
         now: The host's clock, in seconds since 1970.
         bucket: The copies in S3-compatible storage, as this host sees them. None if the inventory declares no bucket.
-        streamed: Backups that binary logs continue, with the time before which all commits are in these logs.
-        standby_streams: The same times by backup and member, for the logs that other members have copied in place of the backup's.
+        plain_copies: Only in a bucket with a password: its older copies without one.
+        streams: The binary logs that continue the backups.
         needs_rclone: The host cannot list the bucket, because rclone is missing.
     """
 
@@ -112,14 +131,19 @@ class BackupStore:
     free_bytes: int = 0
     now: int = 0
     bucket: BackupStore | None = None
-    streamed: Mapping[str, int] = field(default_factory=dict)
-    standby_streams: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    plain_copies: BackupStore | None = None
+    streams: tuple[Stream, ...] = ()
+    damaged: Mapping[str, str] = field(default_factory=dict)
     foreign: tuple[Backup, ...] = ()
     needs_rclone: bool = False
 
+    def list_streams(self, label: str) -> list[Stream]:
+        """List the streams that continue a backup."""
+        return [stream for stream in self.streams if stream.label == label]
+
     def streamed_until(self, label: str) -> int:
         """Return how far any member has copied its binary logs after a backup, or 0."""
-        return max([self.streamed.get(label, 0), *self.standby_streams.get(label, {}).values()])
+        return max((stream.time for stream in self.list_streams(label)), default=0)
 
     def is_streaming(self, label: str) -> bool:
         """Return whether the cluster of a backup is alive: it still copies its binary logs."""
@@ -139,7 +163,7 @@ def cluster_folder(node: Node, folder: str) -> str:
 def read_store(node: Node, folder: str) -> BackupStore:
     """Read the backups in a folder of this host."""
     folder = cluster_folder(node, folder)
-    store = parse_store(node.read(sh(_READ_STORE, folder, label=f"list the backups in {folder}")).stdout)
+    store = parse_store(node.read(sh(READ_STORE, folder, label=f"list the backups in {folder}")).stdout)
     return separate_foreign(store, declared_addresses(node.task.nornir.inventory))
 
 
@@ -175,45 +199,53 @@ def separate_foreign(store: BackupStore, addresses: Collection[str]) -> BackupSt
     )
 
 
-def parse_standby_streams(lines: Iterable[str]) -> dict[str, dict[str, int]]:
-    """Parse lines with a label, a member and a time."""
-    streams: dict[str, dict[str, int]] = {}
-    for label, member, time in map(str.split, lines):
-        streams.setdefault(label, {})[member] = int(time)
-    return streams
-
-
-def parse_store(text: str) -> BackupStore:
-    """Parse the output of read_store.sh."""
+def parse_store(text: str, *, is_bucket: bool = False) -> BackupStore:
+    """Parse the output of read_store.sh or list_bucket.sh."""
     values = parse_lists(text)
-    found, unreadable = [], []
-    for line in values["manifest"]:
+    streams = parse_streams(values["mark"], values["parts"])
+    backups, damaged = [], {}
+    for line in sorted(values["manifest"]):
+        label, _, manifest = line.partition(" ")
         try:
-            found.append(parse_manifest(json.loads(line)))
-        except ValueError as error:
-            unreadable.append(str(error))
-    blocks, block_size = map(int, values["free"][0].split())
+            backups.append(parse_manifest(manifest, label))
+        except (ValueError, LaterFormatError) as error:
+            damaged[label] = str(error).removesuffix(".")
+    newest = max([*damaged, *(backup.label for backup in backups)], default="")
+    for previous, label in map(str.split, values["successor"]):
+        if label > newest:
+            damaged[label] = f"the backup {label} is missing, which {previous}/followed-by.{label} names"
+    for label in values["bare"]:
+        # An upload ends with the manifest, and the streams begin after that.
+        if not is_bucket or any(stream.label == label for stream in streams):
+            damaged[label] = f"{label}/{MANIFEST} is missing"
+    blocks, block_size = map(int, (values["free"] or ["0 0"])[0].split())
     return BackupStore(
-        backups=tuple(sorted(found, key=lambda one: one.label)),
+        backups=tuple(backups),
         unfinished=tuple(values["unfinished"]),
-        unreadable=tuple(unreadable),
         free_bytes=blocks * block_size,
         now=int(values["now"][0]),
-        streamed={label: int(time) for label, time in map(str.split, values["streamed"])},
-        standby_streams=parse_standby_streams(values["standby"]),
+        streams=streams,
+        damaged=damaged,
     )
 
 
-def parse_manifest(data: Mapping[str, Any]) -> Backup:
-    """Create a backup from its manifest. Raise ValueError if the format is unknown."""
-    data = {**_LATER_FIELDS, **data}
-    names = {one.name for one in fields(Backup)}
-    if data.get("format") not in {1, _FORMAT} or not names <= set(data):
-        raise ValueError(f"the manifest of {data.get('label', 'a backup')} has an unknown format")
-    values: dict[str, Any] = {name: data[name] for name in names} | {
-        "logs": tuple(data["logs"]),
-        "members": tuple(data["members"]),
-    }
+def parse_manifest(text: str, label: str) -> Backup:
+    """Create the backup with this label from its manifest. Raise ValueError if that is damaged, or LaterFormatError."""
+    name = f"{label}/{MANIFEST}"
+    try:
+        data = dict(json.loads(text))
+        _FORMAT.check_version(data["format"], where=name)
+        checksum = data.pop("manifest_checksum", None)
+        is_intact = checksum == _hash_manifest(data) or (checksum is None and data["format"] < _FORMAT.version)
+        data = {**_LATER_FIELDS, **data}
+        values: dict[str, Any] = {}
+        for attribute in fields(Backup):
+            value = data[attribute.name]
+            values[attribute.name] = tuple(value) if isinstance(value, list) else value
+    except (ValueError, KeyError, TypeError):
+        is_intact = False
+    if not is_intact or values["label"] != label:
+        raise ValueError(f"{name} is damaged")
     return Backup(**values)
 
 
@@ -234,8 +266,19 @@ def add_bucket(stores: Survey[BackupStore]) -> Survey[BackupStore]:
     seen = [one.bucket for _, one in stores.items() if one.bucket]
     if not seen:
         return stores
-    bucket = max(seen, key=lambda one: (not one.needs_rclone, len(one.backups) + len(one.foreign)))
-    return Survey({**dict(stores.items()), BUCKET: bucket}, stores.missing, (*stores.hosts, BUCKET))
+    bucket = max(seen, key=lambda one: (not one.needs_rclone, not one.unreadable, len(one.backups) + len(one.foreign)))
+    buckets = {BUCKET: bucket}
+    if bucket.plain_copies:
+        buckets[PLAIN_BUCKET] = bucket.plain_copies
+    return Survey({**dict(stores.items()), **buckets}, stores.missing, (*stores.hosts, *buckets))
+
+
+def unread_store_problems(stores: Survey[BackupStore]) -> list[str]:
+    """Return a sentence for each place that could not be asked. It may have any backup."""
+    problems = [f"{problem.removesuffix('.')}." for problem in stores.missing_problems()]
+    for store in stores.values():
+        problems += [f"{problem.removesuffix('.')}." for problem in store.unreadable]
+    return problems
 
 
 def newest_backup(survey: Survey[BackupStore], label: str = "") -> tuple[str, Backup] | None:

@@ -11,13 +11,13 @@ cluster() { mariadb --user=root --init-command='SET max_statement_time = 0, auto
 sql() { cluster -N -B -e "$1" 2>>"$run/sql.log"; }
 # Print the names of the tables in the backup that match the condition $1.
 names() {
-    mariadb --user=root --socket="$socket" --default-character-set=utf8mb4 -N -B --raw 2>>"$run/dump.log" <<END
+    private --default-character-set=utf8mb4 -N -B --raw 2>>"$run/dump.log" <<END
 SELECT table_name FROM information_schema.tables WHERE table_schema = '$database' AND '$table' IN ('', table_name) AND $1;
 END
 }
 # Each member writes the tables, and their rows again to its binary log. A tenth is reserve.
 fits() {
-    needed=$(mariadb --user=root --socket="$socket" -N -B 2>"$run/size.log" <<END
+    needed=$(private -N -B 2>"$run/size.log" <<END
 SELECT CEIL(IFNULL(SUM(data_length + index_length), 0) * 2.2 / 1048576) FROM information_schema.tables
 WHERE table_schema = '$database' AND '$table' IN ('', table_name);
 END
@@ -31,7 +31,7 @@ END
 # table as one transaction unless --skip-no-autocommit is set (MDEV-32250). Galera refuses transactions above 2 GiB.
 # mariadb-dump refuses --dump-history for tables whose history has transaction IDs instead of times.
 load() {
-    history=$(mariadb --user=root --socket="$socket" -N -B 2>"$run/dump.log" <<END
+    history=$(private -N -B 2>"$run/dump.log" <<END
 SELECT '--dump-history' FROM information_schema.tables
 WHERE table_schema = '$database' AND '$table' IN ('', table_name) AND table_type = 'SYSTEM VERSIONED' AND NOT EXISTS (
     SELECT 1 FROM information_schema.columns
@@ -58,12 +58,34 @@ load_views() {
     mariadb --user=root --default-character-set=utf8mb4 -N -B --raw -e 'SHOW TABLES' "$target" >copied 2>>"$run/sql.log" || return
     grep -vxF -f copied views | sed 's/.*/The view & was not copied. It may use a stored function, or a table that does not exist./'
 }
+# The original statement of a trigger may name the present database, so the copy gets a new beginning. The body is the original one,
+# because information_schema drops its backslashes. Both come from the client with escapes, which printf reverts.
+load_triggers() {
+    private --default-character-set=utf8mb4 -N -B >triggers 2>"$run/dump.log" <<END || return
+SET sql_mode = '';
+SELECT name, CONCAT(
+    'SET sql_mode = ', QUOTE(sql_mode), ', collation_connection = ', collation_connection, ';\nDELIMITER ;;end;;\n',
+    'CREATE DEFINER = ', QUOTE(LEFT(definer, CHAR_LENGTH(definer) - CHAR_LENGTH(host) - 1)), IF(host = '', '', CONCAT('@', QUOTE(host))),
+    ' TRIGGER ', name, ' ', action_timing, ' ', event_manipulation, ' ON \`', REPLACE(event_object_table, '\`', '\`\`'), '\` FOR EACH ROW'
+) FROM (
+    SELECT *, CONCAT('\`', REPLACE(trigger_name, '\`', '\`\`'), '\`') AS name, SUBSTRING_INDEX(definer, '@', -1) AS host
+    FROM information_schema.triggers WHERE trigger_schema = '$database' AND '$table' IN ('', event_object_table)
+) AS triggers ORDER BY action_order;
+END
+    while IFS=$(printf '\t') read -r name beginning; do
+        original=$(private --default-character-set=utf8mb4 -N -B -e "SHOW CREATE TRIGGER $(printf %b "$name")" "$database") || return
+        body=$(printf '%s\n' "$original" | cut -f 3 | sed -E 's/FOR(\s|\\[nt])+EACH(\s|\\[nt])+ROW/\n/I; s/.*\n//')
+        printf '%b\n;;end;;\nDELIMITER ;\n' "$beginning$body"
+    done <triggers >triggers.sql 2>"$run/dump.log"
+    [ ! -s triggers.sql ] || cluster --default-character-set=utf8mb4 --comments "$target" <triggers.sql 2>"$run/load.log"
+}
 warn_of_engines() {
     names "engine <> 'InnoDB'" | sed 's/.*/Galera does not replicate the table &, because it does not use InnoDB. Read its rows on this member./'
 }
 # An interrupted run left a database with this comment. Any other database of this name stays, and CREATE fails.
 state=$(sql "SELECT schema_comment FROM information_schema.schemata WHERE schema_name = '$target'")
 [ "$state" != 'unfinished restore' ] || sql "DROP DATABASE \`$target\`"
-fits && sql "CREATE DATABASE \`$target\` COMMENT 'unfinished restore'" && load && { load_views && warn_of_engines; } >warnings.txt &&
+fits && sql "CREATE DATABASE \`$target\` COMMENT 'unfinished restore'" && load && load_triggers &&
+    { load_views && warn_of_engines; } >warnings.txt &&
     sql "ALTER DATABASE \`$target\` COMMENT '$comment'" || : >"$run/failed"
 stop_server

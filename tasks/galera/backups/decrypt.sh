@@ -1,9 +1,8 @@
 # shellcheck shell=sh
 # Decrypt the backups in folder $1.
-# A member that is lost during an upload leaves an incomplete last part of its binary logs. The time of the stream does not include it.
+# A file that cannot be decrypted is deleted. The checksums then tell whether the restore needs it.
 umask 077
+command -v rclone >/dev/null || exit
 use_crypt "$1"
 rclone move --quiet --retries 1 -- crypt: "$1"
-for last in "$1"/*/stream/parts*/*; do :; done
-case $last in *.bin) rm -- "$last" ;; esac
-[ -z "$(find "$1" -type f -name '*.bin')" ]
+find "$1" -type f -name '*.bin' -delete

@@ -1,13 +1,21 @@
 # shellcheck shell=sh
-# Append the parts in the folder $2 to their binary logs in the folder $1.
-# A part has the offset of its first byte in its name. A missing part must not look like the end of a log.
-cd -- "$1" || exit
-for part in "$2"/*; do
-    log=${part##*/}
-    offset=${log##*.} log=${log%.*}
-    size=$(stat -c %s -- "$log" 2>/dev/null || echo 0)
-    if [ "$size" -ne "$offset" ]; then echo "the part of $log from byte $size on is missing" >&2; exit 1; fi
-    cat -- "$part" >>"$log" || exit
-done
-# The copy may end inside an event. mariadb-binlog accepts this in a log that is in use, which is a flag in its first event.
-printf '\001' | dd of="$log" bs=1 seek=21 conv=notrunc status=none
+# Join the parts in the folder $1 to binary logs in the folder $2, up to the first part that is missing or damaged. Print that problem.
+# The name of a part has the offset of its first byte, and since format 2 its checksum. After a failed upload, two parts can overlap.
+join_parts() (
+    logs=$PWD/$2
+    cd -- "$1" 2>/dev/null || exit 0
+    find . -type f -name '*[0-9]--*' -exec sha256sum -- {} + | while read -r sum name; do
+        [ "${name##*_}" = "$sum" ] || rm -- "$name"
+    done
+    find . -type f -printf '%f %s\n' | sort | while read -r name length; do
+        place=${name%--*_*}
+        offset=${place##*.}
+        offset=${offset#"${offset%%[!0]*}"}
+        offset=${offset:-0}
+        [ "${place%.*}" = "${log-}" ] || log=${place%.*} size=0
+        if [ "$offset" -gt "$size" ]; then echo "problem the part of $log from byte $size on is missing or damaged"; break; fi
+        [ $((offset + length)) -gt "$size" ] || continue
+        tail -c "+$((size - offset + 1))" -- "$name" >>"$logs/$log" || exit
+        size=$((offset + length))
+    done
+)

@@ -1,11 +1,19 @@
 # shellcheck shell=sh disable=SC2154
-# Print the time, and the manifests of all backups in the bucket. The caller sets $store and $place.
-# Without any, print the other folders of the bucket, because each password has its own.
+# Print the time, the other folders of the bucket, and its backups. The caller sets $store and $place.
+# The small files are copied into a temporary folder. One that cannot be read stays empty there, and so counts as damaged.
 command -v rclone >/dev/null || exit 127
-date +%s
+date '+now %s'
 ask() { timeout 30 rclone --contimeout 10s --retries 1 --low-level-retries 2 "$@"; }
-files=$(ask cat --include '/*/{manifest.json,stream/until*}' "$store")
+copy=$(mktemp -d) || exit
+trap 'rm -rf -- "$copy"' EXIT
+names=$(ask lsf --recursive --max-depth 3 "$store")
 status=$?
-printf '%s\n' "$files"
-[ -n "$files" ] || ask lsf --dirs-only "store:${place%%/*}" 2>/dev/null | grep -v -x -F -- "${place#*/}/" | sed 's/^/folder /'
-exit "$status"
+[ "$status" = 0 ] || [ "$status" = 3 ] || exit "$status" # 3: there is no such folder before the first upload
+ask lsf --dirs-only "store:${place%%/*}" 2>/dev/null | grep -v -x -F -- "${place#*/}/" | sed 's/^/folder /'
+[ -z "$names" ] || ask copy --max-depth 3 --include '/*/{manifest.json,stream/until*}' "$store" "$copy"
+printf '%s\n' "$names" | grep -E '^[0-9TZ]+-[a-z]+/(|manifest.json|followed-by[^/]*|stream/(until[^/]*|parts[^/]*/))$' |
+    while read -r name; do
+        mkdir -p -- "$copy/${name%/*}"
+        [ -e "$copy/$name" ] || : >"$copy/$name"
+    done
+print_backups "$copy"

@@ -17,6 +17,7 @@ from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.text import parse_lists
 
 SIZE_SECONDS = 50.0
 OBSERVE_SECONDS = 180.0  # includes all other observations of the host
@@ -78,6 +79,7 @@ def observe_host(task: Task, *, folder: str, storage_host: str = "") -> Result[B
             server_start=server_start_id(node),
             binlogs=binlogs,
             root_can_log_in=root_can_log_in,
+            events=tuple(parse_lists(output)["event"]),
             password_id=password,
             origin=read_origin(MySqlClient(node)) or target.maintenance.member.position.uuid,
         )

@@ -9,6 +9,7 @@ from itertools import takewhile
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups.catalog import FULL, INCREMENTAL, Backup, BackupStore, format_size, restore_chain
+from nornir_stack.tasks.galera.backups.releases import release_of
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_components
 from nornir_stack.tasks.galera.planning.health import agreement_problems, describe_state
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
@@ -31,6 +32,7 @@ class BackupInputs:
         root_can_log_in: Whether root can log in by the socket.
         password_id: Identifies the declared password of the backups, or ''.
         origin: That of the member's data. See origin.py.
+        events: The scheduled events that are enabled on the member.
     """
 
     target: RollingTarget = field(default_factory=RollingTarget)
@@ -41,6 +43,7 @@ class BackupInputs:
     root_can_log_in: bool = True
     password_id: str = ""
     origin: str = ""
+    events: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -55,6 +58,10 @@ class BackupPlan:
         origin: That of the data. See origin.py.
         precedes_restore: A restore follows, which replaces this data.
         stream_bytes: The expected size of the tool's output, or 0 if it is unknown, as for an increment.
+        previous: The label of the newest backup of this data in the same store, or ''.
+        is_streamed: The members copy their binary logs to a store afterwards.
+        events: The scheduled events that are enabled on any member.
+        release: That of MariaDB on the member, such as `11.8`, or '' if it is unknown.
     """
 
     member: str
@@ -70,6 +77,10 @@ class BackupPlan:
     origin: str = ""
     precedes_restore: bool = False
     stream_bytes: int = 0
+    previous: str = ""
+    is_streamed: bool = False
+    events: tuple[str, ...] = ()
+    release: str = ""
 
 
 def rolling_targets(survey: Survey[BackupInputs]) -> Survey[RollingTarget]:
@@ -143,6 +154,9 @@ def choose_source(
         reasons.append(f"An increment is not possible: {no_base_reason}")
     if member in writers:
         reasons.append(f"{member} takes the writes, but no other member is Synced.")
+    events: set[str] = set()
+    for inputs in survey.values():
+        events.update(inputs.events)
     return BackupPlan(
         member=member,
         storage_host=storage_host,
@@ -156,7 +170,15 @@ def choose_source(
         password_id=survey[member].password_id,
         origin=survey[member].origin,
         stream_bytes=0 if base else survey[member].data_bytes,
+        previous=previous_label(store, survey[member].origin),
+        events=tuple(sorted(events)),
+        release=release_of(member_survey(targets)[member].version),
     )
+
+
+def previous_label(store: BackupStore, origin: str) -> str:
+    """Return the label of the newest backup with this origin, or ''."""
+    return max((backup.label for backup in store.backups if backup.origin == origin), default="")
 
 
 def _no_member_reason(survey: Survey[BackupInputs]) -> str:
@@ -248,9 +270,11 @@ def expired_backups(
     ]
     newest = max((one.label for _, group in groups for one in group), default="")
     complete = [(host, one) for host, group in expired if newest not in {one.label for one in group} for one in reversed(group)]
-    orphans = [
-        (host, one) for host, one in rows if one.kind == INCREMENTAL and restore_chain(one, survey[host].backups) is None
-    ]
+    orphans = []
+    for host, one in rows:
+        # The base may be there, with a manifest that this release cannot read.
+        if restore_chain(one, survey[host].backups) is None and not survey[host].damaged:
+            orphans.append((host, one))
     return [*orphans, *complete]
 
 

@@ -6,13 +6,14 @@ export LC_ALL=C
 umask 077
 cd -- "$stage/from" || exit
 for label; do
-    if [ "$(sha256sum <"$label/files.sha256")" != "${checksums%% *}  -" ]; then
-        echo "$label: the list of checksums is damaged" >"$run/list.log"
+    if [ "$(sha256sum 2>/dev/null <"$label/files.sha256")" != "${checksums%% *}  -" ]; then
+        echo "$label: the list of checksums is missing or damaged. Choose another backup from galera.list_backups." >"$run/list.log"
         exit 1
     fi
     checksums=${checksums#* }
+    (cd -- "$label" && grep -v '  binlogs/' files.sha256 | sha256sum --check --quiet - >"$run/sums.log" 2>&1) ||
+        { echo "$label is damaged. Choose another backup from galera.list_backups." >>"$run/sums.log"; exit 1; }
     same_release "$label/data" 2>"$run/release.log" || exit
-    (cd -- "$label" && grep '  data' files.sha256 | sha256sum --check --quiet - >"$run/sums.log" 2>&1) || exit
     unpack_and_free "$label/data.tar.zst" "$label/data" 2>"$run/unpack.log" || exit
     # A table with DATA DIRECTORY has a link to its file, which belongs to the running server. The backup has the copy next to the link.
     find "$label/data" -name '*.isl' -delete || exit

@@ -14,7 +14,7 @@ start_server() {
         --max-allowed-packet=1G --max-statement-time=0 --skip-symbolic-links --log-error="$data/private.err" >/dev/null 2>&1 &
     pid=$!
     try=0
-    until mariadb-admin --no-defaults --user=root --socket="$socket" ping >/dev/null 2>&1; do
+    until timeout 60 mariadb-admin --no-defaults --user=root --socket="$socket" ping >/dev/null 2>&1; do
         try=$((try + 1))
         if ! kill -0 "$pid" 2>/dev/null || [ "$try" -ge 3000 ]; then
             tail -n 8 "$data/private.err" >"$run/server.log"
@@ -22,20 +22,22 @@ start_server() {
         fi
         sleep 0.2
     done
+    private -e 'DO 1' 2>"$run/login.log" && return
+    echo "root cannot log in by the socket to the restored data, so no command could use them." >>"$run/login.log"
+    stop_server
+    return 1
 }
-# Apply binary logs. $1: offset in the first log, $2: option with the end or '', then the logs.
-replay() {
-    first=$1 end=$2; shift 2
-    {
-        mariadb-binlog --no-defaults --start-position="$first" ${end:+"$end"} --verify-binlog-checksum -- "$@" 2>"$run/logs.log" ||
-            : >"$run/failed"
-    } |
-        mariadb --user=root --socket="$socket" --binary-mode --max-allowed-packet=1G 2>"$run/replay.log" || : >"$run/failed"
-}
-# Fail if this or an earlier step failed.
+private() { mariadb --user=root --socket="$socket" "$@"; }
+# Fail if this or an earlier step failed. A signal needs no login. The server has ten minutes to write its pages.
 stop_server() {
-    mariadb --user=root --socket="$socket" -e SHUTDOWN 2>"$run/down.log" || : >"$run/failed"
-    wait "$pid" || : >"$run/failed"
+    server_pid=$(cat -- "$data/private.pid") && kill "$server_pid" || : >"$run/failed"
+    try=0
+    while [ -e "$data/private.pid" ] && kill -0 "$server_pid" 2>/dev/null; do
+        try=$((try + 1))
+        [ "$try" -lt 6000 ] || kill -KILL "$server_pid"
+        sleep 0.1
+    done
+    [ -n "$server_pid" ] && wait "$pid" || : >"$run/failed"
     rm -f -- "$data/private.err" "$data/private.pid" "$socket"
     [ ! -e "$run/failed" ]
 }

@@ -9,8 +9,8 @@ stat -f -c 'filesystem %T' -- "${folder:-/}"
 [ ! -f "$4" ] || while read -r name; do
     path=$3/${name##*/}
     # The first event begins with the time of the log's creation.
-    [ ! -f "$path" ] || echo "log ${name##*/} $(stat -c %Y -- "$path") $(od -A n -t u4 -j 4 -N 4 -- "$path" 2>/dev/null)"
+    echo "log ${name##*/} $(stat -c '%s %Y' -- "$path" 2>/dev/null) $(od -A n -t u4 -j 4 -N 4 -- "$path" 2>/dev/null)"
 done <"$4"
-[ ! -f "$1.restoring/staged.json" ] || { printf 'staged '; tr -d '\n' <"$1.restoring/staged.json"; echo; }
-[ ! -f "$2" ] || { printf 'placed '; tr -d '\n' <"$2"; echo; }
+[ ! -f "$1.restoring/staged.json" ] || { printf 'staged '; tr -cd '[:print:]' <"$1.restoring/staged.json"; echo; }
+[ ! -f "$2" ] || { printf 'placed '; tr -cd '[:print:]' <"$2"; echo; }
 :

@@ -2,60 +2,32 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from shlex import quote
 
 from nornir_stack import ConnectReason, RefusedError, Survey
-from nornir_stack.tasks.galera.backups.binlogs import NO_END, BinlogSources, LiveLogs, choose_binlogs, format_time
-from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, add_bucket, format_size, restore_chain
-from nornir_stack.tasks.galera.backups.lineage import choose_cluster, current_timeline
+from nornir_stack.tasks.galera.backups.binlogs import LiveLogs
+from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, add_bucket, format_size
+from nornir_stack.tasks.galera.backups.lineage import choose_cluster
+from nornir_stack.tasks.galera.backups.markers import RestoreMarker
 from nornir_stack.tasks.galera.backups.plan import SPARE, BackupInputs
+from nornir_stack.tasks.galera.backups.recovery import (
+    LogsByCluster,
+    Recovery,
+    choose_backup,
+    describe_recovery,
+    plan_recovery,
+    require_chain,
+)
+from nornir_stack.tasks.galera.backups.releases import require_release
+from nornir_stack.tasks.galera.backups.target import LATEST, Target
 from nornir_stack.tasks.galera.planning.components import unresponsive_message
 from nornir_stack.tasks.galera.planning.health import transition_problems
 from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.text import join_words
 
 _UNKNOWN_SPACE = 1 << 60  # no limit
-LATEST = "latest"
-"""The point in time after the last transaction in the binary logs."""
-
-
-@dataclass(frozen=True)
-class RestoreMarker:
-    """A file on a member that tells how far a restore is.
-
-    Attributes:
-        until: The point in time, `latest`, or ''.
-        former_uuids: The cluster UUIDs before the restore.
-        old_data: The folder with the member's old data.
-        uuid: The UUID of the restored cluster, or '' until the restore is complete.
-        seqno: The position of the restored cluster at that moment.
-    """
-
-    backup: str
-    until: str = ""
-    former_uuids: tuple[str, ...] = ()
-    old_data: str = ""
-    uuid: str = ""
-    seqno: int = -1
-
-    def as_json(self) -> str:
-        return json.dumps(asdict(self), indent=2) + "\n"
-
-    def is_for(self, backup: str, until: str) -> bool:
-        """Return whether the marker is from this restore."""
-        return (self.backup, self.until) == (backup, until)
-
-
-def parse_marker(text: str) -> RestoreMarker | None:
-    """Parse a marker. Return None if the text is not a marker."""
-    try:
-        data = json.loads(text)
-        return RestoreMarker(**{**data, "former_uuids": tuple(data["former_uuids"])})
-    except (ValueError, KeyError, TypeError):
-        return None
 
 
 @dataclass(frozen=True)
@@ -64,6 +36,7 @@ class RestoreInputs:
 
     Attributes:
         members: All declared members.
+        storage_host: The host that stores the backups, or '' if the members do.
         is_mount_point: Whether a disk is mounted at the data directory. Such a directory cannot be renamed.
         can_punch_holes: Whether the file system of the data can free a part of a file.
         staged: Marker of an earlier run that prepared the data next to the data directory.
@@ -73,6 +46,7 @@ class RestoreInputs:
     inputs: BackupInputs = field(default_factory=BackupInputs)
     cluster: str = ""
     members: tuple[str, ...] = ()
+    storage_host: str = ""
     binlogs: LiveLogs = field(default_factory=LiveLogs)
     is_mount_point: bool = False
     can_punch_holes: bool = False
@@ -82,22 +56,15 @@ class RestoreInputs:
 
 @dataclass(frozen=True)
 class RestoreRequest:
-    """The parameters of `galera.restore`. `latest` means all binary logs, and then `until` is None."""
+    """The parameters of `galera.restore`."""
 
     backup: str = ""
-    until: int | None = None
-    latest: bool = False
+    until: Target = field(default_factory=Target)
     replace_cluster: str = ""
     storage_host: str = ""
     member: str = ""
     lost: tuple[str, ...] = ()
     backup_first: bool = True
-
-    @property
-    def until_text(self) -> str:
-        if self.latest:
-            return LATEST
-        return "" if self.until is None else format_time(self.until)
 
 
 @dataclass(frozen=True)
@@ -105,28 +72,29 @@ class RestorePlan:
     """The steps of a restore.
 
     Attributes:
-        backups: The backups to restore: a full one, then its increments.
-        sources: These backups, and the later ones whose binary logs are replayed.
         member: The member that gets the backup and bootstraps the cluster.
-        until: The point in time, `latest`, or ''.
-        binlog_host: The member that sends its own binary logs, or ''.
         phase: How far an earlier run came: '', `staged`, `placed` or `done`.
+        catches_up: Clients may still write what the restore must have. So it replays their last commits after the members stop.
+        keepers: Other members that keep their old data too, because they may have commits that `member` lacks.
+        log_ends: Where the binary logs of the members end now.
         is_foreign: The backup is from another cluster with the same name.
     """
 
-    backup: Backup
-    backups: tuple[Backup, ...]
-    sources: tuple[Backup, ...]
-    storage_host: str
+    recovery: Recovery
     member: str
-    until: str
-    binlogs: BinlogSources
-    binlog_host: str
     phase: str
     backup_first: bool
     former_uuids: tuple[str, ...]
-    reasons: tuple[str, ...]
+    reasons: tuple[str, ...] = ()
+    catches_up: bool = False
+    keepers: tuple[str, ...] = ()
+    log_ends: tuple[str, ...] = ()
     is_foreign: bool = False
+
+    @property
+    def backup(self) -> Backup:
+        """The backup that is restored."""
+        return self.recovery.backup
 
 
 def get_member(survey: Survey[RestoreInputs], host: str) -> Member | None:
@@ -146,64 +114,91 @@ def has_data(member: Member) -> bool:
     return member.running or bool(member.databases) or not member.position.is_undefined
 
 
+def live_logs(survey: Survey[RestoreInputs]) -> LogsByCluster:
+    """Return the binary logs of the members, by their cluster UUID."""
+    logs: dict[str, dict[str, LiveLogs]] = {}
+    for host, member in member_survey(survey).items():
+        if not member.position.is_undefined:
+            logs.setdefault(member.position.uuid, {})[host] = survey[host].binlogs
+    return logs
+
+
+def list_log_ends(survey: Survey[RestoreInputs]) -> tuple[str, ...]:
+    """Say where the binary logs of each member with a cluster UUID end. Any commit, and any start of a server, changes that."""
+    ends = []
+    for members in live_logs(survey).values():
+        for host, state in members.items():
+            ends += [f"{host} {log.name} {log.size}" for log in state.logs[-1:]]
+    return tuple(ends)
+
+
 def decide_restore(survey: Survey[RestoreInputs], request: RestoreRequest) -> RestorePlan:
     """Plan the restore. Raise RefusedError if it is not possible or not confirmed."""
-    members = member_survey(survey)
+    members, live, target = member_survey(survey), live_logs(survey), request.until
     _require_members(survey, members, request)
-    request = replace(request, backup=request.backup or _backup_of_earlier_run(survey, request))
-    stores = choose_cluster(backup_places(survey), request.backup)
-    storage_host, backup = _choose_backup(survey, stores, request)
-    store = stores[storage_host]
-    backups = restore_chain(backup, store.backups)
-    if backups is None:
-        raise RefusedError(f"{backup.label} is not restorable, because {backup.base} or a backup before it is missing.")
-    member = _choose_member(survey, members, request, storage_host, backup)
+    earlier = _backup_of_earlier_run(survey, request)
+    stores = choose_cluster(backup_places(survey, request.lost), request.backup or earlier)
+    if not request.backup and not target:
+        labels = sorted({backup.label for store in stores.values() for backup in store.backups})
+        raise RefusedError(
+            f"Set backup=LABEL, until={LATEST}, until=TIME or until=POSITION. Backups: {join_words(labels) or 'none'}."
+        )
+    # An earlier run replayed the logs already, and the old data may be gone with them.
+    place, backup = choose_backup(stores, live, request.backup or earlier, Target() if earlier else target)
+    member = _choose_member(survey, members, request, place, backup)
     phase = _resume_point(survey, member, backup.label, request)
     if phase != "done":
         _require_confirmation(members, request, survey[member].cluster)
-    binlogs, binlog_host, sources = BinlogSources(), "", backups
-    if not phase:  # an earlier run replayed the logs already, and the old data may be gone with them
-        require_password(survey, member, backups)
-        store = replace(store, backups=tuple(one for one in store.backups if _can_open(survey[member], one)))
-        binlogs, binlog_host = _choose_binlogs(survey, request, store, backup)
-        sources = tuple(one for one in store.backups if one in backups or one.label in binlogs.labels)
-        require_space(survey, member, backups)
-    return RestorePlan(
-        backup=backup,
-        backups=backups,
-        sources=sources,
-        storage_host=storage_host,
-        member=member,
-        until=request.until_text,
-        binlogs=binlogs,
-        binlog_host=binlog_host,
-        phase=phase,
-        backup_first=_needs_backup(members, request, member, phase),
-        former_uuids=tuple(
-            dict.fromkeys([backup.uuid, *(one.position.uuid for _, one in members.items() if not one.position.is_undefined)])
-        ),
-        reasons=_plan_reasons(
-            members,
-            f"{backup.label} on {storage_host} ({backup.uuid}:{backup.seqno})",
-            member,
-            phase,
-            _describe_end(request, binlogs),
-        )
-        + _describe_origin(backup, store, binlogs),
-        is_foreign=backup in store.foreign,
+    if phase:
+        recovery = Recovery(require_chain(backup, stores[place]), place, target)
+    else:
+        recovery = plan_recovery(stores, live, (place, backup), target, password_id=survey[member].inputs.password_id)
+        require_release(backup, member, members[member])
+        require_space(survey, member, recovery)
+    is_served = any(members[host].running for host in live.get(backup.uuid, {}))
+    plan = RestorePlan(
+        recovery,
+        member,
+        phase,
+        backup_first=_needs_backup(members, request, phase),
+        former_uuids=tuple(dict.fromkeys([backup.uuid, *live])),
+        catches_up=target.is_latest and is_served and not phase,
+        keepers=_choose_keepers(members, member, restored_uuid=backup.uuid if target.is_latest else ""),
+        log_ends=list_log_ends(survey),
+        is_foreign=backup in stores[place].foreign,
     )
+    return replace(plan, reasons=_describe_plan(plan, members))
 
 
-def _needs_backup(members: Survey[Member], request: RestoreRequest, member: str, phase: str) -> bool:
+def _choose_keepers(members: Survey[Member], member: str, restored_uuid: str) -> tuple[str, ...]:
+    """List the other members that may have commits which are neither restored nor in the old data of `member`."""
+    own = members[member]
+    others = {host: one for host, one in members.items() if host != member and has_data(one)}
+    others = {host: one for host, one in others.items() if one.position.uuid != restored_uuid}
+    if own.synced or own.is_restoring:
+        return ()
+    if synced := [host for host, one in others.items() if one.synced]:
+        return (synced[-1],)
+    keepers, kept = [], [own.position]
+    for host in sorted(others, key=lambda host: -others[host].position.seqno):
+        position = others[host].position
+        is_older = any(position.uuid == other.uuid and 0 <= position.seqno <= other.seqno for other in kept)
+        if not is_older and not position.is_undefined:
+            keepers.append(host)
+            kept.append(position)
+    return tuple(keepers)
+
+
+def _needs_backup(members: Survey[Member], request: RestoreRequest, phase: str) -> bool:
     if not request.backup_first or phase == "placed" or not any(has_data(one) for _, one in members.items()):
         return False
     if any(one.synced for _, one in members.items()):
         return True
-    if phase:
+    if phase or any(one.has_unfinished_restore for one in members.values()):
         return False
     raise RefusedError(
         "No member is Synced, so a backup of the present data is not possible. Start the cluster with galera.recover, or use"
-        f" backup_first=no. Then only the old data of {member} is kept.",
+        " backup_first=no. Then only the folder with the old data is kept.",
         run="galera.recover",
     )
 
@@ -226,9 +221,13 @@ def _require_members(survey: Survey[RestoreInputs], members: Survey[Member], req
         raise RefusedError(f"No restore is possible: {' '.join(problems)}")
 
 
-def backup_places(survey: Survey[RestoreInputs]) -> Survey[BackupStore]:
-    """Return the backups by place: the hosts, then the bucket."""
-    return add_bucket(Survey({host: one.inputs.store for host, one in survey.items() if one.inputs.store}))
+def backup_places(survey: Survey[RestoreInputs], lost: Sequence[str] = ()) -> Survey[BackupStore]:
+    """Return the backups by place: the hosts, then the bucket. If members store them, those without an answer are `missing`."""
+    stores = {host: one.inputs.store for host, one in survey.items() if one.inputs.store}
+    declared = next((one.members for one in survey.values()), survey.hosts)
+    has_storage_host = any(one.storage_host for one in survey.values())
+    silent = {host: why for host, why in survey.missing.items() if host in declared and host not in lost}
+    return add_bucket(Survey(stores, {} if has_storage_host else silent))
 
 
 def _backup_of_earlier_run(survey: Survey[RestoreInputs], request: RestoreRequest) -> str:
@@ -237,40 +236,10 @@ def _backup_of_earlier_run(survey: Survey[RestoreInputs], request: RestoreReques
     labels = {backup.label for store in stores for backup in (*store.backups, *store.foreign)}
     for host, state in survey.items():
         for marker in filter(None, (state.placed, state.staged)):
-            if request.until_text and marker.backup in labels and _resume_point(survey, host, marker.backup, request):
+            is_asked = request.until and marker.backup in labels and request.backup in {"", marker.backup}
+            if is_asked and request.member in {"", host} and _resume_point(survey, host, marker.backup, request):
                 return marker.backup
     return ""
-
-
-def _choose_backup(survey: Survey[RestoreInputs], stores: Survey[BackupStore], request: RestoreRequest) -> tuple[str, Backup]:
-    """Return the requested backup with its place. For a point in time, take the newest one whose binary logs reach that far."""
-    rows = [(place, one) for place, store in stores.items() for one in store.backups]
-    problems = [f"{problem.removesuffix('.')}." for store in stores.values() for problem in store.unreadable]
-    if problems and not rows:
-        raise RefusedError(" ".join(problems))
-    existing = join_words([one.label for _, one in rows]) if rows else "none"
-    if request.backup:
-        rows = [row for row in rows if row[1].label == request.backup]
-    elif request.latest:
-        timeline = current_timeline(stores, [member.position.uuid for member in member_survey(survey).values()])
-        rows = [row for row in rows if row[1].uuid == timeline]
-    elif request.until is None:
-        raise RefusedError(
-            f"Set backup=LABEL, until={LATEST}, or until=TIME for the newest backup before that time. Backups: {existing}."
-        )
-    if request.until is not None:
-        rows = [row for row in rows if row[1].finished <= request.until]
-    if not rows:
-        name = f" {request.backup}" if request.backup else ""
-        before = f" before {request.until_text}" if request.until is not None else ""
-        raise RefusedError(" ".join([f"There is no backup{name}{before}. Backups: {existing}.", *problems]))
-
-    def rank(row: tuple[str, Backup]) -> tuple[int, str]:
-        place, backup = row
-        end = max(_find_binlogs(survey, request, stores[place], backup).end, backup.finished) if request.until_text else 0
-        return min(end, request.until or NO_END), backup.label
-
-    return max(rows, key=rank)
 
 
 def _choose_member(
@@ -284,7 +253,7 @@ def _choose_member(
         host
         for host in usable
         if any(
-            marker and marker.is_for(backup.label, request.until_text) for marker in (survey[host].placed, survey[host].staged)
+            marker and marker.is_for(backup.label, str(request.until)) for marker in (survey[host].placed, survey[host].staged)
         )
     ]
     preferred = [*begun, *(host for host in (storage_host, backup.member) if host in usable), *usable]
@@ -319,15 +288,18 @@ def _replacement_blocker(survey: Survey[RestoreInputs], host: str) -> str:
 
 def _resume_point(survey: Survey[RestoreInputs], host: str, label: str, request: RestoreRequest) -> str:
     placed, staged, member = survey[host].placed, survey[host].staged, get_member(survey, host)
-    if placed and placed.is_for(label, request.until_text) and member:
+    if placed and placed.is_for(label, str(request.until)) and member:
         if Position(placed.uuid, placed.seqno) == member.position and placed.uuid:
             return "done"
         has_new_uuid = not member.position.is_undefined and member.position.uuid not in placed.former_uuids
         if not placed.uuid and member.is_restoring and (has_new_uuid or member.state_unsafe):
             return "placed"
-    if request.latest and all(one.synced for one in member_survey(survey).values()):
-        return ""  # the cluster has gone on since the data was prepared
-    return "staged" if staged and staged.is_for(label, request.until_text) else ""
+    if not staged or not staged.is_for(label, str(request.until)):
+        return ""
+    has_gone_on = any(one.running for one in member_survey(survey).values()) or set(list_log_ends(survey)) - set(
+        staged.log_ends
+    )
+    return "" if request.until.is_latest and has_gone_on else "staged"
 
 
 def _require_confirmation(members: Survey[Member], request: RestoreRequest, cluster: str) -> None:
@@ -338,72 +310,21 @@ def _require_confirmation(members: Survey[Member], request: RestoreRequest, clus
         )
 
 
-def _choose_binlogs(
-    survey: Survey[RestoreInputs], request: RestoreRequest, store: BackupStore, backup: Backup
-) -> tuple[BinlogSources, str]:
-    """Return the binary logs for a point in time, and the member that sends its own logs."""
-    if not request.until_text:
-        return BinlogSources(), ""
-    found = _find_binlogs(survey, request, store, backup)
-    if not found.stored and not found.live:
-        raise RefusedError(f"Point-in-time recovery is impossible from {backup.label}: its binary logs were deleted.")
-    end = max(found.end, backup.finished)
-    if not found.live and request.until is not None and end < request.until:
-        raise RefusedError(
-            f"The stored binary logs after {backup.label} reach at most {format_time(end)}, but the requested time is"
-            f" {request.until_text}. No member has later logs that continue them. Use an earlier time, or until={LATEST}."
-        )
-    return found, (found.other_member or backup.member) if found.live else ""
-
-
-def _find_binlogs(survey: Survey[RestoreInputs], request: RestoreRequest, store: BackupStore, backup: Backup) -> BinlogSources:
-    members = member_survey(survey)
-    live = {host: survey[host].binlogs for host, member in members.items() if member.position.uuid == backup.uuid}
-    return choose_binlogs(backup, store, live, request.until or NO_END)
-
-
-def _describe_end(request: RestoreRequest, found: BinlogSources) -> str:
-    """Say which transactions after the backup are restored, or ''."""
-    if not request.latest:
-        return f", and all transactions before {request.until_text} UTC" if request.until is not None else ""
-    if found.live or not found.stored:
-        return ", and all later transactions"
-    return f", and all transactions before {format_time(found.end)} UTC"
-
-
-def _describe_origin(backup: Backup, store: BackupStore, found: BinlogSources) -> tuple[str, ...]:
-    reasons = []
-    if backup in store.foreign:
-        reasons.append(f"The backup is from another cluster with this name, on {join_words(backup.members)}.")
-    if found.other_member:
-        reasons.append(f"The binary logs are those of {found.other_member}, because those of {backup.member} end earlier.")
-    return tuple(reasons)
-
-
-def _can_open(host: RestoreInputs, backup: Backup) -> bool:
-    return backup.password_id in {"", host.inputs.password_id}
-
-
-def require_password(survey: Survey[RestoreInputs], host: str, backups: Sequence[Backup]) -> None:
-    """Raise RefusedError if the declared password does not open one of these backups."""
-    if locked := [one.label for one in backups if not _can_open(survey[host], one)]:
-        raise RefusedError(f"{locked[0]} is encrypted. Set galera.backup_password to the password of that time.")
-
-
-def require_space(survey: Survey[RestoreInputs], host: str, backups: Sequence[Backup]) -> None:
-    """Raise RefusedError if the disk of a member has no space for the backups next to its data."""
+def require_space(survey: Survey[RestoreInputs], host: str, recovery: Recovery) -> None:
+    """Raise RefusedError if the disk of a member has no space for the backups and binary logs next to its data."""
     member = get_member(survey, host)
-    needed = _staging_bytes(survey[host], backups)
+    needed = _staging_bytes(survey[host], recovery)
     if member and member.free_bytes is not None and member.free_bytes < needed:
         raise RefusedError(
-            f"{host}: only {format_size(member.free_bytes)} are free next to the data, but {backups[-1].label} needs"
+            f"{host}: only {format_size(member.free_bytes)} are free next to the data, but {recovery.backup.label} needs"
             f" {format_size(needed)}. Delete files or extend the disk."
         )
 
 
-def _staging_bytes(host: RestoreInputs, backups: Sequence[Backup]) -> int:
+def _staging_bytes(host: RestoreInputs, recovery: Recovery) -> int:
     """Return the most space that the staging folder needs. Its archives shrink while they are unpacked, if the disk allows that."""
-    received = sum(backup.size for backup in backups)
+    backups = recovery.backups
+    received = sum(backup.size for backup in backups) + sum(source.size for source in recovery.sources)
     unpacked = received + sum(backup.unpacked_size for backup in backups)
     if host.can_punch_holes:
         unpacked -= sum(backup.packed_size for backup in backups)
@@ -411,25 +332,32 @@ def _staging_bytes(host: RestoreInputs, backups: Sequence[Backup]) -> int:
     return int(max(unpacked, decrypting) * SPARE)
 
 
-def least_space(survey: Survey[RestoreInputs], host: str, backups: Sequence[Backup]) -> tuple[str, int]:
+def least_space(survey: Survey[RestoreInputs], host: str, recovery: Recovery) -> tuple[str, int]:
     """Return the member with the least free disk space, and its bytes, while `host` has the backups next to its data."""
     free = {
-        name: max(one.free_bytes - (_staging_bytes(survey[host], backups) if name == host else 0), 0)
+        name: max(one.free_bytes - (_staging_bytes(survey[host], recovery) if name == host else 0), 0)
         for name, one in member_survey(survey).items()
         if one.free_bytes is not None
     }
     return min(free.items(), key=lambda item: item[1], default=("", _UNKNOWN_SPACE))
 
 
-def _plan_reasons(members: Survey[Member], source: str, member: str, phase: str, end: str) -> tuple[str, ...]:
-    if phase == "done":
-        return (f"{member} was restored from {source} already, and the data has not changed since.",)
-    reasons = [f"Restore {source} to {member}{end}."]
-    if phase:
-        reasons.append(
-            f"An earlier run {'prepared' if phase == 'staged' else 'installed'} the data already. This run continues it."
-        )
-    replaced = [f"{host} ({one.position})" for host, one in members.items() if has_data(one)]
-    if replaced and phase != "placed":
-        reasons.append(f"Later data of {join_words(replaced)} is lost. {member} keeps its old data in a separate folder.")
+def _describe_plan(plan: RestorePlan, members: Survey[Member]) -> tuple[str, ...]:
+    if plan.phase == "done":
+        return (f"{plan.member} was restored from {plan.backup.label} already, and the data has not changed since.",)
+    reasons = [f"Restore {describe_recovery(plan.recovery)}, to {plan.member}."]
+    if plan.phase:
+        step = "prepared" if plan.phase == "staged" else "installed"
+        reasons.append(f"An earlier run {step} the data already. This run continues it.")
+    if plan.catches_up:
+        reasons.append("Clients can write until the members stop. Their last commits are replayed after that.")
+    old = {host: one for host, one in members.items() if has_data(one) and plan.phase != "placed"}
+    restored_uuid = plan.backup.uuid if plan.recovery.target.is_latest else ""
+    given_up = [f"{host} ({one.position})" for host, one in old.items() if one.position.uuid != restored_uuid]
+    if given_up and not plan.phase:
+        reasons.append(f"Later data of {join_words(given_up)} is given up.")
+    if keeping := [host for host in (plan.member, *plan.keepers) if host in old]:
+        reasons.append(f"The old data stays in a separate folder on {join_words(keeping)}.")
+    if plan.is_foreign:
+        reasons.append(f"The backup is from another cluster with this name, on {join_words(plan.backup.members)}.")
     return tuple(reasons)

@@ -10,6 +10,7 @@ from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_
 from nornir_stack.tasks.galera.backups.observe import server_start_id
 from nornir_stack.tasks.galera.backups.origin import record_origin
 from nornir_stack.tasks.galera.backups.plan import BackupPlan
+from nornir_stack.tasks.galera.backups.releases import install_release
 from nornir_stack.tasks.galera.heartbeat import create_heartbeat_table
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
@@ -41,12 +42,13 @@ def transfer_address(inventory: Inventory, name: str) -> str:
     return host.hostname or name
 
 
-def install_tools(task: Task, *, receiver: str = "", remedy: str = "") -> Result[None]:
+def install_tools(task: Task, *, receiver: str = "", remedy: str = "", release: str = "") -> Result[None]:
     """Install mariadb-backup, zstd, and socat for transfers between hosts.
 
     Args:
         receiver: The host that receives the transfer. Its firewall opens the port for all members.
         remedy: A sentence for the error message: what to do if the tools cannot be installed.
+        release: That of the backup which a storage host will verify.
     """
     node = Node(task)
     inventory = task.nornir.inventory
@@ -56,6 +58,8 @@ def install_tools(task: Task, *, receiver: str = "", remedy: str = "") -> Result
         else:
             tool = product_on(node.name, "mariadb", facts(task).value.family).backup
             packages(task, present=(*tool, "socat", "zstd"), no_start=True)
+            if release:
+                install_release(node, tool, release)
     except RefusedError as error:
         raise RefusedError(". ".join(filter(None, (str(error), remedy)))) from None
     if node.name == receiver:

@@ -1,18 +1,25 @@
 # shellcheck shell=sh disable=SC2154
-# Copy what is new in the binary logs of this member to a store, every ten seconds, as parts named LOG.OFFSET.
+# Copy what is new in the binary logs of this member to a store, every ten seconds. docs/reference/galera-backups.md has the formats.
 # The caller sets $store, and $encrypted if only the parts are encrypted.
 # $1: folder in the store, $2: label of the backup that the logs continue, $3: the first log to copy, $4: the folder of the logs,
-# $5: their index, $6: a file for the position, so that a restart continues. Its last word is the time before which all commits are in
-# the store. $7: the name of this member if it is a standby. A standby copies only while the member of the backup does not.
-label=$2 log=$3 data=$4 index=$5 state=$6 standby=$7
-parts=${encrypted:-$store}$1/parts${standby:+.$standby} until=$store$1/until
-offset=0 id='' complete='' most=67108864 misses=0
-if { read -r found name start mark time <"$state"; } 2>/dev/null && [ "$found" = "$label" ]; then
-    log=$name offset=$start id=$mark complete=$time
+# $5: their index, $6: a file for the state, so that a restart continues, $7: the name of this member, unless it made the backup.
+label=$2 log=$3 data=$4 index=$5 state=$6 member=$7
+parts=${encrypted:-$store}$1/parts${member:+.$member} until=$store$1/until${member:+.$member}
+format=2 most=33554432
+umask 077
+# All commits before the time $complete, and up to the seqno $reached, are in the first $count parts.
+offset=0 id=- complete=0 reached=-1 count=0 total=0
+if [ "$(cut -d ' ' -f 1 -- "$state" 2>/dev/null)" = "$label" ]; then
+    read -r _ log offset id complete reached count total _ <"$state"
 else
     rm -f -- "$state"
 fi
-save() { echo "$label $log $offset $id $complete" >"$state.new" && mv -- "$state.new" "$state"; }
+save() { echo "$label $log $offset $id $complete $reached $count $total $format" >"$state.new" && mv -- "$state.new" "$state"; }
+# Tell the store that it has all commits before the time $1, and up to the seqno $2.
+mark() {
+    text="stream $format $label $1 $2 $log $offset $count $total"
+    echo "$text $(echo "$text" | sha256sum | cut -c 1-64)" | rclone rcat --quiet "$until"
+}
 # Print the log after $log, or nothing if $log is the current one. Fail if the index does not have $log.
 following() {
     found=
@@ -28,41 +35,41 @@ lost() {
     echo "$log is missing, or does not continue $label. Run galera.backup to start again." >&2
     exit 3
 }
+# Copy the next $1 bytes. The server changes a flag in a log when it closes it, so the checksum and the upload use one copy.
+copy_part() {
+    sum=$(tail -c "+$((offset + 1))" -- "$data/$log" | head -c "$1" | tee -- "$state.part" | sha256sum | cut -c 1-64)
+    [ "$(stat -c %s -- "$state.part")" = "$1" ] || return
+    name=$log.$(printf %012d "$offset")--$((count + 1))_$1_${complete}_${reached}_${position:--1}_$sum
+    rclone rcat --quiet "$parts/$name" <"$state.part" || return
+    offset=$((offset + $1)) count=$((count + 1)) total=$((total + $1))
+}
 copy_new() {
-    now=$(date +%s) is_current=
+    # Parts without a mark would look like damage.
+    [ "$count" != 0 ] || mark 0 -1 || return
+    now=$(date +%s)
     # Wait until this member has all commits of the others. This fails if it is not part of the cluster.
-    mariadb --user=root -e 'SET SESSION wsrep_sync_wait = 1; SELECT 1' >/dev/null 2>&1 && is_current=yes
+    position=$(timeout 60 mariadb --user=root -N -B 2>/dev/null \
+        -e "SET SESSION wsrep_sync_wait = 1; SELECT 1; SHOW GLOBAL STATUS LIKE 'wsrep_last_committed'" |
+        sed -n 's/^wsrep_last_committed\t\([0-9]\{1,18\}\)$/\1/p')
     [ -f "$index" ] || return
     while :; do
         next=$(following) || lost
         size=$(stat -c %s -- "$data/$log") && [ "$size" -ge 17 ] || return
         created=$(head -c 17 -- "$data/$log" | sha256sum | cut -c 1-16)
-        [ "${id:-$created}" = "$created" ] || lost
+        [ "$id" = - ] || [ "$id" = "$created" ] || lost
+        id=$created
         while [ "$size" -gt "$offset" ]; do
-            count=$((size - offset))
-            [ "$count" -le "$most" ] || count=$most
-            part=$parts/$log.$(printf %012d "$offset")
-            tail -c "+$((offset + 1))" -- "$data/$log" | head -c "$count" | rclone rcat --quiet "$part" || return
-            offset=$((offset + count)) id=$created
-            save || return
+            copy_part $((size - offset < most ? size - offset : most)) && save || return
         done
         [ -n "$next" ] || break
-        log=$next offset=0 id=
+        log=$next offset=0 id=-
     done
-    report="streamed $label $now"
-    [ -z "$standby" ] || report="standby $label $standby $now"
-    [ -n "$is_current" ] && echo "$report" | rclone rcat --quiet "$until${standby:+.$standby}" || return
-    complete=$now
+    [ -n "$position" ] && mark "$now" "$position" || return
+    complete=$now reached=$position
     save
 }
-# One miss proves nothing, because the file is empty while it is written.
-is_my_turn() {
-    [ -n "$standby" ] || return 0
-    reported=$(timeout 30 rclone cat --quiet "$until" | sed -n 's/^streamed .* \([0-9][0-9]*\)$/\1/p')
-    if [ $(($(date +%s) - ${reported:-0})) -gt 20 ]; then misses=$((misses + 1)); else misses=0; fi
-    [ "$misses" -ge 2 ]
-}
 while :; do
-    ! is_my_turn || copy_new
+    copy_new
+    rm -f -- "$state.part"
     sleep 10
 done

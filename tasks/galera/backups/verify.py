@@ -29,7 +29,8 @@ SAME_RELEASE = read_script("same_release.sh")
 UNPACK_DATA = read_script("unpack_data.sh")
 VERIFY_BACKUP = SAME_RELEASE + UNPACK_DATA + read_script("verify_backup.sh")
 DESCRIBE_BACKUP = read_script("describe_backup.sh")
-_COMMIT = 'sync -f "$1" && mv -T -- "$1" "$2" && sync -f "$2"'
+# The note in the previous backup shows if the newest one disappears.
+_COMMIT = 'sync -f "$1" && mv -T -- "$1" "$2" && { [ ! -d "$3" ] || : >"$3/followed-by.${2##*/}"; } && sync -f "$2"'
 _REMOVE_UNFINISHED = read_script("remove_unfinished.sh")
 _REMOVE_FAILED = 'systemctl stop -- "$2" 2>/dev/null; rm -rf -- "$1"'
 _DELETE = read_script("delete_backups.sh")
@@ -70,7 +71,8 @@ def verify_backup(
     if plan.password_id:
         node.change(with_password(inventory, ENCRYPT, unfinished, label=f"encrypt {plan.label}"), timeout=DAY_SECONDS)
     node.write_file(f"{unfinished}/{MANIFEST}", manifest.as_json(), mode="0600")
-    node.change(sh(_COMMIT, unfinished, f"{home}/{plan.label}", label=f"mark {plan.label} as complete"))
+    previous = f"{home}/{plan.previous}" if plan.previous else ""
+    node.change(sh(_COMMIT, unfinished, f"{home}/{plan.label}", previous, label=f"mark {plan.label} as complete"))
     return node.result(manifest)
 
 
@@ -109,6 +111,8 @@ def build_manifest(text: str, plan: BackupPlan, *, cluster: str, server_start: s
         password_id=plan.password_id,
         origin=plan.origin,
         precedes_restore=plan.precedes_restore,
+        is_streamed=plan.is_streamed and bool(logs),
+        events=plan.events,
     )
 
 

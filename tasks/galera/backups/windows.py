@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from nornir_stack import Survey
-from nornir_stack.tasks.galera.backups.binlogs import choose_binlogs, format_time
+from nornir_stack.tasks.galera.backups.binlogs import UNKNOWN_END, find_end, list_sources
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, restore_chain
+from nornir_stack.tasks.galera.backups.target import format_time
 
 Window = tuple[int, int]
 """The first and last second, since 1970, of a period without a gap."""
@@ -14,7 +15,8 @@ Window = tuple[int, int]
 
 def restore_window(backup: Backup, store: BackupStore) -> Window:
     """Return the times that a backup and the binary logs in its store can restore. Without logs, this is only its own time."""
-    return backup.finished, max(choose_binlogs(backup, store, {}).end, backup.finished)
+    sources = [source for source in list_sources(backup, store, {}) if source.end != UNKNOWN_END]
+    return backup.finished, find_end(backup, sources)
 
 
 def merge_windows(windows: Iterable[Window]) -> list[Window]:

@@ -69,6 +69,7 @@ class ProbeOutput:
     has_data: bool = False
     sst_marker: bool = False
     is_restoring: bool = False
+    has_unfinished_restore: bool = False
     is_drained: bool = False
     leftovers: tuple[str, ...] = ()
     databases: tuple[str, ...] = ()
@@ -122,6 +123,7 @@ def parse_probe(output: bytes) -> ProbeOutput:
         has_data="data" in found,
         sst_marker="marker" in found,
         is_restoring="restoring" in found,
+        has_unfinished_restore="unfinished_restore" in found,
         is_drained="drained" in found,
         leftovers=tuple(found.get("leftover", ())),
         databases=tuple(
@@ -329,6 +331,7 @@ def build_member(
         sst_processes=tuple(name for _, name in probe.processes if name.startswith("wsrep_sst_")),
         sst_marker=probe.sst_marker,
         is_restoring=probe.is_restoring,
+        has_unfinished_restore=probe.has_unfinished_restore,
         is_drained=probe.is_drained,
         upgrading_tables=any(name in _UPGRADES for _, name in probe.processes),
     )

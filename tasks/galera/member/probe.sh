@@ -91,6 +91,7 @@ if [ -e "$tablespace" ] && { [ "${tablespace%/*}" = "$datadir" ] || [ -d "$datad
 fi
 [ ! -e "$datadir/sst_in_progress" ] || echo "marker sst_in_progress"
 [ ! -e "$datadir/restore_in_progress" ] || echo "restoring yes"
+[ ! -e /var/lib/nornir-stack/galera-restoring ] || echo "unfinished_restore yes"
 [ ! -e /run/galera-health.drained ] || echo "drained yes"
 for file in /run/mariadb-wsrep-new-cluster* /run/mysqld/wsrep-new-cluster* /run/mariadb/wsrep-new-cluster* \
     /var/lib/mysql/wsrep-new-cluster* "$datadir"/wsrep-new-cluster* /etc/nornir-stack/galera/wsrep-new-cluster

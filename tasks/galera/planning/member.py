@@ -253,6 +253,8 @@ class Member:
     """What its host has recorded about given-up members."""
     is_restoring: bool = False
     """Whether the data directory is from a restore that is not complete."""
+    has_unfinished_restore: bool = False
+    """Whether a restore has begun to stop the members, and has not yet given all of them the restored data."""
     desynced: bool = False
     """Whether `wsrep_desync` is ON: a backup runs, or was killed. The member is then in the state of a donor."""
     is_idle_donor: bool = False

@@ -5,7 +5,6 @@ The scripts that delete or rename folders really run, on a copy of the host's fi
 
 from __future__ import annotations
 
-import json
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -14,10 +13,11 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import DatabaseError, Secret
 from nornir_stack.tasks.galera.backups.catalog import Backup, parse_manifest
+from nornir_stack.tasks.galera.backups.markers import UNFINISHED_RESTORE
 from nornir_stack.tasks.galera.health_endpoint import SCRIPT
 from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import uuid
-from tests.unit.galera.test_backup import DAY, FULL, NOW, TOLD
+from tests.unit.galera.test_backup import DAY, FULL, NOW, TOLD, listing
 from tests.unit.installed_host import InstalledHost
 from tests.unit.scripted import Reply
 
@@ -35,10 +35,12 @@ GRASTATE = f"{DATADIR}/grastate.dat"
 MARKER = "/var/lib/nornir-stack/galera-restored.json"
 OLD_DATA = f"{DATADIR}.before-now"
 NEW = "20261118T110640Z-full"  # the label of a backup at NOW
-OLDEST = replace(FULL, finished=NOW - 17 * DAY)
+SERVER = "11.8.3-MariaDB"
+OLDEST = replace(FULL, server=SERVER, events=(), finished=NOW - 17 * DAY)
 INCREMENT = replace(OLDEST, label="20261102T000000Z-incremental", kind="incremental", base=OLDEST.label)
-RECENT = replace(FULL, label="20261110T000000Z-full", finished=NOW - 8 * DAY)
+RECENT = replace(OLDEST, label="20261110T000000Z-full", finished=NOW - 8 * DAY)
 BUCKET = {"url": "https://s3.example.org", "name": "backups", "access_key": "key", "secret_key": Secret(literal="s3 secret")}
+PASSWORD = Secret(literal="long enough")
 BALANCER = {"virtual_address": "10.0.0.100", "listeners": {"sql": {"port": 3306}}}
 FAILURE = Reply(exit_code=1, err="No space left on device")
 BOOTSTRAP = f"{SCRIPT} galera_new_cluster"  # the end of the command. The probe has the name of the program too
@@ -66,6 +68,9 @@ class Store(InstalledHost):
         self.now = NOW
         host.answer("list the backups in /", self._list_store)
         host.answer("read the position of", TOLD)
+        host.answer("read the release of mariadb-backup", SERVER)
+        host.answer("check the stored files")
+        host.answer("check the files in the bucket")
         host.answer("listen on port", lambda command: host.folders.add(unit_arguments(command)[0]))
         for label in (f"create {HOME}", "remove unfinished backups", "remove .unfinished-", " as complete", "delete 20"):
             host.answer(label, self.run_on_files)
@@ -106,20 +111,20 @@ class Store(InstalledHost):
             if name.startswith((".unfinished-", ".deleting-")):
                 lines.append(f"unfinished {name}")
             elif manifest := self.host.files.get(f"{folder}/{name}/manifest.json"):
-                lines.append("manifest " + manifest.replace("\n", ""))
+                lines.append(f"manifest {name} " + manifest.replace("\n", ""))
         return "\n".join(lines)
 
     def _list_bucket(self, _: Command) -> str:
-        return f"{NOW}\n" + "".join(backup.as_json() for backup in self.cluster.bucket.values())
+        return listing(*self.cluster.bucket.values())
 
     def _delete_copies(self, command: Command) -> None:
         for label in command.argv[8:]:
             del self.cluster.bucket[label]
 
     def _upload(self, command: Command) -> None:
-        folder, *labels = command.argv[8:]
+        folder, _, *labels = command.argv[8:]
         for label in labels:
-            self.cluster.bucket[label] = parse_manifest(json.loads(self.host.files[f"{folder}/{label}/manifest.json"]))
+            self.cluster.bucket[label] = parse_manifest(self.host.files[f"{folder}/{label}/manifest.json"], label)
 
 
 class Member(Store):
@@ -152,6 +157,7 @@ class Member(Store):
             host.answer(label, self.run_on_files)
         host.answer(f" in {STAGING}", self._prepare)
         host.answer("and discard its state file", self._discard)
+        host.answer("systemctl stop mariadb", lambda _: self.stop())
         host.answer(f"mv -- {GRASTATE}", self.run_on_files)
         host.answer("mariadbd --wsrep-recover", f"WSREP: Recovered position: {uuid('A')}:9")
         host.answer(BOOTSTRAP, self.bootstrap)
@@ -190,6 +196,7 @@ class Member(Store):
         host.answer_sql("AS causal_read", [])
         host.answer_sql("FROM nornir_stack.heartbeat", [])
         host.answer_sql("FROM nornir_stack.origin", [{"value": uuid("A")}])
+        host.answer_sql("FROM mysql.event", [])
         host.answer_sql("WHERE ENGINE NOT IN", [])
         host.answer_sql("XA RECOVER", [])
         host.answer_sql("SELECT TABLE_COMMENT", [])
@@ -213,6 +220,8 @@ class Member(Store):
             lines += ["data ibdata1", "database shop"]
         if f"{DATADIR}/restore_in_progress" in self.host.files:
             lines.append("restoring yes")
+        if UNFINISHED_RESTORE in self.host.files:
+            lines.append("unfinished_restore yes")
         addresses = [member.address for member in self.cluster.list_running()]
         lines += [f"answer {peer}" for peer in command.argv[8].split() if peer.partition("/")[0] in addresses]
         lines.append("files")
@@ -239,7 +248,8 @@ class Member(Store):
     def _read_markers(self, _: Command) -> str:
         lines = list(self.restore_lines)
         for word, path in (("staged", f"{STAGING}/staged.json"), ("placed", MARKER)):
-            lines.append(f"{word} " + self.host.files.get(path, "").replace("\n", ""))
+            if path in self.host.files:
+                lines.append(f"{word} " + self.host.files[path].replace("\n", ""))
         return "\n".join(lines)
 
     def _prepare(self, command: Command) -> None:

@@ -16,7 +16,7 @@ from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from nornir_stack import Node, Stage, hosts, settings_of
+from nornir_stack import Node, Stage, Survey, hosts, settings_of
 from nornir_stack.remote_files import files
 from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
@@ -449,6 +449,7 @@ def _replace_backup(cluster: Cluster, patch: pytest.MonkeyPatch) -> None:
 
     for module in (add_member, remove_member, upgrade):
         patch.setattr(module, "backup_before_change", backup_before_change)
+    patch.setattr(upgrade, "read_stores", lambda *_, **__: Survey())
 
 
 def restarted(*names: str) -> list[str]:

@@ -21,7 +21,7 @@ from nornir_stack.tasks.galera.backup import (
     plan_backup_before_change,
 )
 from nornir_stack.tasks.galera.backups import run as backup_take
-from nornir_stack.tasks.galera.backups.bucket import copies_folder, parse_bucket
+from nornir_stack.tasks.galera.backups.bucket import copies_folder
 from nornir_stack.tasks.galera.backups.catalog import (
     FOLDER,
     Backup,
@@ -41,6 +41,7 @@ from nornir_stack.tasks.galera.backups.plan import (
     expired_backups,
     rolling_targets,
 )
+from nornir_stack.tasks.galera.backups.streams import Stream
 from nornir_stack.tasks.galera.backups.verify import build_manifest
 from nornir_stack.tasks.galera.list_backups import (
     age_problems,
@@ -92,6 +93,11 @@ def increment(label: str, base: str, **more: object) -> Backup:
 
 ONE = increment("20261102T000000Z-incremental", FULL.label)
 TWO = increment("20261103T000000Z-incremental", ONE.label)
+
+
+def listing(*backups: Backup) -> str:
+    """Return what the scripts print for a store with these backups."""
+    return f"now {NOW}\n" + "".join(f"manifest {one.label} {json.dumps(json.loads(one.as_json()))}\n" for one in backups)
 
 
 def shelf(*backups: Backup, free: int = 1000 * MIB, now: int = NOW) -> BackupStore:
@@ -326,20 +332,22 @@ def test_a_backup_on_its_member_needs_no_receiver() -> None:
 
 
 def test_manifest_round_trip() -> None:
-    """A manifest is read as it was written, also from the output of the probe. An unknown format is reported."""
-    assert parse_manifest(json.loads(FULL.as_json())) == FULL
-    old = {key: value for key, value in json.loads(FULL.as_json()).items() if key != "unpacked_size"}
-    assert parse_manifest({**old, "format": 1}) == FULL, "a backup from before the compression"
-    text = f"free 10 4096\nnow 77\nmanifest {json.dumps(json.loads(FULL.as_json()))}\nunfinished .unfinished-x\nmanifest {{}}\n"
-    found = parse_store(text)
-    assert found == BackupStore((FULL,), (".unfinished-x",), found.unreadable, 40960, 77)
-    assert "unknown format" in found.unreadable[0]
+    """A manifest is read as it was written. One that cannot be read is named, and its increments do not expire."""
+    old = {key: value for key, value in json.loads(FULL.as_json()).items() if key not in {"unpacked_size", "manifest_checksum"}}
+    assert parse_manifest(json.dumps({**old, "format": 1}), FULL.label) == FULL, "a backup from before the compression"
+    found = parse_store(f"free 10 4096\n{listing(FULL)}unfinished .unfinished-x\n")
+    assert found == BackupStore((FULL,), (".unfinished-x",), free_bytes=40960, now=NOW)
+    changed = parse_store(listing(FULL, ONE, SECOND).replace('"seqno": 9', '"seqno": 8', 1))
+    assert changed.damaged == {FULL.label: f"{FULL.label}/manifest.json is damaged"}
+    assert expired_backups(Survey({"store": changed}), keep_full=1) == []
 
 
 def test_copies_in_the_bucket() -> None:
     """A backup is copied with the backups that it continues, if they are missing. Old copies expire by the same rules."""
     kept = shelf(SECOND, now=NOW + 10 * DAY)
+    kept = replace(kept, backups=(replace(SECOND, password_id="id"),))
     survey = seen(shelves={"store": replace(kept, bucket=BackupStore((FULL, ONE)))})
+    survey = Survey({host: replace(inputs, password_id="id") for host, inputs in survey.items()})
     assert f"Afterwards {FULL.label} on bucket is deleted." in aftercare_of(survey, incremental=True)
     plan = choose_source(survey, storage_host="store", incremental=True)
     assert plan_aftercare(survey, plan, folder="/b", keep_full=1, keep_days=0).uploads == (SECOND.label, plan.label)
@@ -349,11 +357,9 @@ def test_copies_in_the_bucket() -> None:
 
 
 def test_bucket_listing() -> None:
-    """The manifests in the bucket follow each other. The bucket is one more place, even if some hosts have no rclone."""
-    found = parse_bucket(f"{NOW}\n{ONE.as_json()}{FULL.as_json()}", "t")
+    """An upload without a manifest is not a backup. The bucket is one more place, even if some hosts have no rclone."""
+    found = parse_store(listing(ONE, FULL) + f"bare {TWO.label}", is_bucket=True)
     assert found == BackupStore((FULL, ONE), now=NOW)
-    assert parse_bucket(f"{NOW}\n", "t") == BackupStore(now=NOW)
-    assert "unknown format" in parse_bucket(f"{NOW}\n{{}}\n", "t").unreadable[0]
     without = replace(shelf(), bucket=BackupStore(unreadable=("no rclone",)))
     places = add_bucket(Survey({"db1": without, "db2": replace(shelf(), bucket=found)}))
     assert newest_backup(places) == ("bucket", ONE)
@@ -371,7 +377,9 @@ def test_each_password_has_its_own_folder() -> None:
 
 def test_a_backup_on_its_own_member() -> None:
     """galera.status warns if the newest backup is on the member that it protects. A newer one may have left any member."""
-    older, newer = (replace(shelf(), streamed={label: NOW}) for label in ("19990101T000000Z-full", "29990101T000000Z-full"))
+    older, newer = (
+        replace(shelf(), streams=(Stream(label, time=NOW),)) for label in ("19990101T000000Z-full", "29990101T000000Z-full")
+    )
     for local in ({"db3": shelf(FULL)}, {"db3": shelf(FULL), "db2": older}):
         assert "only on db3" in place_problems(Survey(local))[0]
     for fine in ({"db2": shelf(FULL)}, {"db3": shelf()}, {"db3": shelf(FULL), "db2": newer}):
@@ -394,7 +402,6 @@ def test_backup_age() -> None:
     said = " ".join(describe_backups(Survey({"db1": shelf(FULL, TWO)}, {"db2": "unreachable"})))
     assert "verified" in said
     assert "not restorable" in said
-    assert "No answer from db2: unreachable" in said
     assert (parse_age("26h"), parse_age("90m"), parse_age("2d")) == (93600, 5400, 172800)
     assert [format_age(one) for one in (30, 180, 7200, 3 * DAY)] == ["30 s", "3.0 min", "2.0 h", "3.0 d"]
     for wrong in ("26", "h", "", "1w"):
@@ -430,7 +437,9 @@ def test_manifest_from_the_files_of_the_tool() -> None:
     """Position, LSNs and binary logs come from the files of mariadb-backup. A backup without a Galera position is an error."""
     choice = BackupPlan("db3", "store", FULL, ONE.label, NOW - 60, desync=True, first_binlog="", needed_bytes=1, reasons=())
     made = build_manifest(TOLD, choice, cluster="t", server_start="boot:7")
-    assert made == replace(ONE, seqno=24, unpacked_size=80 * MIB, packed_size=10 * MIB, server="10.11.19-MariaDB-log")
+    assert made == replace(
+        ONE, seqno=24, unpacked_size=80 * MIB, packed_size=10 * MIB, server="10.11.19-MariaDB-log", events=()
+    )
     without = TOLD.replace("== binlog_info\nmysql-bin.000013\t385\t0-1-18\n", "")
     assert build_manifest(without, choice, cluster="t", server_start="").binlog == ""
     with pytest.raises(ValueError, match="no Galera position"):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 from typing import TYPE_CHECKING
 
@@ -41,25 +42,13 @@ def backup(tmp_path: Path) -> Path:
 
 
 def test_only_the_password_opens_a_backup(backup: Path) -> None:
-    """The manifest stays readable. Another password fails, and leaves the files as they are."""
+    """The manifest stays readable. Another password gives none of the other files."""
     assert set(content(backup)) == {name if name == "manifest.json" else f"{name}.bin" for name in FILES}
-    assert run(DECRYPT, backup.parent, "another password") != 0
+    other = shutil.copytree(backup, backup.parent / "other")
+    run(DECRYPT, other, "another password")
+    assert not any(data for name, data in content(other).items() if name != "manifest.json")
     assert run(DECRYPT, backup.parent) == 0
     assert content(backup) == FILES
-
-
-@pytest.mark.parametrize("size", [0, 40])
-@pytest.mark.parametrize(("cut", "works"), [("log.000001.4", True), ("log.000001.0", False)])
-def test_a_member_is_lost_during_an_upload(backup: Path, size: int, cut: str, *, works: bool) -> None:
-    """An incomplete last part of the binary logs is left out. Any other damage fails."""
-    parts = backup / "stream/parts"
-    parts.mkdir(parents=True)
-    whole = (backup / "data.tar.zst.bin").read_bytes()
-    for name in ("log.000001.0", "log.000001.4"):
-        (parts / f"{name}.bin").write_bytes(whole[:size] if name == cut else whole)
-    assert (run(DECRYPT, backup.parent) == 0) == works
-    if works:
-        assert content(parts) == {"log.000001.0": b"rows"}
 
 
 def test_a_password_has_one_line(tmp_path: Path) -> None:

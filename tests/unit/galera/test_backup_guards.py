@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -23,11 +24,13 @@ from tests.unit.galera.backed_up_cluster import (
     INCREMENT,
     NEW,
     OLDEST,
+    PASSWORD,
     RECENT,
     Cluster,
     unit_arguments,
 )
 from tests.unit.galera.model_cluster import steps
+from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import TOLD, seen
 from tests.unit.scripted import Reply, lose_answer, reasons
 from tests.unit.system.models import Apt
@@ -105,6 +108,13 @@ def test_each_host_deletes_its_own_expired_backups(cluster: Cluster) -> None:
     cluster["db2"].add(RECENT)
     assert cluster.site.run(backup(keep_full=2)).exit_code == 0
     assert [member.list_folder() for member in cluster.members.values()] == [[], [RECENT.label], [NEW]]
+
+
+def test_a_backup_notes_its_successor(cluster: Cluster) -> None:
+    """So a restore notices if the newest backup has disappeared."""
+    cluster["db3"].add(replace(RECENT, origin=uuid("A")))
+    assert cluster.site.run(backup()).exit_code == 0
+    assert cluster["db3"].list_folder(f"{HOME}/{RECENT.label}") == [f"followed-by.{NEW}", "manifest.json"]
 
 
 def test_a_backup_that_is_gone_is_not_deleted_again(cluster: Cluster) -> None:
@@ -216,7 +226,7 @@ def test_a_storage_host_gets_the_backup_and_the_binary_logs(cluster: Cluster) ->
     cluster.store.add(OLDEST)
     cluster.site["store"].files[RECEIVER_UNIT] = "old"
     cluster.site["db1"].files[STREAM_UNIT] = "old"
-    cluster.site["db1"].answer("size of /", "data 1024\nlogin")  # without binary logs, it cannot be a standby
+    cluster.site["db1"].answer("size of /", "data 1024\nlogin")  # without binary logs, it has no stream
     assert cluster.site.run(backup(storage_host="store", keep_full=1)).exit_code == 0
     assert [change for change in cluster.site.changes if " /" not in change] == [
         "store: listen on port 4569",
@@ -263,6 +273,7 @@ def test_the_receiver_of_another_cluster_is_not_replaced(cluster: Cluster) -> No
     cluster.site["store"].files["/usr/local/sbin/galera-binlogs-receiver"] = script
     assert cluster.site.run(backup(storage_host="store")).exit_code == 0
     assert cluster.site.changes[-1] == f"store: mark {NEW} as complete"
+    assert '"is_streamed": false' in cluster.site["store"].files[f"{HOME}/{NEW}/manifest.json"]
 
 
 def test_the_receiver_of_another_cluster_is_not_stopped(cluster: Cluster) -> None:
@@ -276,7 +287,7 @@ def test_the_receiver_of_another_cluster_is_not_stopped(cluster: Cluster) -> Non
 
 @pytest.fixture
 def with_bucket(scripted: Script) -> Cluster:
-    cluster = Cluster(scripted, backup_bucket=BUCKET)
+    cluster = Cluster(scripted, backup_bucket=BUCKET, backup_password=PASSWORD)
     cluster.bucket |= {backup.label: backup for backup in (OLDEST, INCREMENT, RECENT)}
     return cluster
 
@@ -287,7 +298,7 @@ def test_only_expired_copies_are_deleted_in_the_bucket(with_bucket: Cluster) -> 
     assert list(with_bucket.bucket) == [RECENT.label, NEW]
     assert with_bucket.site.changes[-1] == f"db3: delete {INCREMENT.label}, {OLDEST.label} in the bucket"
     (delete,) = with_bucket.site["db3"].commands("rclone deletefile")
-    assert delete.argv[7] == "backups/shop"
+    assert delete.argv[7].startswith("backups/shop.")
 
 
 def test_hosts_delete_before_the_upload(with_bucket: Cluster) -> None:
@@ -302,7 +313,7 @@ def test_hosts_delete_before_the_upload(with_bucket: Cluster) -> None:
         "copy to the bucket",
         "binary logs",
         "stream binary logs",
-        "standby streams",
+        "streams of other members",
         "delete in the bucket",
     ]
 
@@ -352,3 +363,33 @@ def test_a_backup_goes_to_the_place_of_the_schedule(cluster: Cluster) -> None:
 
 def test_a_silent_storage_host_is_named(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     assert lose_answer(monkeypatch, "binary logs", "store") in reasons(cluster.site.run(backup(storage_host="store")))
+
+
+@pytest.mark.parametrize("storage_host", ["", "store"])
+def test_nothing_reaches_the_bucket_without_a_password(scripted: Script, storage_host: str) -> None:
+    """The local backup goes on. A stream that an earlier release started to the bucket ends, or goes to the storage host."""
+    cluster = Cluster(scripted, backup_bucket=BUCKET)
+    cluster.bucket[OLDEST.label] = OLDEST
+    cluster.site["db3"].files[STREAM_UNIT] = "old"
+    report = cluster.site.run(backup(storage_host=storage_host, keep_full=1))
+    assert (report.exit_code, "Declare galera.backup_password" in reasons(report)) == (1, True)
+    assert f"{storage_host or 'db3'}: mark {NEW} as complete" in cluster.site.changes
+    assert list(cluster.bucket) == [OLDEST.label]
+    assert bool(cluster.site["db3"].commands("stop the stream")) == (not storage_host)
+    assert "s3.example.org" not in cluster.site["db3"].files.get("/usr/local/sbin/galera-binlogs", "")
+
+
+@pytest.mark.parametrize(("versions", "problem"), [(["10.11.19", "11.8.3"], ""), (["10.11.19"] * 2, "cannot verify a backup")])
+def test_the_storage_host_follows_an_upgrade(scripted: Script, versions: list[str], problem: str) -> None:
+    """It gets the repository of the members, and the newer tool."""
+    source = {"uri": "https://example.org/11.8", "suite": "bookworm", "key": "/etc/apt/keyrings/db.asc"}
+    cluster = Cluster(scripted, release={"version": "11.8", "repository": source})
+    store = cluster.site["store"]
+    store.files[source["key"]] = "key"
+    store.answer("let apt check")
+    store.answer("simulate apt-get install", "simulation\n")
+    store.answer("read the release of mariadb-backup", lambda _: versions.pop(0))
+    report = cluster.site.run(bind(install_tools, release="11.8"), on=hosts("store"))
+    assert (report.ok, problem in reasons(report)) == (not problem, True)
+    assert "store: install mariadb-backup, without starting services" in cluster.site.changes
+    assert source["uri"] in store.files["/etc/apt/sources.list.d/nornir-stack-mariadb.sources"]

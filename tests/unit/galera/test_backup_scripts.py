@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.galera.backups import binlog_stream, bucket, encryption, restore_observe, restore_run, run, verify
+from nornir_stack.tasks.galera.backups import binlog_stream, bucket, fetch, replay, restore_observe, restore_run, run, verify
 from nornir_stack.tasks.galera.restore_database import _COPY
+from tests import ROOT
 from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:
@@ -17,12 +18,17 @@ if TYPE_CHECKING:
 INFO = "tool_version = 11.8.3\n"
 VERSION = '[ "$1" != --version ] || echo "based on MariaDB server 11.8.3"'
 PROGRAMS = ("rclone", "mariadb", "mariadbd", "mariadb-admin", "mariadb-backup", "mariadb-binlog", "mariadb-dump", "mbstream")
+SERVER = """data=${5#*=}; trap 'kill $!; rm "$data/private.pid"; exit 0' TERM
+sleep 60 & echo $$ >"$data/private.pid"; echo up >"$data/private.sock"; wait"""
 PRIVILEGED = ("runuser", "chown", "systemctl", "sync", "restorecon")
 
 
 @pytest.fixture
 def shell(tmp_path: Path) -> Shell:
-    return Shell(tmp_path, *PROGRAMS, *PRIVILEGED)
+    shell = Shell(tmp_path, *PROGRAMS, *PRIVILEGED)
+    shell.replace("runuser", SERVER)
+    shell.replace("mariadb-admin", '[ -s "${3#*=}" ]')
+    return shell
 
 
 @pytest.mark.parametrize("script", [verify._DELETE, verify._REMOVE_UNFINISHED], ids=["expired", "unfinished"])
@@ -55,9 +61,10 @@ def test_a_failure_in_the_pipe_fails_the_backup(shell: Shell, tool: str, receive
     assert shell.run(run.TAKE_BACKUP, "/run", "", "", "", receiver).returncode != 0
 
 
-def test_a_missing_file_fails_the_transfer(shell: Shell) -> None:
-    """The receiver succeeds."""
-    assert shell.run(restore_run.SEND_FILES, "/run", "/run", "missing", "", "cat").returncode != 0
+@pytest.mark.parametrize(("tar", "receiver"), [("exit 2", "cat"), ("", "false")])
+def test_a_failure_in_the_pipe_fails_the_transfer(shell: Shell, tar: str, receiver: str) -> None:
+    shell.replace("tar", tar)
+    assert shell.run(fetch.SEND_FILES, "/run", "/run", "file", "", receiver).returncode != 0
 
 
 @pytest.mark.parametrize("bases", [[], ["/base"]], ids=["full", "increment"])
@@ -87,7 +94,7 @@ def test_only_an_intact_backup_is_prepared(shell: Shell, damage: dict[str, str])
     files = {"data/ibdata1": "rows", "data/xtrabackup_info": INFO, "data/grastate.dat": "", "files.sha256": sums} | damage
     shell.write({f"stage/from/full/{name}": text.format(other=other) for name, text in files.items()})
     shell.replace("mariadb-backup", VERSION)
-    done = shell.run(restore_run._PREPARE, "/run", "/stage", hashlib.sha256(sums.encode()).hexdigest(), "full")
+    done = shell.run(replay.PREPARE, "/run", "/stage", hashlib.sha256(sums.encode()).hexdigest(), "full")
     assert (done.returncode, shell.read("stage/data")) == ((1, {}) if damage else (0, {"ibdata1": "rows"}))
 
 
@@ -118,20 +125,20 @@ def test_what_prevents_a_restore_is_found(shell: Shell) -> None:
 @pytest.mark.parametrize("failing", ["", "mariadb-binlog", "mariadb"])
 def test_binary_logs_are_replayed_only_on_the_private_server(shell: Shell, failing: str) -> None:
     """The server has its own data, and no connection to the cluster. A failure in the pipe fails the replay."""
-    shell.write({"stage/from/log": "", "stage/data/ibdata1": ""})
+    shell.write(
+        {"stage/from/table": "4 1\n385 2\n500 3\n900\n", "stage/replay.txt": "log table 2 3\n", "stage/data/ibdata1": ""}
+    )
     if failing:
-        shell.replace(failing, 'case "$*" in *SHUTDOWN) ;; *) exit 1 ;; esac')
-    done = shell.run(restore_run._REPLAY, "/run", "/stage", "385", "--stop-datetime=2026-11-24 18:00:00", "log")
+        shell.replace(failing, 'case "$*" in *"DO 1" | *-B) ;; *) exit 1 ;; esac')
+    done = shell.run(replay.REPLAY, "/run", "/stage", "")
     assert done.returncode == (1 if failing else 0)
     (server,) = shell.calls("runuser")
     options = {"--datadir=/stage/data", "--wsrep-on=OFF", "--wsrep-provider=none", "--skip-networking", "--skip-log-bin"}
     options |= {"--event-scheduler=OFF", "--skip-slave-start", "--skip-symbolic-links", "--aria-log-dir-path=/stage/data"}
     options |= {f"--innodb-{name}=/stage/data" for name in ("data-home-dir", "log-group-home-dir", "undo-directory")}
     assert options <= set(server.split())
-    assert [call.split()[2] for call in shell.calls("mariadb --user")] == ["--socket=/stage/data/private.sock"] * 2
-    assert (
-        "--start-position=385 --stop-datetime=2026-11-24 18:00:00 --verify-binlog-checksum" in shell.calls("mariadb-binlog")[0]
-    )
+    assert [call.split()[2] for call in shell.calls("mariadb --user")] == ["--socket=/stage/data/private.sock"] * 3
+    assert "--start-position=385 --stop-position=900 --verify-binlog-checksum" in shell.calls("mariadb-binlog")[0]
 
 
 @pytest.mark.parametrize(
@@ -148,7 +155,7 @@ def test_binary_logs_are_replayed_only_on_the_private_server(shell: Shell, faili
 def test_a_copy_writes_only_to_its_own_database(shell: Shell, case: str, dump: str, steps: list[str]) -> None:
     """Only the rest of an interrupted run is dropped, and only a complete copy gets the final comment."""
     shell.write({"stage/data/ibdata1": ""})
-    shell.replace("mariadb", f"case \"$*\" in {case} *'-N -B') echo 100 ;; esac")
+    shell.replace("mariadb", f"case \"$*\" in {case} *'utf8mb4 -N -B') ;; *'-N -B') echo 100 ;; esac")
     shell.replace("mariadb-dump", dump)
     done = shell.run(_COPY, "/run", "/stage", "shop", "", "rescue", "shop from x", "db2", "100")
     texts = {"load": "--max-allowed-packet=1G rescue"} | {
@@ -178,7 +185,7 @@ esac"""
 def test_an_upload_deletes_only_incomplete_copies(shell: Shell, failing: str, verbs: list[str]) -> None:
     """The manifest is uploaded last. The new copy stays although the listing does not have its manifest yet."""
     shell.replace("rclone", f'[ "$2" != {failing} ] || exit 1\n{LISTING}')
-    done = shell.run(f"store=s3\n{bucket.UPLOAD}", "/run", "new")
+    done = shell.run(f"store=s3\n{bucket.UPLOAD}", "/run", "", "new")
     assert [call.split()[1] for call in shell.calls("rclone")] == verbs
     assert shell.calls("rclone copy ") == ["rclone copy --exclude /manifest.json -- new s3/new"]
     assert set(shell.calls("purge")) <= {"rclone purge -- s3/broken"}
@@ -192,40 +199,14 @@ def test_a_copy_loses_its_manifest_first(shell: Shell) -> None:
     assert shell.calls("rclone") == ["rclone deletefile -- s3/increment/manifest.json", "rclone purge -- s3/increment"]
 
 
-@pytest.mark.parametrize(("names", "exit_code"), [(["log.0", "log.4.bin"], 0), (["log.0.bin", "log.4"], 1)])
-def test_only_the_last_part_may_be_damaged(shell: Shell, names: list[str], exit_code: int) -> None:
-    """A file that rclone cannot decrypt keeps the suffix .bin."""
-    shell.write({f"from/full/stream/parts/{name}": "" for name in names})
-    assert shell.run(encryption.USE_CRYPT + encryption.DECRYPT, "/from").returncode == exit_code
-    assert set(shell.read("from/full/stream/parts")) == set(names) - {"log.4.bin"}
-
-
-def test_a_missing_part_of_a_binary_log_fails(shell: Shell) -> None:
-    """The gap would look like the end of the log."""
-    shell.write({"from/stream/parts/log.1.0": "1234", "from/stream/parts/log.1.8": "9"})
-    assert "from byte 4 on is missing" in shell.run(restore_run.JOIN_PARTS, "/from", "stream/parts").stderr
-    assert shell.read("from")["log.1"] == "1234"
-
-
-def test_another_log_with_the_same_name_overwrites_no_part(shell: Shell) -> None:
-    """After an SST the member begins its binary logs again."""
-    shell.replace("sleep", "kill $PPID")  # one pass
-    shell.replace("rclone", "cat >/dev/null")
-    arguments = (
-        f"store=s3\n{binlog_stream.STREAM_BINLOGS}",
-        "",
-        "label",
-        "bin.000014",
-        "/data",
-        "/data/bin.index",
-        "/position",
-        "",
+def test_parts_are_joined_up_to_a_gap(shell: Shell) -> None:
+    """Parts may overlap after a failed upload. A gap must not look like the end of the log."""
+    shell.write(
+        {"parts/log.1.000": "1234", "parts/log.1.002": "3456", "parts/log.1.003": "4", "parts/log.1.008": "9", "logs/.keep": ""}
     )
-    shell.write({"data/bin.index": "./bin.000014\n", "data/bin.000014": "the first log of this name"})
-    shell.run(*arguments)
-    shell.write({"data/bin.000014": "another and longer log of this name"})
-    assert shell.run(*arguments).returncode == 3
-    assert shell.calls("parts") == ["rclone rcat --quiet s3/parts/bin.000014.000000000000"]
+    script = (ROOT / "tasks/galera/backups/join_parts.sh").read_text()
+    assert "log.1 from byte 6 on is missing" in shell.run(f"{script}join_parts parts logs").stdout
+    assert shell.read("logs")["log.1"] == "123456"
 
 
 def test_a_stopped_stream_loses_only_its_own_files(shell: Shell) -> None:

@@ -9,13 +9,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.galera.backups.catalog import parse_store
+from nornir_stack.tasks.galera.backups.catalog import READ_STORE, parse_store
 from nornir_stack.tasks.galera.backups.observe import READ_SIZES, parse_sizes
 from nornir_stack.tasks.galera.backups.plan import BackupPlan
-from nornir_stack.tasks.galera.backups.restore_run import _PREPARE
+from nornir_stack.tasks.galera.backups.replay import PREPARE
 from nornir_stack.tasks.galera.backups.run import END_BACKUP, TAKE_BACKUP
 from nornir_stack.tasks.galera.backups.verify import DESCRIBE_BACKUP, UNPACK_DATA, VERIFY_BACKUP, build_manifest
-from tests import ROOT
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import FULL, MIB, NOW
 
@@ -186,7 +185,7 @@ def test_restored_data_has_no_links_to_the_running_server(tmp_path: Path) -> Non
     (backup / "data/shop/far.ibd").write_text("rows")
     (backup / "data/shop/far.isl").write_text("/srv/fast/shop/far.ibd")
     assert bench.run(VERIFY_BACKUP, backup).returncode == 0
-    done = bench.run(_PREPARE, tmp_path, tmp_path, hashlib.sha256((backup / "files.sha256").read_bytes()).hexdigest(), "full")
+    done = bench.run(PREPARE, tmp_path, tmp_path, hashlib.sha256((backup / "files.sha256").read_bytes()).hexdigest(), "full")
     assert done.returncode == 0, done
     assert [path.name for path in (tmp_path / "data/shop").iterdir()] == ["far.ibd"]
 
@@ -211,7 +210,7 @@ def test_a_backup_is_prepared_without_room_for_two_copies(tmp_path: Path) -> Non
     sh -c "$1" sh "$2" "$2/stage" "$3" full
     cmp "$2/rows" "$2/stage/data/ibdata1"
     """
-    done = bench.run('unshare --mount sh -c "$@"', on_small_disk, "sh", _PREPARE, tmp_path, checksum)
+    done = bench.run('unshare --mount sh -c "$@"', on_small_disk, "sh", PREPARE, tmp_path, checksum)
     assert done.returncode == 0, done.stderr
 
 
@@ -220,9 +219,9 @@ def test_a_link_to_a_backup_is_not_another_backup(tmp_path: Path) -> None:
 
     Source: https://github.com/grke/burp/issues/821
     """
-    for name, text in {FULL.label: FULL.as_json(), "copy": FULL.as_json(), "damaged": ""}.items():
+    for name, text in {FULL.label: FULL.as_json(), "copy": FULL.as_json(), "20261102T000000Z-full": ""}.items():
         (tmp_path / name).mkdir()
         (tmp_path / name / "manifest.json").write_text(text)
     (tmp_path / "current").symlink_to(FULL.label)
-    store = parse_store(subprocess.check_output(["sh", ROOT / "tasks/galera/backups/read_store.sh", tmp_path], text=True))
-    assert (store.backups, len(store.unreadable)) == ((FULL,), 1)
+    store = parse_store(subprocess.check_output(["sh", "-c", READ_STORE, "sh", tmp_path], text=True))
+    assert (store.backups, len(store.damaged)) == ((FULL,), 1)

@@ -9,7 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.galera.backups.bucket import RCLONE, UPLOAD
+from nornir_stack.tasks.galera.backups.bucket import _DOWNLOAD, LIST_BUCKET, RCLONE, UPLOAD
+from nornir_stack.tasks.galera.backups.catalog import parse_store
+from nornir_stack.tasks.galera.backups.integrity import CHECK_IN_BUCKET, remove_damaged
+from tests.unit.galera.stored_cluster import LABEL, LAST_POSITION, StoredCluster, write_programs
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -18,22 +21,51 @@ pytestmark = pytest.mark.heavy
 OLD, BROKEN, NEW = "20261101T000000Z-full", "20261102T000000Z-full", "20261103T000000Z-full"
 
 
+@pytest.fixture
+def run(tmp_path: Path):
+    """Return a function that runs a script on the bucket."""
+    program = f"export RCLONE_CONFIG_STORE_TYPE=alias RCLONE_CONFIG_STORE_REMOTE={tmp_path}\nexec {shutil.which('rclone')} "
+    write_programs(tmp_path / "bin", {"rclone": f'{program}"$@"'})
+
+    def run_script(password: str, script: str, *values: object) -> str:
+        words = ["sh", "-c", RCLONE + script, "sh", "http://s3", "r", "key", "backups/shop", *map(str, values)]
+        env = {**os.environ, "PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
+        return subprocess.check_output(words, input=f"{password}\nsecret\n", env=env, text=True)
+
+    return run_script
+
+
 @pytest.mark.parametrize("password", ["", "pass word"])
-def test_the_rest_of_an_interrupted_upload_is_deleted(tmp_path: Path, password: str) -> None:
+def test_damage_in_the_bucket(tmp_path: Path, run, password: str) -> None:
+    """A file that cannot be decrypted is named like any other damage, and the others can still be downloaded."""
+    assert parse_store(run(password, LIST_BUCKET), is_bucket=True).backups == ()
+    cluster = StoredCluster(tmp_path / "local")
+    cluster.renew()
+    run(password, UPLOAD, cluster.home, "", LABEL)
+    bucket = parse_store(run(password, LIST_BUCKET), is_bucket=True)
+    assert (len(bucket.backups), [stream.position for stream in bucket.streams]) == (1, [LAST_POSITION] * 2)
+    assert remove_damaged(bucket, run(password, CHECK_IN_BUCKET, 1 << 20, LABEL)) == bucket
+
+    copy = tmp_path / "backups/shop" / LABEL
+    for path in (min(copy.glob("stream/parts/*")), *copy.glob("manifest.json*")):
+        path.write_bytes(path.read_bytes()[:99] + b"XXXXXXXX" + path.read_bytes()[107:])
+    checked = remove_damaged(bucket, run(password, CHECK_IN_BUCKET, 1 << 20, LABEL))
+    assert [stream.problem for stream in checked.streams] == [f"part 1 in {LABEL}/stream/parts is missing or damaged", ""]
+    assert list(parse_store(run(password, LIST_BUCKET), is_bucket=True).damaged) == [LABEL]
+    run(password, _DOWNLOAD, tmp_path / "got", f"{LABEL}/stream")
+    assert len(list((tmp_path / "got" / LABEL).glob("stream/parts.db1/*"))) == 3
+
+
+@pytest.mark.parametrize("password", ["", "pass word"])
+def test_the_rest_of_an_interrupted_upload_is_deleted(tmp_path: Path, run, password: str) -> None:
     """After an upload the bucket has only complete copies. Folders of others stay. A second run changes nothing."""
-    program = f"#!/bin/sh\nexport RCLONE_CONFIG_STORE_TYPE=alias RCLONE_CONFIG_STORE_REMOTE={tmp_path}\nexec {shutil.which('rclone')} "
-    (tmp_path / "bin").mkdir()
-    (tmp_path / "bin/rclone").write_text(f'{program}"$@"\n')
-    (tmp_path / "bin/rclone").chmod(0o755)
     for label in (OLD, BROKEN, NEW):
         (tmp_path / "local" / label / "data").mkdir(parents=True)
         for name in ("manifest.json", "data/info"):
             (tmp_path / "local" / label / name).write_text("{}")
 
     def upload(*labels: str) -> list[str]:
-        words = ["sh", "-c", RCLONE + UPLOAD, "sh", "http://s3", "r", "key", "backups/shop", str(tmp_path / "local"), *labels]
-        env = {**os.environ, "PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
-        subprocess.run(words, input=f"{password}\nsecret\n", env=env, text=True, check=True)
+        run(password, UPLOAD, tmp_path / "local", "", *labels)
         return sorted(path.name for path in (tmp_path / "backups/shop").iterdir())
 
     assert upload(OLD, BROKEN) == [OLD, BROKEN]

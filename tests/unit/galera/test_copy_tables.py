@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.heavy
 # The private server runs already, and stays.
-SCRIPT = 'start_server() { socket=$PRIVATE; }\nstop_server() { [ ! -e "$run/failed" ]; }\n'
+SCRIPT = 'start_server() { socket=$PRIVATE; }\nprivate() { mariadb --socket="$socket" "$@"; }\nstop_server() { [ ! -e "$run/failed" ]; }\n'
 SCRIPT += (ROOT / "tasks/galera/backups/copy_tables.sh").read_text()
 # MariaDB 11.8 has no-autocommit by default.
 OPTIONS = "[client]\nsocket={}\n[mariadb-dump]\nno-autocommit\n"
@@ -64,7 +64,7 @@ def copy(
 def test_only_tables_are_copied(servers: tuple[Server, Server], tmp_path: Path, table: str, tables: str) -> None:
     """The copy needs no database with the old name, and does not change one. Each statement is a transaction.
 
-    Galera refuses transactions above 2 GiB. Triggers and routines would bring an ALTER DATABASE with the old name.
+    Galera refuses transactions above 2 GiB. A dump of triggers and routines would bring an ALTER DATABASE with the old name.
     """
     target = f"rescue_{table}"
     before = ask(servers[1], "SHOW GLOBAL STATUS LIKE 'Com_commit'")
@@ -72,7 +72,8 @@ def test_only_tables_are_copied(servers: tuple[Server, Server], tmp_path: Path, 
     assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
     assert ask(servers[1], "SHOW GLOBAL STATUS LIKE 'Com_commit'") == before
     assert ask(servers[1], f"SHOW TABLES FROM {target}; SELECT * FROM {target}.orders") == f"{tables}1\n2\n"  # noqa: S608
-    assert ask(servers[1], f"SHOW TRIGGERS FROM {target}; SHOW PROCEDURE STATUS WHERE Db = '{target}'") == ""
+    assert ask(servers[1], f"SHOW PROCEDURE STATUS WHERE Db = '{target}'") == ""
+    assert ask(servers[1], f"SHOW TRIGGERS FROM {target}").startswith("note\tINSERT\torders\t")
 
 
 def test_a_copy_must_fit_on_each_member(servers: tuple[Server, Server], tmp_path: Path) -> None:
@@ -131,3 +132,21 @@ def test_a_server_without_autocommit(servers: tuple[Server, Server], tmp_path: P
     ask(servers[1], "SET GLOBAL autocommit = 1")
     assert done.returncode == 0
     assert ask(servers[1], "SELECT * FROM manual.orders") == "1\n2\n"
+
+
+def test_triggers_and_foreign_keys_work_in_the_copy(servers: tuple[Server, Server], tmp_path: Path) -> None:
+    """The triggers keep their order and their texts, and do not fire for the copied rows."""
+    schema = r"""
+    USE shop; SET NAMES utf8mb4;
+    CREATE TABLE items (id INT, text VARCHAR(20) CHARSET utf8mb4, FOREIGN KEY (id) REFERENCES orders (id));
+    INSERT INTO items VALUES (1, 'old');
+    CREATE TRIGGER shop.`a``b` BEFORE INSERT ON shop.items FOR EACH ROW SET NEW.text = CONCAT(NEW.text, 'it''s \\ ö');
+    DELIMITER //
+    CREATE TRIGGER z BEFORE INSERT ON items FOR EACH ROW PRECEDES `a``b` BEGIN SET NEW.text = ';'; END//
+    """
+    ask(servers[0], schema)
+    done = copy(servers, tmp_path, "", "keyed")
+    ask(servers[0], "DROP TABLE shop.items")
+    assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
+    inserted = "SET NAMES utf8mb4; INSERT IGNORE INTO keyed.items VALUES (2, ''), (3, ''); SELECT text FROM keyed.items"
+    assert ask(servers[1], inserted) == "old\n;it's \\\\ ö\n"

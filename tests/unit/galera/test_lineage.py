@@ -8,16 +8,18 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import RefusedError, Survey
-from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLogs, choose_binlogs
-from nornir_stack.tasks.galera.backups.bucket import parse_bucket
+from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLog, LiveLogs, list_sources
+from nornir_stack.tasks.galera.backups.bucket import has_other_password
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, separate_foreign
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
 from nornir_stack.tasks.galera.backups.plan import expired_backups
 from nornir_stack.tasks.galera.backups.restore_plan import RestorePlan, RestoreRequest, decide_restore
+from nornir_stack.tasks.galera.backups.streams import Stream
+from nornir_stack.tasks.galera.backups.target import Target
 from nornir_stack.tasks.galera.backups.windows import find_windows
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import FULL, NOW, WELL, shelf
-from tests.unit.galera.test_restore import EMPTY, seen
+from tests.unit.galera.test_restore import EMPTY, LATEST, seen
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -35,11 +37,12 @@ FIRST = taken(1, "A")
 
 
 def store_of(*backups: Backup, me: tuple[str, ...] = PRODUCTION, streamed: Mapping[str, int] | None = None) -> BackupStore:
-    return separate_foreign(replace(shelf(*backups), streamed=streamed or {}), me)
+    streams = tuple(Stream(label, time=time) for label, time in (streamed or {}).items())
+    return separate_foreign(replace(shelf(*backups), streams=streams), me)
 
 
 def latest(store: BackupStore, rows: Mapping[str, str] = EMPTY, label: str = "") -> RestorePlan:
-    return decide_restore(seen(rows, kept={"store": store}), RestoreRequest(backup=label, latest=True, replace_cluster="t"))
+    return decide_restore(seen(rows, kept={"store": store}), RestoreRequest(backup=label, until=LATEST, replace_cluster="t"))
 
 
 def test_production_ignores_the_backups_of_a_test_system() -> None:
@@ -95,7 +98,7 @@ def test_an_older_backup_whose_logs_reach_further() -> None:
     store = store_of(FIRST, replace(taken(2, "A"), member="db2"), streamed={FIRST.label: NOW + 3 * 3600})
     assert latest(store).backup == FIRST
     ((_, end),) = find_windows(Survey({"store": store}))
-    assert decide_restore(seen(EMPTY, kept={"store": store}), RestoreRequest(until=end)).backup == FIRST
+    assert decide_restore(seen(EMPTY, kept={"store": store}), RestoreRequest(until=Target(time=end))).backup == FIRST
 
 
 def test_a_cluster_without_a_backup_of_its_own() -> None:
@@ -103,31 +106,46 @@ def test_a_cluster_without_a_backup_of_its_own() -> None:
     assert [len(timeline_problems(stores, [uuid(letter)])) for letter in "AB"] == [0, 1]
 
 
-def logs(end: int, *ages: int) -> LiveLogs:
-    """Return logs from number 13 on, which were created so many seconds before the backup began."""
-    return LiveLogs({f"mysql-bin.{13 + number:06}": FIRST.started - age for number, age in enumerate(ages)}, end)
+def logs(*ages: int, first: int = 13) -> LiveLogs:
+    """Return logs that were created so many seconds before the backup began."""
+    return LiveLogs(
+        tuple(LiveLog(f"mysql-bin.{number:06}", FIRST.started - age) for number, age in enumerate(ages, first)), NO_END
+    )
 
 
 @pytest.mark.parametrize(
-    ("live", "until", "member", "first"),
+    ("live", "sources"),
     [
-        ({"db1": logs(NO_END, 900), "db3": logs(NO_END, 900, 0)}, NO_END, "", "mysql-bin.000014"),
-        ({"db1": logs(NO_END, 900, 500, 5), "db3": logs(NOW + 4000, 900, 0)}, NO_END, "db1", "mysql-bin.000014"),
-        ({"db1": logs(NO_END, 900), "db3": logs(NOW + 4000, 900, 0)}, NOW + 3900, "", "mysql-bin.000014"),
-        ({"db1": logs(NO_END, -500)}, NO_END, "", ""),  # it has taken an SST since
+        ({}, ["db3 parts", "db1 parts.db1"]),
+        ({"db1": logs(900, 500, 5), "db3": logs(900, 0)}, ["db3 ", "db3 000013", "db1 000014"]),
+        ({"db1": logs(-500)}, ["db3 parts", "db1 000013", "db1 parts.db1"]),  # it has taken an SST since
+        ({"db3": logs(-20, first=14)}, ["db3 000014", "db3 parts", "db1 parts.db1"]),  # the older logs were purged
     ],
 )
-def test_whose_logs_continue_a_backup(live: dict[str, LiveLogs], until: int, member: str, first: str) -> None:
-    sources = choose_binlogs(FIRST, shelf(FIRST), live, until)
-    assert (sources.other_member, sources.live) == (member, first)
+def test_whose_logs_continue_a_backup(live: dict[str, LiveLogs], sources: list[str]) -> None:
+    """A stream is only needed if its member no longer has these logs."""
+    store = replace(shelf(FIRST), streams=(Stream(FIRST.label, "", NOW + 4000), Stream(FIRST.label, "db1", NOW + 5000)))
+    found = list_sources(FIRST, store, live)
+    assert [f"{one.member} {one.live[-6:] or one.stream.rpartition('/')[2]}" for one in found] == sources
 
 
-def test_the_stream_of_a_standby() -> None:
-    lines = f"streamed {FIRST.label} {NOW + 4000}\nstandby {FIRST.label} db1 {NOW + 5000}\n"
-    sources = latest(parse_bucket(f"{NOW}\n{FIRST.as_json()}{lines}", "t")).binlogs
-    assert (sources.parts, sources.end) == (f"{FIRST.label}/stream/parts.db1", NOW + 5000)
+@pytest.mark.parametrize(("folder", "is_other"), [("shop/", False), ("shop.0123456789ab/", True), ("shop2/", False)])
+def test_a_mistyped_password_of_the_bucket(folder: str, is_other: bool) -> None:
+    assert has_other_password([folder], "shop") == is_other
 
 
-@pytest.mark.parametrize(("folder", "count"), [("shop/", 1), ("shop.0123456789ab/", 1), ("shop2/", 0)])
-def test_a_mistyped_password_of_the_bucket(folder: str, count: int) -> None:
-    assert len(parse_bucket(f"{NOW}\n\nfolder {folder}\n", "shop").unreadable) == count
+@pytest.mark.parametrize("until", [LATEST, Target(time=NOW + 3 * 3600), Target(seqno=9)], ids=str)
+def test_an_unreadable_newer_backup_is_never_skipped(until: Target) -> None:
+    """The refusal names it, and the older backup that the operator can ask for."""
+    newer = "20261118T130000Z-full"
+    store = replace(store_of(FIRST, streamed={FIRST.label: NOW + 4 * 3600}), damaged={newer: f"{newer} is damaged"})
+    with pytest.raises(RefusedError, match=f"store: {newer} is damaged.* backup={FIRST.label}"):
+        decide_restore(seen(EMPTY, kept={"store": store}), RestoreRequest(until=until))
+    earlier = RestoreRequest(until=Target(time=FIRST.finished + 9))
+    assert decide_restore(seen(EMPTY, kept={"store": store}), earlier).backup == FIRST
+
+
+def test_a_damaged_mark_of_an_old_stream_does_not_matter() -> None:
+    newer = taken(2, "A")
+    streams = (Stream(FIRST.label, problem="damaged"), Stream(newer.label, time=newer.finished + 9))
+    assert latest(replace(shelf(FIRST, newer), streams=streams)).backup == newer

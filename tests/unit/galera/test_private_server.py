@@ -73,3 +73,15 @@ def test_folders_of_the_running_server(tmp_path: Path) -> None:
     """
     ask(tmp_path, "SELECT 1")
     assert list((tmp_path / "live").iterdir()) == []
+
+
+def test_a_server_without_a_login_for_root_ends(tmp_path: Path) -> None:
+    """No statement can stop it. The start fails, and leaves no server."""
+    ask(tmp_path, "DELETE FROM mysql.global_priv WHERE user = 'root'")
+    steps = 'start_server; echo "$?"; kill -0 "$pid" || echo ended'
+    environment = {**os.environ, "HOME": str(tmp_path), "TMPDIR": str(tmp_path)}
+    done = subprocess.run(
+        ["sh", "-c", SCRIPT + steps, "sh", tmp_path], env=environment, capture_output=True, text=True, check=False
+    )
+    assert done.stdout.split() == ["1", "ended"]
+    assert "root cannot log in" in (tmp_path / "login.log").read_text()

@@ -20,7 +20,8 @@ pytestmark = pytest.mark.heavy
 FOLDER = ROOT / "tasks/galera/backups"
 RECORD = f'client=mariadb run=.\n{(FOLDER / "record_tables.sh").read_text()}record_tables "$1"\n'
 # The private server runs already, and stays.
-QUERY = f"start_server() {{ :; }}\nstop_server() {{ :; }}\n{(FOLDER / 'query_tables.sh').read_text()}"
+QUERY = """start_server() { : >"$stage/replay.txt"; }; stop_server() { :; }; private() { mariadb "$@"; }\n"""
+QUERY += (FOLDER / "replay_binlogs.sh").read_text()
 NAMES = ("orders", "it's", r"a\b", "größe", "表", "a;b", 'say "x"', "z")
 
 
@@ -55,7 +56,7 @@ def run(home: Path, script: str, *words: str, path: str = "") -> int:
 def test_names_of_tables(tables: Path, tmp_path: Path) -> None:
     """Tables with any name are compared, in the locale of a backup."""
     assert run(tmp_path, RECORD, str(tables)) == 0
-    assert run(tmp_path, QUERY, str(tmp_path), str(tmp_path), "x", "", "") == 0
+    assert run(tmp_path, QUERY, str(tmp_path), str(tmp_path), "x") == 0
     found = (tmp_path / "found.txt").read_text("utf-8")
     assert table_problems((tables / "results.txt").read_text("utf-8"), found) == []
     counted = count_tables("x", found)
@@ -77,5 +78,5 @@ def test_a_record_has_a_time_limit(tables: Path, tmp_path: Path) -> None:
         other.stdin.close()
     queries = (tables / "queries.sql").read_text("utf-8")
     assert ("`orders`" in queries, "`z`" in queries) == (True, False)
-    assert run(tmp_path, QUERY, str(tmp_path), str(tmp_path), "x", "", "") == 0
+    assert run(tmp_path, QUERY, str(tmp_path), str(tmp_path), "x") == 0
     assert table_problems((tables / "results.txt").read_text("utf-8"), (tmp_path / "found.txt").read_text("utf-8")) == []

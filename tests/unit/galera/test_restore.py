@@ -8,39 +8,25 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Stage
 from nornir_stack.errors import ConnectReason, RefusedError, UsageError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.backups.binlogs import (
-    NO_END,
-    Binlog,
-    BinlogSources,
-    LiveLogs,
-    binlog_gap,
-    binlog_name,
-    binlog_number,
-    covered_until,
-    find_binlogs,
-    format_time,
-    parse_binlogs,
-    parse_gtids,
-    parse_time,
-)
+from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLog, LiveLogs, next_binlog
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore
+from nornir_stack.tasks.galera.backups.fetch import SEND_FILES, fetch_stages
+from nornir_stack.tasks.galera.backups.markers import RestoreMarker, parse_marker
 from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.backups.private_restore import choose_private_restore
+from nornir_stack.tasks.galera.backups.recovery import Recovery
+from nornir_stack.tasks.galera.backups.replacement import running_problems
 from nornir_stack.tasks.galera.backups.restore_plan import (
     RestoreInputs,
-    RestoreMarker,
     RestoreRequest,
     decide_restore,
     least_space,
-    parse_marker,
     require_space,
 )
-from nornir_stack.tasks.galera.backups.restore_run import SEND_FILES
+from nornir_stack.tasks.galera.backups.target import Target, format_time, future_problems, parse_target, parse_time
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
-from nornir_stack.tasks.galera.restore import fetch_stages, future_problems, replace_chain, running_problems
 from nornir_stack.tasks.galera.restore_database import find_complete_copy, restore_database
 from nornir_stack.tasks.galera.restore_drill import (
     RestoredTables,
@@ -61,6 +47,7 @@ EMPTY = dict.fromkeys(WELL, "empty")
 DOWN = dict.fromkeys(WELL, "down A 9")
 KEPT = {"store": shelf(FULL, ONE)}
 LATER = NOW + 3600
+LATEST = Target(is_latest=True)
 
 
 def seen(
@@ -77,7 +64,8 @@ def seen(
     for name, member in members.items():
         known = replace(member, free_bytes=free)
         sight = BackupInputs(RollingTarget(MemberMaintenance(known)), kept.get(name), data_bytes=MIB, server_start="b:1")  # type: ignore[arg-type]
-        live = LiveLogs(dict.fromkeys((logs or {}).get(name, ()), 0), end=NO_END if member.in_service else 0)
+        present = tuple(LiveLog(log, NOW - 100) for log in (logs or {}).get(name, ()))
+        live = LiveLogs(present, end=NO_END if member.in_service else 0)
         found[name] = replace(marks.get(name, RestoreInputs()), inputs=sight, cluster="t", members=tuple(rows), binlogs=live)
     others = {name: one for name, one in kept.items() if name not in rows}
     found |= {name: RestoreInputs(BackupInputs(store=one), members=tuple(rows)) for name, one in others.items()}  # type: ignore[arg-type]
@@ -85,7 +73,8 @@ def seen(
 
 
 def transfers_of(where: Survey[RestoreInputs], wish: RestoreRequest) -> list[str]:
-    return [stage.name for stage in fetch_stages(decide_restore(where, wish), folder="/b")]
+    plan = decide_restore(where, wish)
+    return [stage.name for stage in fetch_stages(plan.recovery, plan.member, folder="/b")]
 
 
 @pytest.mark.parametrize(
@@ -97,12 +86,12 @@ def test_a_restore_needs_the_password(full: str, later: str, sources: list[Backu
     kept = shelf(replace(FULL, password_id=full), replace(ONE, password_id=later, logs=("mysql-bin.000014",)))
     found = seen(EMPTY, kept={"store": kept})
     survey = Survey({host: replace(one, inputs=replace(one.inputs, password_id="new")) for host, one in found.items()})
-    wish = RestoreRequest(backup=FULL.label, latest=True)
+    wish = RestoreRequest(backup=FULL.label, until=LATEST)
     if not sources:
         with pytest.raises(RefusedError, match=f"{FULL.label} is encrypted. Set galera.backup_password"):
             decide_restore(survey, wish)
         return
-    assert [one.label for one in decide_restore(survey, wish).sources] == [one.label for one in sources]
+    assert decide_restore(survey, wish).recovery.sources[0].labels == {one.label for one in sources}
     assert ("decrypt backup" in transfers_of(survey, wish)) == ("new" in {full, later})
 
 
@@ -118,8 +107,8 @@ def test_a_missing_key_is_not_a_lost_member() -> None:
 def test_to_empty_members() -> None:
     """Empty members need no confirmation and no backup. One member gets the restored data, and the others join."""
     found = decide_restore(seen(EMPTY), RestoreRequest(backup=ONE.label))
-    assert (found.member, found.storage_host, found.backup_first, found.phase) == ("db3", "store", False, "")
-    assert [one.label for one in found.backups] == [FULL.label, ONE.label]
+    assert (found.member, found.recovery.place, found.backup_first, found.phase) == ("db3", "store", False, "")
+    assert [one.label for one in found.recovery.backups] == [FULL.label, ONE.label]
 
 
 @pytest.mark.parametrize("rows", [WELL, DOWN, {**EMPTY, "db2": "down A 9"}, {**EMPTY, "db1": "unsafe databases=app"}])
@@ -144,23 +133,20 @@ def test_a_backup_is_taken_first() -> None:
         decide_restore(seen(DOWN), RestoreRequest(backup=FULL.label, replace_cluster="t"))
 
 
-def test_all_members_stop_first() -> None:
-    """All members stop before the data directory is replaced. The first Ctrl-C does not interrupt this."""
-    plan = decide_restore(seen(), RestoreRequest(backup=FULL.label, replace_cluster="t", storage_host="store"))
-    replaced = replace_chain(plan, cluster(WELL), ())
-    assert [part.name for part in replaced.parts] == [
-        "stop db1",
-        "stop db2",
-        "stop db3",
-        "stop streams",
-        "replace data directory",
-    ]
-    assert replaced.uninterruptible
-    last = replaced.parts[-1]
-    assert isinstance(last, Stage)
-    assert last.before
-    assert len(running_problems(cluster(WELL))) == 3
-    assert running_problems(cluster(DOWN)) == []
+@pytest.mark.parametrize(
+    ("rows", "keepers"),
+    [
+        (WELL, ()),
+        (DOWN, ()),
+        ({**WELL, "db3": "down A 5"}, ("db2",)),
+        ({"db1": "down A 12", "db2": "down A 11", "db3": "down A 9"}, ("db1",)),
+        ({"db1": "down B 3", "db2": "down A 8", "db3": "down A 9"}, ("db1",)),
+    ],
+)
+def test_the_latest_old_data_is_kept(rows: dict[str, str], keepers: tuple[str, ...]) -> None:
+    """The member that gets the backup may have fallen behind. An SST would erase the only copy of the later commits."""
+    plan = decide_restore(seen(rows), RestoreRequest(backup=FULL.label, replace_cluster="t", backup_first=False))
+    assert (plan.member, plan.keepers) == ("db3", keepers)
 
 
 def test_a_silent_member_may_still_run() -> None:
@@ -171,18 +157,18 @@ def test_a_silent_member_may_still_run() -> None:
 
 def test_a_private_restore() -> None:
     """A member without writes restores the newest backup, or a named one. An unfinished galera.restore keeps its data."""
-    plan = choose_private_restore(seen())
-    assert (plan.label, plan.place, plan.member, len(plan.backups)) == (ONE.label, "store", "db3", 2)
-    assert choose_private_restore(seen(kept={"db2": shelf(FULL)}), FULL.label).member == "db2"
+    plan = choose_private_restore(seen(), "", Target())
+    assert (plan.label, plan.recovery.place, plan.member, len(plan.recovery.backups)) == (ONE.label, "store", "db3", 2)
+    assert choose_private_restore(seen(kept={"db2": shelf(FULL)}), FULL.label, Target()).member == "db2"
     begun = RestoreInputs(staged=RestoreMarker(FULL.label))
     for where, label, said in (
-        (seen(), "x", "There is no restorable backup x"),
+        (seen(), "x", "There is no backup x"),
         (seen(DOWN), "", "No member is Synced"),
         (seen(free=MIB), "", "are free next to the data"),
         (seen(db3=begun), "", "unfinished galera.restore"),
     ):
         with pytest.raises(RefusedError, match=said):
-            choose_private_restore(where, label)
+            choose_private_restore(where, label, Target())
 
 
 def test_comparison_with_the_record() -> None:
@@ -209,13 +195,21 @@ def test_a_backup_without_a_record() -> None:
 def test_a_new_database_for_old_tables() -> None:
     """A second run changes nothing. Another database of this name is an error, and so are names that need quotes."""
 
-    def check(comment: str | None, label: str = "") -> str:
-        return find_complete_copy(Survey({"db1": None, "db2": comment}), target="r", source="shop", label=label)
+    def check(comment: str | None, label: str = "", until: str = "") -> str:
+        return find_complete_copy(
+            Survey({"db1": None, "db2": comment}), target="r", source="shop", label=label, until=parse_target(until)
+        )
 
     assert check(None) == check("unfinished restore") == ""
     complete = f"shop from {FULL.label}"
     assert check(complete) == check(complete, FULL.label) == complete
-    for other, label in (("", ""), (f"shop.orders from {FULL.label}", ""), (f"shop from {FULL.label}", ONE.label)):
+    assert check(f"{complete} until 12", until="12")
+    for other, label in (
+        ("", ""),
+        (f"{complete} until 12", ""),
+        (f"shop.orders from {FULL.label}", ""),
+        (f"shop from {FULL.label}", ONE.label),
+    ):
         with pytest.raises(RefusedError, match="exists already"):
             check(other, label)
     with pytest.raises(UsageError, match="not a plain name"):
@@ -229,16 +223,16 @@ def test_a_restore_needs_room_for_one_copy(can_punch_holes: bool, password_id: s
     """The archive is freed while it is unpacked. An encrypted one first exists twice."""
     backup = replace(FULL, size=70 * MIB, packed_size=70 * MIB, unpacked_size=100 * MIB, password_id=password_id)
     member = RestoreInputs(can_punch_holes=can_punch_holes)
-    require_space(seen(free=(needed + 1) * MIB, db1=member), "db1", [backup])
+    require_space(seen(free=(needed + 1) * MIB, db1=member), "db1", Recovery((backup,), "store", Target()))
     with pytest.raises(RefusedError, match=f"needs {needed}.0 MiB"):
-        require_space(seen(free=(needed - 1) * MIB, db1=member), "db1", [backup])
+        require_space(seen(free=(needed - 1) * MIB, db1=member), "db1", Recovery((backup,), "store", Target()))
 
 
 def test_the_fullest_member_limits_a_copy() -> None:
     """A copy into the cluster goes to all members. One of them also has the restored backup next to its data."""
     found = seen(free=100 * MIB)
-    assert least_space(found, "db2", (FULL,)) == ("db2", 78 * MIB)
-    assert least_space(found, "db2", ()) == ("db1", 100 * MIB)
+    assert least_space(found, "db2", Recovery((FULL,), "store", Target())) == ("db2", 78 * MIB)
+    assert least_space(found, "db2", Recovery((), "store", Target())) == ("db1", 100 * MIB)
 
 
 def test_a_copy_from_the_bucket() -> None:
@@ -247,9 +241,9 @@ def test_a_copy_from_the_bucket() -> None:
     steps = transfers_of(seen(EMPTY, kept=kept), RestoreRequest(backup=ONE.label))
     assert "copy backup" in steps
     assert "receive backup" not in steps
-    assert decide_restore(seen(EMPTY, kept=kept), RestoreRequest(backup=ONE.label)).storage_host == "bucket"
+    assert decide_restore(seen(EMPTY, kept=kept), RestoreRequest(backup=ONE.label)).recovery.place == "bucket"
     both = seen(EMPTY, kept={**kept, "db3": shelf(FULL, ONE)})
-    assert decide_restore(both, RestoreRequest(backup=ONE.label)).storage_host == "db3"
+    assert decide_restore(both, RestoreRequest(backup=ONE.label)).recovery.place == "db3"
     closed = BackupStore(unreadable=("rclone is not installed on db1",))
     with pytest.raises(RefusedError, match=r"^rclone is not installed on db1"):
         decide_restore(seen(EMPTY, kept={"db1": replace(shelf(), bucket=closed)}), RestoreRequest(backup=FULL.label))
@@ -269,7 +263,7 @@ def test_a_copy_from_the_bucket() -> None:
         ({**WELL, "db1": "down A 9 unmounted"}, RestoreRequest(backup=FULL.label, replace_cluster="t"), "not mounted"),
         (EMPTY, RestoreRequest(), "Set backup=LABEL"),
         (EMPTY, RestoreRequest(backup="x"), f"There is no backup x. Backups: {FULL.label}"),
-        (EMPTY, RestoreRequest(until=NOW - 1), "There is no backup before"),
+        (EMPTY, RestoreRequest(until=Target(time=NOW - 1)), "There is no backup before"),
         (EMPTY, RestoreRequest(backup=FULL.label, member="db9"), "'db9' is not a member that answers"),
         (dict.fromkeys(WELL, "gone"), RestoreRequest(backup=FULL.label, lost=tuple(WELL)), "No member answers"),
     ],
@@ -345,8 +339,8 @@ def test_no_recovery_during_an_unfinished_restore() -> None:
 
 
 def test_a_time_in_the_future() -> None:
-    assert "Add the offset to a local time" in future_problems(NOW + 3600, now=NOW)[0]
-    assert future_problems(NOW + 30, now=NOW) == future_problems(None, now=NOW) == []
+    assert "Add the offset to a local time" in future_problems(Target(time=NOW + 3600), now=NOW)[0]
+    assert future_problems(Target(time=NOW + 30), now=NOW) == future_problems(LATEST, now=NOW) == []
 
 
 def test_the_same_restore_after_more_writes() -> None:
@@ -365,10 +359,10 @@ def test_a_continued_run_needs_no_binary_logs() -> None:
     for scene in (RestoreInputs(staged=mark), RestoreInputs(placed=mark)):
         found = decide_restore(
             seen({**DOWN, "db3": "unsafe restoring databases=app"}, db3=scene),
-            RestoreRequest(until=until, backup=FULL.label, replace_cluster="t"),
+            RestoreRequest(until=Target(time=until), backup=FULL.label, replace_cluster="t"),
         )
         assert found.phase
-        assert found.binlogs == BinlogSources()
+        assert found.recovery.sources == ()
 
 
 def test_markers_of_another_restore() -> None:
@@ -384,37 +378,30 @@ def test_markers_of_another_restore() -> None:
 
 
 def test_markers() -> None:
-    """A marker is read as it was written. Other text is not a marker."""
-    assert parse_marker(MARK.as_json()) == MARK
-    assert parse_marker("") is None
-    assert parse_marker("{}") is None
-    assert parse_marker("[1]") is None
+    """A marker is read as it was written. One that cannot be read does not count as none."""
+    assert (parse_marker(MARK.as_json(), "m"), parse_marker(None, "m")) == (MARK, None)
+    for text in ("", "{}", "[1]", MARK.as_json().replace("old_data", "other")):
+        with pytest.raises(RefusedError, match="m is damaged"):
+            parse_marker(text, "m")
+    with pytest.raises(RefusedError, match="m: the marker of a restore has format 3"):
+        parse_marker(MARK.as_json().replace('"format": 2', '"format": 3'), "m")
+
+
+@pytest.mark.parametrize(
+    ("rows", "last_log", "phase"),
+    [
+        (DOWN, "mysql-bin.000014", "staged"),
+        (DOWN, "mysql-bin.000015", ""),
+        ({**DOWN, "db1": "synced A 9 lists=db1"}, "mysql-bin.000014", ""),
+    ],
+)
+def test_prepared_data_is_latest_only_while_no_member_has_run(rows: dict[str, str], last_log: str, phase: str) -> None:
+    staged = RestoreInputs(staged=replace(MARK, until="latest", log_ends=("db3 mysql-bin.000014 0",)))
+    request = RestoreRequest(until=LATEST, replace_cluster="t", backup_first=False)
+    assert decide_restore(seen(rows, logs={"db3": (last_log,)}, db3=staged), request).phase == phase
 
 
 # points in time
-
-
-def test_binary_logs_of_backups_and_member() -> None:
-    """The binary logs of later backups come first, as long as none is missing.
-
-    The member's own logs continue from the next file.
-    """
-    later = replace(ONE, binlog="mysql-bin.000015", logs=("mysql-bin.000013", "mysql-bin.000014", "mysql-bin.000015"))
-    live = ("mysql-bin.000015", "mysql-bin.000016")
-    found = find_binlogs(FULL, shelf(FULL, later), live)
-    assert found == BinlogSources(
-        (
-            f"{FULL.label}/binlogs/mysql-bin.000013",
-            f"{later.label}/binlogs/mysql-bin.000014",
-            f"{later.label}/binlogs/mysql-bin.000015",
-        ),
-        "mysql-bin.000016",
-    )
-    assert find_binlogs(FULL, shelf(FULL)) == BinlogSources((f"{FULL.label}/binlogs/mysql-bin.000013",), "")
-    other = replace(later, uuid=uuid("B"))
-    assert find_binlogs(FULL, shelf(FULL, other)).stored == (f"{FULL.label}/binlogs/mysql-bin.000013",)
-    assert find_binlogs(replace(FULL, logs=()), shelf(), live) == BinlogSources()
-    assert find_binlogs(replace(FULL, binlog=""), shelf(FULL), live) == BinlogSources()
 
 
 LIVE = {"db3": ("mysql-bin.000013", "mysql-bin.000014")}
@@ -426,14 +413,15 @@ def test_the_newest_backup_before_a_point_in_time() -> None:
     The member's own binary logs continue the backup, if the cluster UUID is the same.
     """
     kept = {"store": shelf(FULL, replace(ONE, finished=LATER))}
-    found = decide_restore(seen(kept=kept, logs=LIVE), RestoreRequest(until=NOW + 60, replace_cluster="t"))
-    assert (found.backup.label, found.binlog_host, found.binlogs.live) == (FULL.label, "db3", "mysql-bin.000014")
+    found = decide_restore(seen(kept=kept, logs=LIVE), RestoreRequest(until=Target(time=NOW + 60), replace_cluster="t"))
+    assert (found.backup.label, found.recovery.sources[1].live) == (FULL.label, "mysql-bin.000013")
     steps = transfers_of(
-        seen(kept=kept, logs=LIVE), RestoreRequest(until=NOW + 60, replace_cluster="t", member="db1", storage_host="store")
+        seen(kept=kept, logs=LIVE),
+        RestoreRequest(until=Target(time=NOW + 60), replace_cluster="t", member="db1", storage_host="store"),
     )
-    assert "send binary logs" in steps
-    assert "copy binary logs" in transfers_of(
-        seen(kept=kept, logs=LIVE), RestoreRequest(until=NOW + 60, replace_cluster="t", storage_host="store")
+    assert "send logs of db3" in steps
+    assert "copy logs of db3" in transfers_of(
+        seen(kept=kept, logs=LIVE), RestoreRequest(until=Target(time=NOW + 60), replace_cluster="t", storage_host="store")
     )
 
 
@@ -442,64 +430,16 @@ def test_the_newest_backup_before_a_point_in_time() -> None:
     [
         (EMPTY, KEPT, "reach at most"),
         (dict.fromkeys(WELL, "synced B 9"), KEPT, "reach at most"),
-        (WELL, {"store": shelf(replace(FULL, binlog=""))}, "its binary logs were deleted"),
+        (WELL, {"store": shelf(replace(FULL, binlog=""))}, "has no binary logs"),
     ],
 )
 def test_a_point_in_time_that_logs_do_not_reach(rows: dict[str, str], kept: Mapping[str, object], said: str) -> None:
     """The error shows that the member or the backup has no binary logs, or that the cluster UUID differs."""
     with pytest.raises(RefusedError, match=said):
         decide_restore(
-            seen(rows, kept=kept, logs=LIVE), RestoreRequest(until=NOW + DAY, replace_cluster="t", backup_first=False)
+            seen(rows, kept=kept, logs=LIVE),
+            RestoreRequest(until=Target(time=NOW + DAY), replace_cluster="t", backup_first=False),
         )
-
-
-PRINTED = """log a/mysql-bin.000013
-#261124 18:31:20 server id 1  end_log_pos 299 CRC32 0x27f46037 \tGtid list [0-1-12,# 0-2-18]
-before\x20
-after #261124 18:31:20 server id 1  end_log_pos 427 \tGTID 0-1-19 trans #261124 \tGTID 0-1-20 trans\x20
-#261124 18:31:29 server id 1  end_log_pos 432 CRC32 0xd8fc2411 \tRotate to mysql-bin.000014  pos: 4
-log mysql-bin.000014
-#261124 18:31:29 server id 1  end_log_pos 299 CRC32 0x27f46037 \tGtid list [0-1-20]
-after\x20
-#261124 18:40:00 server id 1  end_log_pos 432 CRC32 0xd8fc2411 \tStop
-"""
-
-
-def test_parse_binlogs() -> None:
-    """Each file has the GTIDs before and after it, and the time of its last event in UTC."""
-    first, second = parse_binlogs(PRINTED)
-    assert (first.name, first.gtids_before, first.gtids_at_offset, first.gtids_after) == (
-        "a/mysql-bin.000013",
-        {0: 18},
-        {0: 18},
-        {0: 20},
-    )
-    assert (second.gtids_before, second.gtids_after) == ({0: 20}, {0: 20})
-    assert format_time(second.last_event) == "2026-11-24 18:40:00"
-    assert covered_until((first, second)) == second.last_event
-    assert parse_binlogs("log x\n\nbefore \nafter \n")[0] == Binlog("x", {}, {}, {}, 0)
-    assert covered_until(()) == 0
-
-
-GOOD = (Binlog("mysql-bin.000013", {0: 18}, {0: 20}, {0: 18}, 5), Binlog("mysql-bin.000014", {0: 20}, {0: 25}, {0: 20}, 9))
-
-
-@pytest.mark.parametrize(
-    ("logs", "said"),
-    [
-        (GOOD, ""),
-        (GOOD[:1], ""),
-        ((), "is missing"),
-        (GOOD[1:], "is missing"),
-        ((replace(GOOD[0], gtids_at_offset={0: 17}), GOOD[1]), "is not the log at which"),
-        ((GOOD[0], replace(GOOD[1], gtids_before={0: 21})), "does not continue"),
-        ((GOOD[0], replace(GOOD[1], name="mysql-bin.000015")), "does not continue"),
-    ],
-)
-def test_gaps_between_a_backup_and_its_logs(logs: tuple[Binlog, ...], said: str) -> None:
-    """Logs must begin at the file and GTID of the backup, and none may be missing."""
-    found = binlog_gap(FULL, logs)
-    assert said in found if said else not found
 
 
 def test_times() -> None:
@@ -513,8 +453,9 @@ def test_times() -> None:
     assert format_time(parse_time("2026-11-24 18:00:00")) == "2026-11-24 18:00:00"
     with pytest.raises(UsageError, match="is not a time"):
         parse_time("yesterday")
-    assert (binlog_number("mysql-bin.000013"), binlog_name("mysql-bin.000013", 14)) == (13, "mysql-bin.000014")
-    assert parse_gtids("0-1-18,\n1-2-3,0-2-9") == {0: 18, 1: 3}
+    assert next_binlog("mysql-bin.000013") == "mysql-bin.000014"
+    for text in ("", "latest", "0", f"{uuid('A')}:12", "2026-11-24 18:00:00"):
+        assert str(parse_target(text)) == text
 
 
 @pytest.mark.parametrize(("flush", "given"), [("true", 2), ("false", 3)])

@@ -11,7 +11,7 @@ import pytest
 
 from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.galera import restore_drill
-from nornir_stack.tasks.galera.backups.restore_plan import RestoreMarker
+from nornir_stack.tasks.galera.backups.markers import RestoreMarker
 from nornir_stack.tasks.galera.restore_database import restore_database
 from tests.unit.galera.backed_up_cluster import FAILURE, RECENT, STAGING, Cluster, unit_arguments
 from tests.unit.scripted import reasons
@@ -28,6 +28,7 @@ COPY = partial(restore_database, database="shop", target="rescue")
 DRILL = restore_drill.test_restore
 BOTH = pytest.mark.parametrize("command", [COPY, DRILL], ids=["restore_database", "test_restore"])
 PREPARATION = [f"db3: create {STAGING}", f"db3: send {RECENT.label} to db3", f"db3: prepare {RECENT.label} in {STAGING}"]
+SNAPSHOT = "Binlog_snapshot_file\tmysql-bin.000013\nBinlog_snapshot_position\t385\n"
 ROWS = "`shop`.`orders`\t1200\n"
 
 
@@ -37,6 +38,8 @@ def cluster(scripted: Script) -> Cluster:
     cluster["db3"].add(RECENT)
     for name in cluster.members:
         cluster.site[name].answer("look for the database")
+    cluster.site["db3"].answer("verify the binary logs", "log mysql-bin.000013\nstart")
+    cluster.site["db3"].answer("find the recorded position", "0")
     return cluster
 
 
@@ -63,7 +66,8 @@ def test_the_tables_go_into_the_new_database(cluster: Cluster, comment: str) -> 
     leave_file(cluster, "into rescue", "warnings.txt", "The view few was not copied.")
     report = cluster.site.run(COPY())
     assert (report.ok, list_warnings(report)) == (True, ["db3: The view few was not copied."])
-    assert cluster.site.changes == [*PREPARATION, f"db3: copy shop from {RECENT.label} into rescue", f"db3: delete {STAGING}"]
+    changes = [change for change in cluster.site.changes if "write" not in change and "private server" not in change]
+    assert changes == [*PREPARATION, f"db3: copy shop from {RECENT.label} into rescue", f"db3: delete {STAGING}"]
     (copy,) = cluster.site["db3"].commands("into rescue")
     assert unit_arguments(copy) == (STAGING, "shop", "", "rescue", f"shop from {RECENT.label}", "db3", "978")
     assert_cleaned_up(cluster)
@@ -137,7 +141,7 @@ def test_no_cleanup_without_a_staging_folder(cluster: Cluster) -> None:
 @pytest.mark.parametrize(("restored", "problem"), [(ROWS, ""), (ROWS.replace("1200", "7"), "has 7 instead of 1200 rows")])
 def test_restored_tables_are_compared(cluster: Cluster, restored: str, problem: str) -> None:
     """The copy is deleted even if a table differs."""
-    leave_file(cluster, f"send {RECENT.label}", f"from/{RECENT.label}/tables/results.txt", ROWS)
+    leave_file(cluster, f"send {RECENT.label}", f"from/{RECENT.label}/tables/results.txt", SNAPSHOT + ROWS)
     leave_file(cluster, "query the tables of", "found.txt", restored)
     report = cluster.site.run(DRILL())
     assert (report.exit_code, list_warnings(report)) == (1 if problem else 0, [])
@@ -150,3 +154,11 @@ def test_a_backup_without_a_record_gets_a_warning(cluster: Cluster) -> None:
     leave_file(cluster, f"send {RECENT.label}", f"from/{RECENT.label}/files.sha256", "")
     (warning,) = list_warnings(cluster.site.run(DRILL()))
     assert "has no record of its tables" in warning
+
+
+def test_the_drill_fails_on_logs_that_others_make_up_for(cluster: Cluster) -> None:
+    """A restore would succeed today, but no longer after one more fault."""
+    cluster["db3"].streamed = f"mark {RECENT.label} until.db1 standby {RECENT.label} db1 {RECENT.started}"
+    cluster.site["db3"].answer("verify the binary logs of db1", "problem a part is damaged")
+    assert "The binary logs of db1: a part is damaged" in reasons(cluster.site.run(DRILL()))
+    assert_cleaned_up(cluster)

@@ -9,12 +9,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir.core.inventory import Group
 
-from nornir_stack import Secret, bind, hosts, print_report
-from nornir_stack.tasks.galera.backups.binlogs import format_time
+from nornir_stack import Node, Secret, bind, hosts, print_report
+from nornir_stack.tasks.galera.backups import return_to_service
 from nornir_stack.tasks.galera.backups.encryption import password_id
-from nornir_stack.tasks.galera.backups.restore_plan import RestoreMarker
+from nornir_stack.tasks.galera.backups.markers import UNFINISHED_RESTORE, RestoreMarker
 from nornir_stack.tasks.galera.backups.restore_run import mark_complete, swap_datadir
+from nornir_stack.tasks.galera.heartbeat import Attempt
 from nornir_stack.tasks.galera.list_backups import list_backups
+from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.restore import restore
 from nornir_stack.tasks.galera.restore_database import restore_database
 from nornir_stack.tasks.galera.restore_drill import test_restore as drill
@@ -29,6 +31,8 @@ from tests.unit.galera.backed_up_cluster import (
     MEMBERS,
     NEW,
     OLD_DATA,
+    OLDEST,
+    PASSWORD,
     RECENT,
     STAGING,
     Cluster,
@@ -36,17 +40,27 @@ from tests.unit.galera.backed_up_cluster import (
 )
 from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import uuid
-from tests.unit.galera.test_backup import NOW
-from tests.unit.galera.test_restore import PRINTED
+from tests.unit.galera.test_backup import NOW, listing
 from tests.unit.scripted import Reply, lose_answer, reasons
 
 if TYPE_CHECKING:
     from nornir_stack import Chain
     from tests.unit.scripted import Script
 
+STAMP = "20261124184000"
 PRESENT = ["present rows"] * 3
 RESTORED = [f"rows of {RECENT.label}"] * 3
 SWAP = f"db3: replace {DATADIR} by {STAGING}/data"
+
+
+@pytest.fixture(autouse=True)
+def attempts(monkeypatch: pytest.MonkeyPatch) -> list[Attempt]:
+    """Return what a client finds after the restore."""
+    found = [Attempt("10.0.0.100:3306")]
+    monkeypatch.setattr(return_to_service, "try_as_client", lambda task, **_: Node(task).result(tuple(found)))
+    monkeypatch.setattr(return_to_service, "create_heartbeat", lambda task: Node(task).result())
+    monkeypatch.setattr(return_to_service, "RETURN_SECONDS", 0.0)
+    return found
 
 
 @pytest.fixture
@@ -79,11 +93,14 @@ def test_a_restore_of_a_running_cluster(cluster: Cluster) -> None:
     cluster.site["db3"].answer(BOOTSTRAP, lambda command: cluster["db3"].bootstrap(command, seconds=1))
     assert cluster.site.run(chain).exit_code == 0
     changes = cluster.site.changes
-    assert changes[changes.index(f"db3: mark {NEW} as complete") + 1 : changes.index(SWAP)] == [
+    before_the_swap = changes[changes.index(f"db3: mark {NEW} as complete") + 1 : changes.index(SWAP)]
+    assert [change for change in before_the_swap if "/var/lib/nornir-stack" not in change] == [
         f"db3: create {STAGING}",
         f"db3: send {RECENT.label} to db3",
         f"db3: prepare {RECENT.label} in {STAGING}",
+        f"db3: write {STAGING}/replay.txt",
         "db3: test the data with a private server",
+        f"db3: write {STAGING}/progress.json",
         f"db3: write {STAGING}/data/grastate.dat",
         f"db3: write {STAGING}/data/restore_in_progress",
         f"db3: write {STAGING}/staged.json",
@@ -180,40 +197,106 @@ def test_no_member_stops_after_a_failed_preparation(cluster: Cluster, host: str,
     assert_untouched(cluster)
 
 
+def serve_logs(cluster: Cluster, *summaries: str) -> None:
+    """Let db3 have a log after the backup. Each verification of it prints the next summary."""
+    cluster["db3"].restore_lines = [f"log mysql-bin.000013 9 {NOW} 1"]
+    answers = iter(summaries)
+
+    def verify(command) -> str:
+        if "logs.0" in command.argv:
+            return f"future 3\nlog backup/mysql-bin.000013\nstart\ncommits 1 1 10 {STAMP}"
+        return f"future 3\nlog logs.1/mysql-bin.000013\n{next(answers)}\nsize 9"
+
+    cluster.site["db3"].answer("verify the binary logs", verify)
+
+
 @pytest.mark.parametrize(
-    ("logs", "until", "reason"),
+    ("summary", "until", "reason"),
     [
-        (PRINTED.replace("[0-1-20]", "[0-1-21]"), "latest", "mysql-bin.000014 does not continue mysql-bin.000013"),
-        (PRINTED, "2026-11-24 18:40:01", "end at 2026-11-24 18:40:00"),
+        (f"commits 1 3 10 {STAMP}\nproblem it is damaged", "latest", f"can be restored is until={uuid('A')}:12"),
+        (f"commits 1 3 10 {STAMP}\nclosed {STAMP}", "2026-11-24 18:40:01", "do not reach until=2026-11-24 18:40:01"),
+        (f"commits 1 3 10 {STAMP}", "13", "do not reach until=13"),
+        (f"commits 1 3 10 {STAMP}\ncommits 4 1 14 {STAMP}", "latest", "sql_log_bin = 0 cannot be restored"),
     ],
-    ids=["gap", "too short"],
+    ids=["damage", "time", "position", "unlogged"],
 )
-def test_binary_logs_must_reach_the_time(cluster: Cluster, logs: str, until: str, reason: str) -> None:
+def test_binary_logs_must_reach_the_target(cluster: Cluster, summary: str, until: str, reason: str) -> None:
     """Otherwise the cluster would silently lose transactions."""
-    cluster["db3"].restore_lines = ["log mysql-bin.000014 2 1"]
-    cluster.site["db3"].answer("list the received binary logs", "mysql-bin.000014")
-    cluster.site["db3"].answer("read the binary logs", logs)
+    serve_logs(cluster, summary)
     assert reason in reasons(cluster.site.run(confirmed(until=until)))
     assert_untouched(cluster)
 
 
-def test_streamed_binary_logs_are_replayed_until_the_time(cluster: Cluster) -> None:
-    """The replay begins at the offset of the backup, after the parts are joined."""
-    cluster["db3"].streamed = f"streamed {RECENT.label} {NOW}"
-    cluster.site["db3"].answer("list the received binary logs", "mysql-bin.000014")
-    cluster.site["db3"].answer("read the binary logs", PRINTED)
-    until = format_time(NOW)
-    assert cluster.site.run(confirmed(until=until)).exit_code == 0
-    replay = cluster.site.changes.index(f"db3: replay the binary logs until {until}")
-    assert cluster.site.changes[replay - 1] == "db3: join the parts of the binary logs"
-    (command,) = cluster.site["db3"].commands("replay the binary logs until")
-    assert unit_arguments(command) == (
-        STAGING,
-        "385",
-        f"--stop-datetime={until}",
-        f"{RECENT.label}/binlogs/mysql-bin.000013",
-        "mysql-bin.000014",
+def test_the_last_commits_are_replayed_after_the_stop(cluster: Cluster) -> None:
+    """No member gives up its data before that."""
+    serve_logs(cluster, f"commits 1 3 10 {STAMP}", f"commits 1 7 10 {STAMP}")
+    db3, slices = cluster.site["db3"], []
+    db3.answer(
+        "replay the binary logs", lambda _: slices.append((len(cluster.list_running()), db3.files[f"{STAGING}/replay.txt"]))
     )
+    report = cluster.site.run(confirmed(until="latest"))
+    assert (report.exit_code, cluster.data) == (0, RESTORED)
+    assert [(running, text.split()[-2:]) for running, text in slices] == [(3, []), (0, ["2", "7"])]
+    assert f"The last restored transaction is {uuid('A')}:16 of " in report.answer
+
+
+def test_a_dry_run_shows_all_steps(cluster: Cluster) -> None:
+    serve_logs(cluster)
+    report = cluster.site.run(confirmed(until="latest"), dry_run=True)
+    assert (report.exit_code, cluster.site.changes) == (3, [])
+    assert SWAP.removeprefix("db3: ") in report.to_json()
+
+
+def test_damage_in_the_last_commits_keeps_all_data(cluster: Cluster) -> None:
+    """The members are stopped then. Only the operator can give up the restore."""
+    serve_logs(cluster, f"commits 1 3 10 {STAMP}", f"commits 1 4 10 {STAMP}\nproblem it is damaged")
+    assert "it is damaged" in reasons(cluster.site.run(confirmed(until="latest")))
+    assert cluster.data == PRESENT
+    assert all(GRASTATE in cluster.site[name].files for name in MEMBERS)
+    assert "A restore is unfinished" in reasons(cluster.site.run(recover()))
+
+
+def test_a_restore_is_complete_only_if_a_client_can_commit(cluster: Cluster, attempts: list[Attempt]) -> None:
+    """A second run does not restore again."""
+    attempts[:] = [Attempt("10.0.0.100:3306", "Connection refused")]
+    for _ in range(2):
+        assert "clients cannot write" in reasons(cluster.site.run(confirmed()))
+    assert cluster.site.changes.count(SWAP) == 1
+    assert not any(UNFINISHED_RESTORE in cluster.site[name].files for name in MEMBERS)
+
+
+@pytest.mark.parametrize(("events", "enabled", "exit_code"), [(("73.61",), 1, 0), ((), 0, 0), (None, 0, 3)])
+def test_only_events_that_ran_are_enabled(cluster: Cluster, events, enabled: int, exit_code: int) -> None:
+    """A disabled event looks the same on the member of the backup. An old backup does not tell them apart, so the report warns."""
+    cluster["db3"].add(replace(RECENT, events=events))
+    cluster.site["db1"].answer_sql("FROM mysql.event", [{"event": "73.61", "definer": b"app@%".hex()}])
+    assert cluster.site.run(confirmed()).exit_code == exit_code
+    assert cluster.site.changes.count("db1: ALTER DEFINER = `app`@`%` EVENT `s`.`a` ENABLE") == enabled
+
+
+def test_a_backup_of_another_release_is_not_promised(cluster: Cluster) -> None:
+    cluster["db3"].add(replace(RECENT, server="10.11.19-MariaDB"))
+    assert "is from MariaDB 10.11, but db3 has 11.8" in cluster.site.refusal(confirmed())
+    assert "There is no restorable backup" in cluster.site.refusal(list_backups(max_age="99d"))
+
+
+def test_a_bucket_without_a_password_does_not_fail_a_restore(scripted: Script) -> None:
+    """The backup at its end stays on the member, and the report warns."""
+    cluster = Cluster(scripted, backup_bucket=BUCKET)
+    cluster.bucket[RECENT.label] = RECENT
+    assert (cluster.site.run(confirmed()).exit_code, cluster.data, list(cluster.bucket)) == (3, RESTORED, [RECENT.label])
+
+
+def test_older_copies_without_a_password_still_restore(scripted: Script) -> None:
+    """They are in another folder of the bucket."""
+    cluster = Cluster(scripted, backup_bucket=BUCKET, backup_password=PASSWORD)
+    for name in MEMBERS:
+        folders = {True: listing(RECENT), False: f"{listing()}folder shop/"}
+        cluster.site[name].answer(
+            "list the backups in the bucket", lambda command, f=folders: f[command.argv[7] == "backups/shop"]
+        )
+    assert reasons(cluster.site.run(confirmed())) == ""
+    assert cluster.site["db3"].commands("from the bucket")[0].argv[7] == "backups/shop"
 
 
 def test_the_data_is_not_replaced_while_another_member_runs(cluster: Cluster) -> None:
@@ -258,7 +341,11 @@ def test_an_interrupted_restore_continues(cluster: Cluster, name: str, step: str
         *remaining,
         "join",
         "in service",
+        "restored data",
+        "open to clients",
+        "end of the replacement",
         "protect",
+        "clients",
         "mark as complete",
         "result",
     ]
@@ -298,7 +385,11 @@ def test_a_restore_to_empty_members(cluster: Cluster) -> None:
         "bootstrap db3",
         "join",
         "in service",
+        "restored data",
+        "open to clients",
+        "end of the replacement",
         "protect",
+        "clients",
         "mark as complete",
         "result",
     ]
@@ -332,7 +423,7 @@ def test_the_copy_of_a_living_cluster_gets_no_backup(scripted: Script, streamed_
     """If the other cluster is gone, this one has replaced it."""
     cluster = Cluster(scripted)
     cluster["db3"].add(replace(RECENT, members=("10.9.9.9",)))
-    cluster["db3"].streamed = f"streamed {RECENT.label} {streamed_until}"
+    cluster["db3"].streamed = f"mark {RECENT.label} until streamed {RECENT.label} {streamed_until}"
     assert reasons(cluster.site.run(confirmed())) == ""
     assert (f"db3: mark {NEW} as complete" not in cluster.site.changes) is is_copy
 
@@ -372,6 +463,24 @@ def test_backups_are_found_on_the_host_of_the_schedule(cluster: Cluster, command
 def test_a_silent_storage_host_is_not_taken_for_an_empty_one(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     lose_answer(monkeypatch, "preflight", "store")
     assert "No answer from the storage host store" in cluster.site.refusal(restore(until="latest", storage_host="store"))
+
+
+@pytest.mark.parametrize("silent", ["db3", "store", "bucket"])
+@pytest.mark.parametrize("command", [restore(until="latest"), *list(READERS.values())[1:]], ids=READERS)
+def test_no_answer_is_never_no_backup(scripted: Script, command: Chain, silent: str) -> None:
+    """The place with the newest backup cannot be asked. Another place has an older one."""
+    cluster = Cluster(scripted, backup_bucket=BUCKET)
+    cluster["db1"].add(OLDEST)
+    for name in MEMBERS:
+        cluster.site[name].answer("look for the database rescue", "")
+        if silent == "bucket":
+            cluster.site[name].answer("list the backups in the bucket", Reply(exit_code=1, err="No answer from S3"))
+    if silent == "store":
+        cluster.site.nr.inventory.defaults.data["schedule"] = {"backup_host": "store"}
+    if silent != "bucket":
+        cluster.site[silent].reachable = False
+    refusal = cluster.site.refusal(command)
+    assert ("No answer from" in refusal, "There is no" in refusal) == (True, False)
 
 
 def test_a_member_that_is_down_does_not_complete_a_restore(cluster: Cluster) -> None:

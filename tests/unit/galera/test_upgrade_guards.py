@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import sys
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import hosts
+from nornir_stack import Stage, Survey, hosts
 from nornir_stack.tasks.galera.upgrade import upgrade, upgrade_release
 from tests.unit.galera.model_cluster import steps
+from tests.unit.galera.test_backup import FULL, shelf
 
 if TYPE_CHECKING:
     from tests.unit.galera.model_cluster import Cluster, NewCluster
@@ -51,7 +54,17 @@ def test_the_backup_precedes_the_new_repository(galera: NewCluster) -> None:
     cluster = galera(*TWO, release={**RELEASE, "repository": REPOSITORY})
     cluster.when("db2: add repository", lambda: offer(cluster))
     report = cluster.succeed(upgrade())
-    assert steps(report) == ["certificates", "members", "backup", "repositories", "check again", "db2", "db1", "replication"]
+    assert steps(report) == [
+        "certificates",
+        "members",
+        "backup",
+        "wait for the load balancers",
+        "repositories",
+        "check again",
+        "db2",
+        "db1",
+        "replication",
+    ]
     cluster.assert_order("lb1: backup", "db2: add repository", *upgraded("db2"))
     assert cluster.site["db2"].commands(f"refresh {REPOSITORY['uri']}")
 
@@ -128,3 +141,17 @@ def test_a_problem_that_appears_after_the_preflight(galera: NewCluster, field: s
     cluster.when("db2: drain", change_server)
     assert reason in cluster.fail(upgrade(backup_first=False))
     assert cluster.actions == ["db2: download", "db2: drain", "db2: undrain"]
+
+
+@pytest.mark.parametrize(("servers", "takes_backup"), [(["10.11.19"], True), (["10.11.19", "11.8.3"], False), ([], False)])
+def test_the_new_release_gets_a_backup(
+    galera: NewCluster, monkeypatch: pytest.MonkeyPatch, servers, takes_backup: bool
+) -> None:
+    """A run that finds all members upgraded takes it too, if an earlier one was interrupted before."""
+    cluster = offer(galera(*TWO, release=RELEASE))
+    module = sys.modules[upgrade.__module__]
+    store = shelf(*(replace(FULL, server=server) for server in servers))
+    monkeypatch.setattr(module, "read_stores", lambda *_, **__: Survey({"store": store}))
+    monkeypatch.setattr(module, "backup_after_change", lambda **_: Stage("protect", [], hosts("lb1")))
+    for _ in range(2):
+        assert (steps(cluster.succeed(upgrade(backup_first=False)))[-1] == "protect") == takes_backup

@@ -1,0 +1,15 @@
+# shellcheck shell=sh disable=SC2034
+# The functions that check_backups.sh needs, for the backups in the folder $1 of this host.
+export LC_ALL=C
+cd -- "$1" || exit
+shift
+hashed=.
+list_files() { find "$1/" -type f -printf '%s %P\n'; }
+print_sums() { cat -- "$1/files.sha256" 2>/dev/null; }
+hash_files() (
+    cd -- "$1" || exit
+    find . -type f ! -name '*.bin' -printf '%P\0' | xargs -0 -r sha256sum --
+    [ -n "$(find . -name '*.bin' -print -quit)" ] || exit 0
+    use_crypt "$PWD"
+    rclone hashsum sha256 --quiet --download crypt:
+)

@@ -1,0 +1,77 @@
+"""The point in a cluster's history at which a restore ends."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from datetime import datetime, timezone
+
+from nornir_stack import UsageError
+
+LATEST = "latest"
+_POSITION = re.compile(r"(?:([0-9a-f-]{36}):)?([0-9]{1,18})")
+_CLOCK_SECONDS = 60  # by which the clock of a member may be ahead of this machine
+
+
+@dataclass(frozen=True)
+class Target:
+    """The value of `until=`. Without any attribute, a restore ends with its backup.
+
+    Attributes:
+        is_latest: End with the last commit that a member or a store knows.
+        time: End before this time, in seconds since 1970.
+        seqno: End with this position.
+        uuid: The cluster UUID of that position, or '' for the present one.
+    """
+
+    is_latest: bool = False
+    time: int | None = None
+    seqno: int | None = None
+    uuid: str = ""
+
+    def __bool__(self) -> bool:
+        return bool(str(self))
+
+    def __str__(self) -> str:
+        if self.time is not None:
+            return format_time(self.time)
+        if self.seqno is not None:
+            return f"{self.uuid}:{self.seqno}".removeprefix(":")
+        return LATEST if self.is_latest else ""
+
+
+def parse_target(text: str) -> Target:
+    """Parse `latest`, a position with or without its cluster UUID, or a time."""
+    if text in {"", LATEST}:
+        return Target(is_latest=text == LATEST)
+    if position := _POSITION.fullmatch(text):
+        return Target(seqno=int(position[2]), uuid=position[1] or "")
+    return Target(time=parse_time(text))
+
+
+def parse_time(text: str) -> int:
+    """Parse a time such as `2026-11-24 18:00:00` into seconds since 1970. Without an offset such as +01:00 it is UTC."""
+    try:
+        when = datetime.fromisoformat(text.removesuffix("Z") + ("+00:00" if text.endswith("Z") else ""))
+    except ValueError:
+        raise UsageError(
+            f"{text!r} is not a time, a position or '{LATEST}'. Use UTC, such as 2026-11-24 18:00:00, or add an offset (+01:00)."
+        ) from None
+    return int((when if when.tzinfo else when.replace(tzinfo=timezone.utc)).timestamp())
+
+
+def format_time(when: int) -> str:
+    """Format seconds since 1970 as servers write them.
+
+    >>> format_time(0)
+    '1970-01-01 00:00:00'
+    """
+    return datetime.fromtimestamp(when, timezone.utc).strftime("%Y-%m-%d %H:%M:%S")
+
+
+def future_problems(target: Target, *, now: int) -> list[str]:
+    """Report a point in time that has not come yet. Usually that is local time, east of Greenwich."""
+    if target.time is None or target.time <= now + _CLOCK_SECONDS:
+        return []
+    problem = f"until: {target} UTC is in the future. It is now {format_time(now)} UTC."
+    return [f"{problem} Add the offset to a local time, such as +01:00."]
