@@ -280,6 +280,9 @@ def _start_stream(
     values = (*access, *what, files.binlog_folder, files.binlog_index, POSITION, node.name if is_other else "")
     description = "Copies the binary logs of this Galera member to the store of its backups"
     node.make_directory(POSITION.rpartition("/")[0])
+    # With the new key, the stream of the backup before could write into the new folder.
+    if node.file_state(_unit_file(UNIT)) is not None:
+        node.change("systemctl", "stop", UNIT, idempotent=True)
     _start_service(node, UNIT, store + STREAM_BINLOGS, values, description=description, secrets=secrets)
     if not is_other:
         wait = sh(_WAIT, UNIT, POSITION, what[1], label="wait until the binary logs are in the store")

@@ -9,7 +9,9 @@ cd -- "$1" || exit
 program=$2 source=$3 parts=$4 low=$5 high=$6 first=$7 start=$8; shift 8
 mkdir -p -- "$source" "$source.index" || exit
 if [ ! -e "$source.index/joined" ]; then
-    { [ -z "$parts" ] || { join_parts "$parts" "$source" && rm -rf -- "$parts"; }; } >"$source.index/joined" || exit
+    last_stored=
+    for last_stored; do :; done
+    { [ -z "$parts" ] || { join_parts "$parts" "$source" "$last_stored" && rm -rf -- "$parts"; }; } >"$source.index/joined" || exit
 fi
 future=$(date -d '2 seconds' +%Y%m%d%H%M%S)
 echo "future $future"

@@ -267,6 +267,15 @@ def test_the_old_stream_stays_without_a_new_one(cluster: Cluster, host: str, tex
     assert cluster.site["db1"].commands("stop the stream") == []
 
 
+def test_the_old_stream_never_has_the_new_key(cluster: Cluster) -> None:
+    """It reads the key for each upload, so it would write its parts into the folder of the new backup."""
+    cluster.site["db3"].files[STREAM_UNIT] = "old"
+    assert cluster.site.run(backup(storage_host="store")).exit_code == 0
+    changes = [change for change in cluster.site.changes if change.startswith("db3: ") and "galera-binlogs" in change]
+    assert changes[0] == "db3: systemctl stop galera-binlogs"
+    assert "/etc/nornir-stack/galera-binlogs" in changes[1]
+
+
 def test_the_receiver_of_another_cluster_is_not_replaced(cluster: Cluster) -> None:
     """A storage host has one receiver."""
     script = f"set -- {FOLDER}/other/{OLDEST.label}/stream 10.0.0.4:4570"

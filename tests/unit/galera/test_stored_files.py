@@ -126,6 +126,14 @@ def test_the_store_of_release_0_1(tmp_path, monkeypatch, until, rows):
     assert (answer, progress.warnings, problems_of(cluster)) == (rows, (), [])
 
 
+def test_a_part_that_the_stream_before_has_left(tmp_path, monkeypatch):
+    """Release 0.1.0 let that stream write into the new folder for a moment. The backup has the whole log."""
+    cluster = StoredCluster(tmp_path)
+    log = cluster.home / LABEL / "binlogs/mysql-bin.000003"
+    (cluster.home / LABEL / f"stream/parts/{log.name}.000000000385").write_bytes(log.read_bytes()[385:])
+    assert cluster.restore(monkeypatch, "latest")[0] == "20"
+
+
 @pytest.mark.parametrize("attempt", range(6))
 def test_damage_in_a_part_of_release_0_1(tmp_path, monkeypatch, seed, attempt):
     """The checksums of the events find it, although the log is marked as in use."""
