@@ -1,4 +1,4 @@
-"""A restore has every row, or it fails: on two members with a load balancer, encrypted backups and a storage host."""
+"""A restore has every row, or it fails: on two members with a load balancer and encrypted backups, and on a single member."""
 
 # ruff: noqa: S608  the statements have only constants
 
@@ -172,3 +172,74 @@ def test_damage_and_the_loss_of_all_members(cluster: Served) -> None:
     with cluster.writing() as bank:
         wait_for(lambda: len(bank.acked) > 5, 30, "transfers through the virtual IP")
     assert_one_member_runs_the_events(cluster)
+
+
+@pytest.fixture(scope="module")
+def small_lab(boot: Callable[..., Lab]) -> Lab:
+    return boot("db1", STORE, image="db")
+
+
+@pytest.fixture
+def alone(small_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Kept:
+    """Return a cluster of one member, whose binary logs no other member can make up for."""
+    small_lab.reset("db1", STORE)
+    member = Kept(small_lab, tmp_path_factory.mktemp("inventory"), ("db1",))
+    well(member.form())
+    member.rows(f"{TABLES}CREATE TABLE my_test_db.kept (v VARCHAR(20) PRIMARY KEY)")
+    return member
+
+
+def test_latest_while_clients_write_to_the_only_member(alone: Kept) -> None:
+    """The backup stays on the member. Each acknowledged commit is there afterwards."""
+    clean(alone.run(galera.backup()))
+    with alone.bank() as bank:
+        wait_for(lambda: len(bank.acked) > 20, 60, "transfers")
+        clean(alone.run(galera.restore(until="latest", replace_cluster="t")))
+    alone.audited(bank)
+
+
+def test_a_damaged_part_of_the_only_member(alone: Kept) -> None:
+    """The restore refuses before it starts a server. The point that it names instead has the rows before the damage."""
+    clean(alone.run(galera.backup(storage_host=STORE)))
+    alone.insert("intact")
+    alone.wait_for_streams()
+    alone.insert("damaged")
+    until = alone.next_second()
+    alone.wait_for_streams()
+    alone.lab.reset("db1")
+    part = f"$(grep -l -a damaged {HOME}/*/stream/parts/*)"
+    inside(alone.lab, STORE, f'printf XXXXXXXX | dd of="{part}" bs=1 seek=100 conv=notrunc')
+    said = reasons(alone.run(galera.restore(until=until, storage_host=STORE)))
+    assert alone.says("db1", "unit") == "inactive"
+    point = re.search(r"The latest point that can be restored is until=([-0-9a-f]+:\d+)", said)
+    assert point, said
+    well(alone.run(galera.restore(until=point[1], storage_host=STORE)))
+    assert alone.rows("SELECT v FROM my_test_db.kept") == {"db1": "intact\n"}
+
+
+def test_a_drill_without_a_login_for_root(alone: Kept) -> None:
+    """It fails with the reason, and leaves neither a private server nor its data."""
+    alone.rows("DELETE FROM mysql.global_priv WHERE user = 'root'")
+    well(alone.run(galera.backup()))
+    ran = alone.cli("run", "galera.test_restore")
+    assert (ran.code, "root cannot log in" in ran.said) == (1, True), ran.said
+    assert inside(alone.lab, "db1", f"ls -d {DATADIR}.* 2>/dev/null; pidof mariadbd | wc -w").split() == ["1"]
+
+
+def test_no_answer_is_not_no_backup(alone: Kept) -> None:
+    """First the storage host is down, and then the member that has the other backup."""
+    clean(alone.run(galera.backup(storage_host=STORE)))
+    clean(alone.run(galera.backup()))
+    for host, place in ((STORE, STORE), ("db1", "")):
+        alone.lab.kill(host)
+        commands = (
+            galera.list_backups(storage_host=place),
+            galera.test_restore(storage_host=place),
+            galera.restore(until="latest", storage_host=place, replace_cluster="t"),
+            galera.restore_database(database="my_test_db", target="rescue", storage_host=place),
+        )
+        for command in commands:
+            said = refusal(alone.run(command))
+            assert host in said
+            assert "There is no" not in said
+        alone.lab.start(host)

@@ -1,4 +1,4 @@
-"""A restore brings the right data: after an earlier restore, next to a test system, and without the member of the backup."""
+"""A restore brings the right data: after an earlier restore, next to a test system, without the member of the backup, and of a release."""
 
 from __future__ import annotations
 
@@ -16,10 +16,12 @@ from nornir_stack.tasks import galera
 from tests.integration.backup_lab import HOME, STORE, WIPE, Kept
 from tests.integration.cluster_lab import DATADIR, DB, inside, measured
 from tests.integration.life import recovered, refusal, well
+from tests.integration.released import Release
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from pathlib import Path
 
     from nornir_stack.lab import Lab
 
@@ -192,3 +194,32 @@ def test_long_transfers_show_their_progress(
         progress = next(data for name, data in last.items() if name.startswith(stage))
         assert FILLED_BYTES < progress["total_bytes"] < 4 * FILLED_BYTES
         assert 0 < progress["done_bytes"] < 3 * progress["total_bytes"]
+
+
+def test_backups_of_the_released_commit(lab: Lab, tmp_path: Path) -> None:
+    """It makes a plain backup, an encrypted one with an increment, and copies the binary logs. Then all members are lost."""
+    lab.reset(*DB, STORE)
+    cluster = Kept(lab, tmp_path / "inventory", ("db1", "db2"))
+    release = Release(tmp_path / "release")
+    release.run(cluster.folder, "galera.deploy")
+    inside(lab, "db1", f"mariadb -e '{TABLE}'")
+    cluster.insert("1")
+    release.run(cluster.folder, "galera.backup", f"storage_host={STORE}")
+    cluster.write(galera=f"      backup_password: !secret file:{cluster.folder}/password\n")
+    cluster.insert("2")
+    release.run(cluster.folder, "galera.backup", f"storage_host={STORE}")
+    cluster.insert("3")
+    release.run(cluster.folder, "galera.backup", f"storage_host={STORE}", "incremental=yes")
+    cluster.insert("4")
+    cluster.wait_for_streams("db2")
+    plain, _, increment = cluster.labels()
+    assert increment.endswith("-incremental")
+    assert [cluster.manifest(label)["format"] for label in cluster.labels()] == [2, 2, 2]
+
+    well(cluster.run(galera.list_backups(storage_host=STORE, max_age="1h")))
+    well(cluster.run(galera.test_restore(storage_host=STORE)))
+    lab.reset(*cluster.names)
+    well(cluster.run(galera.restore(until="latest", storage_host=STORE)))
+    assert rows(cluster) == "1,2,3,4"
+    well(cluster.run(galera.restore(backup=plain, storage_host=STORE, replace_cluster="t", backup_first=False)))
+    assert rows(cluster) == "1"
