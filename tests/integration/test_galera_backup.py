@@ -85,7 +85,7 @@ def test_full_and_incremental_under_load(cluster: Kept) -> None:
     before = cluster.tree("/var/backups", "/etc")
     dry = cluster.run(backup(storage_host=STORE), dry_run=True)
     assert dry.exit_code == 3
-    assert "from db3 to store" in " ".join(dry.stage("preflight").decided)
+    assert "from db3 to store" in " ".join(dry.stage("compare").decided)
     assert changed_between(before, cluster.tree("/var/backups", "/etc")) == {}
     assert cluster.labels() == []
     with cluster.bank() as bank:
@@ -116,7 +116,7 @@ def test_full_and_incremental_under_load(cluster: Kept) -> None:
 
     inside(cluster.lab, "db3", "systemctl restart mariadb")  # after an SST the next backup must be full
     kept = cluster.run(backup(storage_host=STORE, incremental=True, keep_full=1), dry_run=True)
-    said = " ".join(kept.stage("preflight").decided)
+    said = " ".join(kept.stage("compare").decided)
     assert "db3 restarted after" in said
     assert all(f"Afterwards {label} on store is deleted" in said for label in (full, one, two))
     assert cluster.labels() == [full, one, two]
