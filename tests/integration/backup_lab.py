@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from nornir_stack.lab import Lab
+    from nornir_stack.results import Report
 
 
 HOME = f"{FOLDER}/t"
@@ -104,6 +105,11 @@ class Kept(Life):
 
     def desynced(self) -> set[str]:
         return {name for name, said in self.rows("SELECT @@wsrep_desync").items() if said.strip() != "0"}
+
+
+def decisions(report: Report) -> str:
+    """Return the sentences of all stages of a run."""
+    return " ".join(sentence for stage in report.stages for sentence in stage.decided)
 
 
 def start_s3_server(lab: Lab, host: str, folder: Path) -> str:

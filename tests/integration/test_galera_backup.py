@@ -26,7 +26,7 @@ from nornir_stack.tasks.galera.restore import restore
 from nornir_stack.tasks.galera.restore_database import restore_database
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from tests import ROOT
-from tests.integration.backup_lab import HOME, LOST_SECONDS, S3_KEY, STORE, WIPE, Kept, s3_bucket
+from tests.integration.backup_lab import HOME, LOST_SECONDS, S3_KEY, STORE, WIPE, Kept, decisions, s3_bucket
 from tests.integration.cluster_lab import DATADIR, DB, PASSWORD, changed_between, inside, measured
 from tests.integration.life import refusal, well
 from tests.unit.scripted import reasons
@@ -364,9 +364,17 @@ def bucket(cluster: Kept, tmp_path: Path) -> Iterator[None]:
 def test_copies_in_a_bucket(cluster: Kept) -> None:
     """All members are lost with their backups. The copies in S3-compatible storage restore every row, also one after the backup.
 
-    Retention also applies to the copies. No process list, log or report has the key of the bucket.
+    Retention also applies to the copies. No process list, log or report has the key of the bucket. Without a password, the backup
+    stays on its host.
     """
     cluster.insert("old")
+    groups = cluster.folder / "groups.yaml"
+    declared = groups.read_text()
+    groups.write_text(declared.replace("backup_password:", "#backup_password:"))
+    assert "Declare galera.backup_password" in reasons(cluster.run(backup()))
+    assert len(cluster.labels("db3")) == 1
+    assert inside(cluster.lab, STORE, "grep -r -l -a -e unpacked_size -e data.tar.zst /srv/s3 || true") == ""
+    groups.write_text(declared)
     well(cluster.run(backup(keep_full=1)))
     (old,) = cluster.labels("db3")
     cluster.insert("one")
@@ -379,8 +387,8 @@ def test_copies_in_a_bucket(cluster: Kept) -> None:
     assert S3_KEY not in inside(cluster.lab, "db3", "journalctl --no-pager; env")
     assert S3_KEY not in report.to_json()
     full, label = cluster.labels("db3")
-    listed = " ".join(well(cluster.run(list_backups(max_age="1h"))).stage("backups").decided)
-    assert all(f"{place} {name}: " in listed for place in ("db3", "bucket") for name in (full, label))
+    listed = decisions(well(cluster.run(list_backups(max_age="1h"))))
+    assert all(f"{place} {name}: " in listed for place in ("db3", "bucket") for name in (full, label)), listed
     assert old not in listed
     stored = inside(cluster.lab, STORE, "find /srv/s3 -type f | xargs cat | grep -a -c RCLONE || true")
     assert int(stored) > 0, "the copies are encrypted"
@@ -393,7 +401,7 @@ def test_copies_in_a_bucket(cluster: Kept) -> None:
     assert "but with another password" in reasons(cluster.run(restore(until="latest")))
     (cluster.folder / "password").write_text(PASSWORD)
     report = well(cluster.run(restore(until="latest")))
-    assert f"{label} on bucket" in " ".join(report.stage("preflight").decided)
+    assert f"{label} on bucket" in decisions(report)
     assert set(cluster.rows(ROWS).values()) == {"old\none\nthree\ntwo\n"}
     cluster.uuid()
     assert well(cluster.run(restore(until="latest"))).changed == ()

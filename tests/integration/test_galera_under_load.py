@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.restore import restore
 from nornir_stack.tasks.galera.restore_database import restore_database
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.loadbalancer.deploy import deploy
-from tests.integration.backup_lab import HOME, STORE, WIPE, Kept, s3_bucket
+from tests.integration.backup_lab import HOME, STORE, WIPE, Kept, decisions, s3_bucket
 from tests.integration.bank import ACCOUNTS, START
 from tests.integration.cluster_lab import DATADIR, DB, PASSWORD, inside, measured
 from tests.integration.life import recovered, refusal, well
@@ -181,7 +181,7 @@ def test_backup_to_a_bucket(cluster: Site, tmp_path: Path) -> None:
         well(cluster.run(backup(incremental=True)))
         ended = time.time()
         wait_for(lambda: cluster.streamed("db3") > ended, 120, "the binary logs in the bucket")
-        listed = " ".join(well(cluster.run(list_backups(max_age="1h"))).stage("backups").decided)
+        listed = decisions(well(cluster.run(list_backups(max_age="1h"))))
         assert all(f"bucket {label}: " in listed for label in cluster.labels("db3")[-2:])
         # The first text begins each file that rclone has encrypted. The second is in each manifest.
         count = "find /srv/s3 -type f -exec cat {} + | grep -a -c %s || true"
