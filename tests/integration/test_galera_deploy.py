@@ -318,7 +318,10 @@ def test_an_unreachable_member_stops_the_forming_and_not_the_preparing(fresh: Cl
     fresh.lab.reconnect()
     report = told(fresh.form())
     assert report.exit_code == 0, report.to_json()
-    assert [stage.name for stage in report.stages if stage.name.startswith("cluster/")] == [
+    assert report.stage("cluster/given-up members/record").status is Status.CHANGED
+    names = [stage.name.replace("check again/", "") for stage in report.stages if "given-up" not in stage.name]
+    assert [name for name in names if name.startswith("cluster/")] == [
+        "cluster/check again",
         "cluster/disk space on db3",
         "cluster/join db3",
         *CHECKED,
