@@ -178,9 +178,11 @@ def test_a_server_in_maintenance_stays_so_after_a_reboot(cluster):
 
     set_states(db1="maint", db2="drain")
     assert set_states(db1="maint", db2="drain").changed == ()
+    expected = {("db1", "maint", False), ("db2", "drain", False), ("db3", "ready", True)}
+    inside(cluster.lab, "lb1", "systemctl restart haproxy")
+    wait_for(lambda: read_states() == expected, 30, "the same states after a restart")
     cluster.lab.kill("lb1")
     cluster.lab.start("lb1")
-    expected = {("db1", "maint", False), ("db2", "drain", False), ("db3", "ready", True)}
     wait_for(lambda: read_states() == expected, 30, "the same states")
     set_states(db1="ready", db2="ready")
     wait_for(lambda: read_states() == {(name, "ready", True) for name in DB}, 30, "all backends up")
