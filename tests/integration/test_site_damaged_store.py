@@ -23,6 +23,7 @@ from tests.integration.cloud_lab import cloud, enter, well
 from tests.integration.cloud_site import SETTINGS
 from tests.integration.harm import HARMS, harm_file
 from tests.unit.scripted import reasons
+from tests.unit.site.scripted_site import galera_manifest
 
 HOST = hosts("c1")
 OLD, NEW = "20261101T013000Z", "20261102T013000Z"
@@ -76,11 +77,13 @@ class SavedHost:
         newest = well(run_task(self.nr, store_contents)).value(store_contents, "c1").backups[-1]
         self.files |= {part: [self.store / "snapshots" / name] for part, name in newest.parts.items()}
 
-    def save(self, label: str) -> str:
-        """Take a backup, and return the digest of its data."""
+    def save(self, label: str, **changes: object) -> str:
+        """Take a backup, and return the digest of its data. `changes` are for the manifest of Galera."""
         identity = Identity(label=label, origin="first", timeline="one")
         manifest = Manifest(database_backup=label, controller="c1", compute_ids={}, mounts={}, instances={})
         digest = enter(self.lab, "c1", 'mkdir -p "$1"; head -c 1M /dev/urandom | tee "$1/rows" | sha256sum', DATABASE_FOLDER)
+        write = 'mkdir -p "$1"; printf %s "$2" >"$1/manifest.json"'
+        enter(self.lab, "c1", write, f"{DATABASE_FOLDER}/cloud/{label}", galera_manifest(label, **changes))
         well(run_task(self.nr, bind(save_databases, identity=identity)))
         well(run_task(self.nr, bind(save_manifest, identity=identity, manifest=manifest)))
         return digest
@@ -134,3 +137,12 @@ def test_complete_or_refused(saved, kind, harm, seed) -> None:
         is_shared = kind in SHARED or (kind == "index" and harm != "remove")  # restic reads all files of the index
         assert (f"backup={OLD}" in reasons(report)) != is_shared, reasons(report)
     assert site.verify_backups().run(saved.nr).ok == ((kind, harm) == ("seal", "remove"))
+
+
+def test_databases_of_a_later_release_are_refused_before_any_change(saved) -> None:
+    """This test adds a backup to the store, so it is the last one."""
+    saved.save("20261103T013000Z", format=99)
+    for report in (site.restore().run(saved.nr), site.verify_backups().run(saved.nr)):
+        assert "has format 99" in reasons(report)
+        assert f"backup={NEW}" in reasons(report)
+    assert enter(saved.lab, "c1", f"ls {GALERA_FOLDER} 2>/dev/null; :") == ""

@@ -8,7 +8,8 @@ from typing import NoReturn
 from nornir.core.task import Task
 
 from nornir_stack import CommandError, LaterFormatError, Node, RefusedError, Result, Run, bind, hosts
-from nornir_stack.tasks.site.backups.catalog import MANIFEST, SEAL, Backup, StoreContents
+from nornir_stack.tasks.site.backups.catalog import DATABASES, MANIFEST, SEAL, Backup, StoreContents
+from nornir_stack.tasks.site.backups.files import database_backup_problem
 from nornir_stack.tasks.site.backups.host_state import HostState
 from nornir_stack.tasks.site.backups.store import Store, read_manifest, read_part
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
@@ -61,6 +62,9 @@ def check_backup(task: Task, *, backup: Backup, parts: Sequence[str]) -> Result[
         manifest = read_manifest(node, backup)
         if missing := [name for name in manifest.parts if name not in backup.parts]:
             return node.result(f"The backup {backup.label} has lost {join_words(missing)}.")
+        part = DATABASES
+        if problem := database_backup_problem(node, backup.parts[DATABASES], manifest.database_backup):
+            return node.result(f"The databases of the backup {backup.label} cannot be restored: {problem}")
         for part in parts:
             read_part(node, backup, part)
     except CommandError as error:

@@ -179,8 +179,14 @@ def backup_manifest(task: Task, *, backup: Backup) -> Result[Manifest]:
 
 def read_manifest(node: Node, backup: Backup) -> Manifest:
     """Read the manifest of a backup."""
-    dump = restic(node, f'{_READ} dump "$1" /manifest.json', backup.parts[MANIFEST], label="read the manifest")
-    return parse_manifest(node.read(dump, timeout=_READ_SECONDS).stdout, where=backup.label)
+    text = read_stored_file(node, backup.parts[MANIFEST], "/manifest.json", label="read the manifest")
+    return parse_manifest(text, where=backup.label)
+
+
+def read_stored_file(node: Node, snapshot: str, path: str, *, label: str) -> str:
+    """Return the text of a small file in a snapshot. Raise CommandError if it cannot be read."""
+    dump = restic(node, f'{_READ} dump "$1" "$2"', snapshot, path, label=label)
+    return node.read(dump, timeout=_READ_SECONDS).stdout
 
 
 def read_part(node: Node, backup: Backup, part: str) -> None:

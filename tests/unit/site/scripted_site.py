@@ -12,6 +12,7 @@ from nornir_stack.tasks.site.backups import resources
 from nornir_stack.tasks.site.backups.catalog import Identity, Manifest
 from nornir_stack.tasks.site.backups.resources import CloudContents, Resource
 from nornir_stack.tasks.system.packages import packages
+from tests import ROOT
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import Reply
@@ -41,6 +42,12 @@ MANIFEST = Manifest(
 )
 READ_HOST, LIST_BACKUPS = "read the state of the host", "list the backups in"
 UNREADABLE = f'Ignoring "{"1f" * 32}": failed to load snapshot 1f1f1f1f\n'
+
+
+def galera_manifest(label: str, **changes: object) -> str:
+    """Return the manifest of a backup of Galera, as release 0.1.0 wrote it."""
+    sample = ROOT / "tests/cases/galera/stored/0.1.0/20270106T075834Z-full/manifest.json"
+    return json.dumps({**json.loads(sample.read_text()), "label": label, **changes})
 
 
 def snapshots(identity: Identity, *parts: str) -> list[dict[str, Any]]:
@@ -91,6 +98,7 @@ class SavedCloud:
             host.answer("stat -f", "ext2/ext3\n")
             host.answer(LIST_BACKUPS, lambda _: Reply(exit_code=10) if self.stored is None else json.dumps(self.stored))
             host.answer("read the manifest", lambda _: self.manifest.as_json())
+            host.answer("read the description of the databases", lambda _: galera_manifest(self.manifest.database_backup))
             host.answer("read the part")
             host.answer("list the disks", lambda _: "".join(f"{disk}\n" for disk in self.disks))
             host.answer("find the snapshots of a backup")

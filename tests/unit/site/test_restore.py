@@ -34,6 +34,7 @@ from tests.unit.site.scripted_site import (
     VOLUME,
     SavedCloud,
     complete,
+    galera_manifest,
     snapshots,
 )
 
@@ -288,6 +289,25 @@ def test_only_needed_data_must_be_readable(cloud: SavedCloud) -> None:
     cloud.site["host1"].answer(READ_HOST, "deployed yes\nrunning s1\n")
     cloud.disks = list(DISKS)
     assert cloud.site.run(site.restore()).exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("answer", "problem"),
+    [
+        ("{", "manifest.json is damaged"),
+        (galera_manifest(MANIFEST.database_backup, format=99), "has format 99"),
+        (Reply(exit_code=1, err="path not found"), "The part databases"),
+    ],
+    ids=["damaged", "later", "missing"],
+)
+def test_the_manifest_of_the_databases_is_read_before_the_deployment(cloud, answer, problem) -> None:
+    """restic has no objection, because it stored the file as it was."""
+    cloud.stored = [*complete(OLD), *complete(NEW)]
+    cloud.site["host1"].answer(f"{NEW.label}/databases", answer)
+    said = reasons(cloud.site.run(site.restore()))
+    assert problem in said
+    assert f"give site.restore backup={OLD.label}" in said
+    assert cloud.changes("deploy_", *DATA) == []
 
 
 @pytest.mark.parametrize("place", ["tags", "manifest"])
