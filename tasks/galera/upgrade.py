@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -18,6 +18,7 @@ from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.time_limits import RETURN_SECONDS
 from nornir_stack.tasks.galera.planning.compatibility import (
+    UpgradePreflight,
     downgrade_problems,
     format_release,
     refuse_upgrade,
@@ -36,6 +37,7 @@ from nornir_stack.tasks.galera.planning.upgrade_order import (
     none_upgraded,
     plan_upgrade_order,
 )
+from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, replace_server
 from nornir_stack.tasks.galera.setup.repository import configure_repository
 from nornir_stack.tasks.galera.steps.checks import check_replication
@@ -49,6 +51,8 @@ _PREFLIGHT_SECONDS = 300.0  # package managers may answer slowly
 # innodb_fast_shutdown: 0 merges the change buffer and purges everything, 1 writes all pages. Never 2: a new release cannot read the
 # old redo log.
 _MERGE_ALL, _WRITE_PAGES = 0, 1
+# my.cnf.j2 sets these only for MariaDB 10.11. Later releases create a certificate of their own.
+_CLIENT_TLS = {"ssl_ca": LIBRARY_TLS.ca, "ssl_cert": LIBRARY_TLS.cert, "ssl_key": LIBRARY_TLS.private_key}
 
 
 @chain("galera.upgrade", hosts=DB | LOADBALANCER)
@@ -125,7 +129,18 @@ def observe_upgrade(task: Task) -> Result[UpgradeState]:
     target = observe_target(task).value
     if node.name not in DB.resolve(task.nornir.inventory) or get_member_settings(node)[0].release is None:
         return node.result(UpgradeState(target))
-    return node.result(UpgradeState(target, observe_preflight(task).value, declared_release(node)))
+    return node.result(UpgradeState(target, _read_preflight(node), declared_release(node)))
+
+
+def _read_preflight(node: Node) -> UpgradePreflight:
+    return without_client_tls(observe_preflight(node.task).value, get_member_settings(node)[0].server_options)
+
+
+def without_client_tls(preflight: UpgradePreflight, declared: Collection[str]) -> UpgradePreflight:
+    """Keep only those options of the old release that the operator must move. `declared` are the names in `server_options`."""
+    declared = {name.replace("-", "_") for name in declared}
+    harmless = {name for name, path in _CLIENT_TLS.items() if name in declared or preflight.options.get(name) == path}
+    return replace(preflight, release_options=tuple(name for name in preflight.release_options if name not in harmless))
 
 
 def declared_release(node: Node) -> tuple[int, int]:
@@ -155,7 +170,7 @@ def upgrade_release(task: Task) -> Result[Member]:
     node = Node(task)
     now = read_member(node)
     require_no_leftovers(node, now)
-    preflight = observe_preflight(task).value
+    preflight = _read_preflight(node)
     preflight = replace(preflight, has_repository=preflight.has_repository or not node.dry_run)
     release = declared_release(node)
     member = {node.name: preflight}

@@ -29,10 +29,11 @@ from nornir_stack.tasks.galera.planning.upgrade_order import (
     down_until_upgrade,
     plan_upgrade_order,
 )
+from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.package_upgrade import split_removed
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.galera.steps.stages import PlanContext, build_chain
-from nornir_stack.tasks.galera.upgrade import describe_upgrade
+from nornir_stack.tasks.galera.upgrade import describe_upgrade, without_client_tls
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from tests.unit.galera.shorthand import cluster
 
@@ -187,6 +188,13 @@ def test_refuses_before_the_first_member(fits: Mapping[str, UpgradePreflight], r
 def test_blockers(words: dict[str, object], part: str) -> None:
     """Everything that would stop a member after the change of its packages is reported before."""
     assert part in said(replace(BEHIND, **words))  # type: ignore[arg-type]
+
+
+def test_the_certificate_for_clients_of_10_11() -> None:
+    """The library writes it for that release alone. Only another file in that group blocks the upgrade."""
+    options = {"ssl_ca": "/declared.pem", "ssl_cert": LIBRARY_TLS.cert, "ssl_key": "/own.pem"}
+    preflight = replace(BEHIND, options=options, release_options=(*options, "port"))
+    assert without_client_tls(preflight, ["ssl-ca"]).release_options == ("ssl_key", "port")
 
 
 def test_accepted_configurations() -> None:
