@@ -89,6 +89,9 @@ def write_host_files(root: Path, spec: LabSpec, host: HostSpec) -> None:
             f"[Match]\nName=host0\n\n[Network]\nAddress={host.address}\nGateway={spec.gateway}\nLinkLocalAddressing=no\n"
         ),
     }
+    if spec.suite_of(host) != "bookworm":
+        # Since OpenSSH 9.8, connections without a login lock their source out. The lab makes one whenever it asks for a host's state.
+        files["etc/ssh/sshd_config.d/90-lab.conf"] = "PerSourcePenalties noauth:0s\n"
     for name, text in files.items():
         path = root / name
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -58,6 +58,10 @@ def test_a_second_up_changes_nothing(lab: Lab, monkeypatch: pytest.MonkeyPatch) 
     assert {name: node.init for name, node in lab.hosts.items()} == before
 
 
+def test_asking_for_the_status_does_not_lock_this_machine_out(lab: Lab) -> None:
+    assert all(status.answers_ssh for _ in range(30) for status in lab.status())
+
+
 def test_a_killed_node_comes_back_with_its_files(lab: Lab) -> None:
     """After SIGKILL, `up` starts the host again with all of its files."""
     lab.enter("n1", "sh", "-c", "echo kept > /root/kept; sync")
