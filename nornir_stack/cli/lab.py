@@ -9,6 +9,7 @@ from nornir_stack.cli.output import print_error, print_line
 from nornir_stack.cli.parser import LAB_RESULTS
 from nornir_stack.inventory import load
 from nornir_stack.lab import Lab, lab_of_inventory
+from nornir_stack.lab.saves import list_saves
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
@@ -18,7 +19,7 @@ _MIB = 1 << 20
 
 
 def command(args: Namespace) -> int:
-    """Run one verb of `lab`. The exit code of `up` and `status` is 1 if a host does not answer."""
+    """Run one verb of `lab`. The exit code of `up`, `load` and `status` is 1 if a host does not answer."""
     lab = Lab(lab_of_inventory(load(args.inventory).require().inventory), print_error)
     if args.verb == "up":
         booted = lab.up()
@@ -29,6 +30,18 @@ def command(args: Namespace) -> int:
         lab.down(cache=args.cache)
         print_line(f"Removed lab '{lab.spec.name}'." if exists else f"Lab '{lab.spec.name}' was not up.")
     elif args.verb == "status":
+        exit_code = _status(lab)
+        if saves := list_saves(lab.spec):
+            print_line(f"Saves in {saves[0].folder.parent}: {', '.join(save.name for save in saves)}")
+        return exit_code
+    elif args.verb == "save":
+        lab.save(args.name)
+        print_line(f"Saved lab '{lab.spec.name}'. To go back to this state: nornir-stack lab load {args.name}")
+    elif args.verb == "load":
+        lab.load(args.name)
+        print_line(
+            f"Loaded '{args.name}'. The hosts have booted as after a power cut, so their services may still be starting."
+        )
         return _status(lab)
     elif args.verb == "reconnect":
         lab.reconnect()

@@ -30,7 +30,7 @@ def _formatter(prog: str) -> argparse.HelpFormatter:
 LAB_VERBS = {
     "up": "boot the hosts that do not run",
     "down": "stop all hosts and remove their files",
-    "status": "list the hosts with state and address",
+    "status": "list the hosts with state and address, and the saves",
     "ssh": "open a shell on a host, or run a command there",
     "kill": "stop hosts immediately, like a power failure",
     "stop": "shut down hosts",
@@ -38,6 +38,8 @@ LAB_VERBS = {
     "disconnect": "disconnect hosts from the network",
     "reconnect": "reconnect all hosts to the network",
     "reset": "boot hosts from their image again, without their changes",
+    "save": "save all hosts under a name, so that you can go back. They pause meanwhile",
+    "load": "replace all hosts with those of a save, and boot them",
 }
 
 # What the verbs that take hosts did with them
@@ -425,6 +427,8 @@ examples:
   nornir-stack lab up
   nornir-stack lab ssh db1 systemctl status mariadb
   nornir-stack lab kill db2 db3
+  nornir-stack lab save before-upgrade
+  nornir-stack lab load before-upgrade
   nornir-stack lab down""",
     )
     verbs = lab.add_subparsers(dest="verb", metavar="VERB", required=True)
@@ -432,7 +436,11 @@ examples:
         verb = _command(verbs, name, text)
         _add_inventory(verb)
         if name == "down":
-            verb.add_argument("--cache", action="store_true", help="also remove the cached images, which take minutes to build")
+            verb.add_argument(
+                "--cache", action="store_true", help="also remove all saves, and the images, which take minutes to build"
+            )
+        if name in {"save", "load"}:
+            verb.add_argument("name", metavar="NAME", help="the name of the save")
         if name in LAB_RESULTS:
             _complete(verb.add_argument("hosts", nargs="+", metavar="HOST"), complete_hosts)
         if name == "ssh":

@@ -238,12 +238,20 @@ class Container:
     def _prepared(self) -> Path:
         return self.folder / "prepared"
 
+    @property
+    def image(self) -> Path | None:
+        """The image under the host's disk, or None before its first boot."""
+        note = self.folder / "image"
+        if self._prepared.exists() and note.exists():
+            return Path(note.read_text().strip())
+        return None
+
     def _image_of_disk(self, image: Path) -> Path:
         """Return the image under the host's disk. The disk depends on it, so a newer image does not replace it."""
-        note = self.folder / "image"
-        if not (self._prepared.exists() and note.exists()):
-            note.write_text(f"{image}\n")
-        lower = Path(note.read_text().strip())
+        lower = self.image
+        if lower is None:
+            (self.folder / "image").write_text(f"{image}\n")
+            lower = image
         if not lower.is_dir():
             raise LabError(
                 f"{self.host.name}: its image {lower} was deleted. Run: nornir-stack lab down, then nornir-stack lab up"
@@ -259,7 +267,20 @@ class Container:
             with image.open("wb") as file:
                 file.truncate(self.host.disk_mib << 20)
         attached = run("losetup", "--list", "--noheadings", "--output=NAME", f"--associated={image}").split()
-        return attached[0] if attached else run("losetup", "--find", "--show", str(image)).strip()
+        if attached:
+            device = attached[0]
+        elif self.device and not host_system.file_of_loop(self.device):
+            device = run("losetup", "--show", self.device, str(image)).strip()
+        else:
+            device = run("losetup", "--find", "--show", str(image)).strip()
+        (self.folder / "device").write_text(device)
+        return device
+
+    @property
+    def device(self) -> str:
+        """The last loop device of the extra disk, or ''. The host's files name it, so the disk gets it again if it is free."""
+        note = self.folder / "device"
+        return note.read_text() if note.exists() else ""
 
     def delete_disk(self) -> None:
         """Delete all that a stopped host has written, also its extra disk."""

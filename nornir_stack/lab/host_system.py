@@ -10,7 +10,7 @@ import signal
 import subprocess
 import time
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,6 +28,7 @@ PACKAGES = {
     "nft": "nftables",
     "losetup": "mount",
     "nsenter": "util-linux",
+    "zstd": "zstd",
 }
 _CGROUPS = Path("/sys/fs/cgroup")
 _APT = Path("/run/lock/nornir-stack-apt")
@@ -151,6 +152,14 @@ def remove(path: Path) -> None:
         shutil.rmtree(path)
 
 
+def file_of_loop(device: str) -> str:
+    """Return the file of a loop device, or '' if the device is free."""
+    try:
+        return (Path("/sys/block") / Path(device).name / "loop/backing_file").read_text().strip()
+    except FileNotFoundError:
+        return ""
+
+
 def cgroup_paths(name: str) -> list[Path]:
     """Return the folders of a control group, one in each hierarchy that systemd uses.
 
@@ -217,9 +226,15 @@ def freeze(name: str, *, frozen: bool) -> None:
     for folder in cgroup_paths(name):
         if (folder / "cgroup.freeze").exists():
             (folder / "cgroup.freeze").write_text("1" if frozen else "0")
+            if frozen:
+                wait_for(partial(_is_frozen, folder), 60, f"the processes of {name} to pause")
             return
     if frozen:
         raise LabError("This machine does not have cgroup v2, so it cannot pause a host.")
+
+
+def _is_frozen(cgroup: Path) -> bool:
+    return "frozen 1" in (cgroup / "cgroup.events").read_text()
 
 
 def child_pids(pid: int) -> Iterator[int]:

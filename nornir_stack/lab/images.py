@@ -273,7 +273,7 @@ def _install(tree: Path, repository: Path, packages: tuple[str, ...]) -> None:
 
 
 def clear_cache() -> None:
-    """Remove all cached images and mirrors. Raise LabError if a running host uses one."""
+    """Remove all cached images, mirrors and saves. Raise LabError if a running host uses one."""
     cache = cache_folder()
     if not cache.exists():
         return

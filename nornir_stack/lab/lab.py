@@ -1,10 +1,11 @@
-"""A lab: boot hosts on this machine, simulate faults, and remove all of it."""
+"""A lab: boot hosts on this machine, simulate faults, save and load it, and remove all of it."""
 
 from __future__ import annotations
 
 import fcntl
+import os
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -15,6 +16,7 @@ from nornir_stack.lab.container import Container
 from nornir_stack.lab.host_system import LabError, run
 from nornir_stack.lab.images import build_image, build_mirror, clear_cache
 from nornir_stack.lab.keys import write_keys
+from nornir_stack.lab.saves import Save
 from nornir_stack.lab.spec import HostSpec
 
 if TYPE_CHECKING:
@@ -55,21 +57,27 @@ class Lab:
 
     def up(self) -> bool:
         """Boot all hosts that do not run, and wait until sshd answers on all. Return whether a host was booted."""
+        self._prepare_machine()
+        with self._locked():
+            write_keys(self.spec)
+            dead = [container for container in self.hosts.values() if not container.running]
+            self._create_bridges()
+            for container in self.hosts.values():
+                if container.running:
+                    container.resume()  # a `save` that was killed leaves it paused
+            if dead:
+                self._boot(dead)
+        with ThreadPoolExecutor(max(1, len(self.hosts))) as pool:
+            list(pool.map(lambda container: container.wait_ready(), self.hosts.values()))
+        return bool(dead)
+
+    def _prepare_machine(self) -> None:
         reason = host_system.why_unsupported()
         if reason:
             raise UsageError(reason)
         if missing := host_system.missing_packages():
             self.on_progress(f"installing {', '.join(missing)} on this machine")
             host_system.install_packages(missing)
-        with self._locked():
-            write_keys(self.spec)
-            dead = [container for container in self.hosts.values() if not container.running]
-            self._create_bridges()
-            if dead:
-                self._boot(dead)
-        with ThreadPoolExecutor(max(1, len(self.hosts))) as pool:
-            list(pool.map(lambda container: container.wait_ready(), self.hosts.values()))
-        return bool(dead)
 
     def _boot(self, dead: Sequence[Container]) -> None:
         host_system.raise_limits(self.on_progress)
@@ -78,7 +86,8 @@ class Lab:
         mirrors = {suite: build_mirror(suite, self.spec.mirror_of(suite), self.on_progress) for _, suite in kinds}
         images = {(image, suite): build_image(image, suite, self.spec.mirror, self.on_progress) for image, suite in kinds}
         self.on_progress(f"booting {', '.join(container.host.name for container in dead)}")
-        for container in dead:
+        # First the disks that need a certain device, so that a new disk does not take it.
+        for container in sorted(dead, key=lambda container: not container.device):
             suite = self.spec.suite_of(container.host)
             container.start(images[container.host.image, suite], mirrors[suite])
 
@@ -120,9 +129,15 @@ class Lab:
         """Remove all processes, mounts, control groups, loop devices, files and bridges of the lab.
 
         Args:
-            cache: Also remove the cached images and packages of all labs.
+            cache: Also remove the cached images, packages and saves of all labs.
         """
         host_system.require_root("Taking a lab down")
+        self._remove_hosts()
+        host_system.remove(self._unpacked)  # left by a `load` that was killed
+        if cache:
+            clear_cache()
+
+    def _remove_hosts(self) -> None:
         if self.spec.state.exists():
             with self._locked():
                 containers = [*self.hosts.values(), *self._former_hosts()]
@@ -135,8 +150,6 @@ class Lab:
         for segment in Path("/sys/class/net").glob(f"{self.spec.bridge}.*"):  # also those of an earlier inventory
             run("ip", "link", "delete", segment.name, check=False)
         host_system.remove(self.spec.state)
-        if cache:
-            clear_cache()
 
     def _former_hosts(self) -> Iterator[Container]:
         """Find hosts of an earlier version of the inventory."""
@@ -159,6 +172,51 @@ class Lab:
             running and container.answers_ssh(),
             host_system.memory_of(container.init) if running else 0,
         )
+
+    # saves
+
+    def save(self, name: str) -> None:
+        """Save the files of all hosts, with the lab's keys and secrets. Running hosts pause meanwhile, and then continue."""
+        save = Save(self.spec, name)
+        containers = self._booted(list(self.hosts))
+        self._prepare_machine()
+        with self._locked(), ExitStack() as paused:
+            manifest = save.plan(containers)
+            self.on_progress(f"saving {', '.join(manifest.hosts)}")
+            os.sync()  # shortens the pause
+            for container in containers:
+                if container.running:
+                    paused.callback(container.resume)
+                    container.pause()
+            os.sync()  # brings all writes to an extra disk into its file
+            save.write(manifest)
+
+    def load(self, name: str) -> None:
+        """Replace the lab with a save, and boot all hosts as after a power cut. Hosts that the save does not have are new.
+
+        Raises:
+            UsageError: The save is unknown, or has other addresses. The lab is unchanged.
+            LabError: The save is damaged. The lab is unchanged.
+        """
+        save = Save(self.spec, name)
+        self._prepare_machine()
+        save.read_manifest()
+        self.on_progress(f"unpacking the save '{name}'")
+        self.spec.state.parent.mkdir(parents=True, exist_ok=True)
+        with save.folder.with_name(".lock").open("w") as lock:  # the lab's own lock is among the files that are replaced
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            host_system.remove(self._unpacked)
+            try:
+                save.unpack(self._unpacked)
+                self._remove_hosts()
+                self._unpacked.rename(self.spec.state)
+            finally:
+                host_system.remove(self._unpacked)
+            self.up()
+
+    @property
+    def _unpacked(self) -> Path:
+        return self.spec.state.with_name(f"{self.spec.state.name}.unpacked")
 
     # faults
 
