@@ -1,90 +1,39 @@
-"""The cloud of `scripts/demo --cloud`, and living with it. Each test continues where the last one ended."""
+"""Living with the cloud of `scripts/demo --cloud`. Each test continues where the last one ended."""
 
 from __future__ import annotations
 
 import json
-import os
-import re
-import shutil
-import socket
-import ssl
 import subprocess
-import sys
 import time
-from dataclasses import dataclass
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 import pytest
 
 import nornir_stack
-from nornir_stack.connections.openstack import get_openstack
-from nornir_stack.lab import Lab, lab_of_inventory
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import maintenance
 from scripts.demo_cloud import FLOATING_IP, INVENTORY, ask_instance
-from tests import ROOT
-from tests.integration import ldap_trials, security_updates
+from tests.integration import ldap_trials, saved_labs, security_updates
 from tests.integration.cloud_lab import enter, well
 from tests.integration.cluster_lab import measured
-from tests.integration.pages import run_command
-from tests.integration.shown_output import shown_blocks, unprinted_lines
+from tests.integration.demo_cloud import PUBLIC_NAME, Demo, apis_answer, new_demo, run_openstack
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
-CONTROLLER, PUBLIC_ADDRESS = "10.77.32.12", "10.77.32.20"
-PUBLIC_NAME, INTERNAL_NAME = "demo.internal", "services.demo.internal"
 FAILED, WARNED = 1, 3  # exit codes
-# Options that say where a service itself listens, and the list of OVN's members.
-OWN_ADDRESS = re.compile(
-    r"(my_ip|bind_host|bind_ip|html5proxy_host|server_listen|server_proxyclient_address|ovn_[ns]b_connection) *="
-)
-FOLDERS = "/etc/keystone /etc/glance /etc/placement /etc/nova /etc/neutron /etc/cinder /etc/swift/proxy-server.conf"
-
-
-@dataclass(frozen=True)
-class Demo:
-    """The demo of a user with an empty home directory."""
-
-    home: Path
-
-    @property
-    def lab(self) -> Lab:
-        return Lab(lab_of_inventory(nornir_stack.open(self.home / INVENTORY).inventory))
-
-    def start(self, *words: str) -> str:
-        command = [sys.executable, "-m", "scripts.demo_cloud", *words]
-        done = subprocess.run(command, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        assert done.returncode == 0, done.stdout
-        return done.stdout
-
-    def type(self, line: str, exit_code: int = 0) -> str:
-        """Run `nornir-stack` with these words."""
-        return run_command(self.home, f"{line} -i {INVENTORY}", exit_code)
-
-    def ask(self, request: Callable[[Any], Any]) -> Any:
-        """Call the APIs as admin."""
-        with nornir_stack.open(self.home / INVENTORY) as nr:
-            return get_openstack(nr.inventory.hosts["demo"], nr.config).change(request)
 
 
 @pytest.fixture(scope="module")
 def demo() -> Iterator[Demo]:
-    with TemporaryDirectory(prefix="nornir-stack-demo-", dir="/var/tmp") as folder, pytest.MonkeyPatch.context() as patch:
-        shutil.copytree(ROOT / INVENTORY, Path(folder, INVENTORY), ignore=shutil.ignore_patterns("access"))
-        patch.setenv("HOME", folder)
-        patch.setenv("PYTHONPATH", str(ROOT), prepend=os.pathsep)
-        patch.delenv("XDG_STATE_HOME")
-        patch.chdir(folder)
-        demo = Demo(Path(folder))
-        try:
-            yield demo
-        finally:
-            demo.start("--down")
+    with new_demo() as demo:
+        saved_labs.start(demo.lab)
+        saved_labs.wait_for_boot(demo.lab)
+        demo.start()
+        saved_labs.save(demo.lab)
+        yield demo
 
 
 def find_instance(cloud: Any) -> Any:
@@ -103,72 +52,6 @@ def as_owner(cloud: Any) -> Any:
         project_domain_name="Default",
     )
     return cloud
-
-
-def test_the_demo(demo: Demo) -> None:
-    """The first run ends with an instance that has booted from Ceph, and the second one changes nothing."""
-    began = time.monotonic()
-    first = demo.start()
-    measured(f"the demo of a cloud: {time.monotonic() - began:.0f} s")
-    for block in shown_blocks()["tests/integration/test_demo_cloud.py"]:
-        assert unprinted_lines(block, first.replace(f"{demo.home}/", "")) == []
-    assert "/dev/vda / ext4" in ask_instance("cat /proc/mounts")
-    assert "parent: images/" in enter(demo.lab, "host1", 'rbd info "vms/$(rbd ls vms | grep _disk$)"')
-    assert "site.deploy_cloud: 0 changed" in demo.start()
-    assert "0 changes pending" in demo.type("check site.deploy_cloud")
-    with nornir_stack.open(demo.home / INVENTORY) as nr:
-        well(maintenance.check_health().run(nr, dry_run=True))
-    assert run_command(demo.home, f"lab ssh control1 -i {INVENTORY} uname -n") == "control1"
-    for host in ("host1", "control1"):
-        memory = "cat /proc/[0-9]*/smaps_rollup 2>/dev/null | awk '/^Pss:/ { sum += $2 } END { print int(sum / 1024) }'"
-        measured(f"{host} uses {enter(demo.lab, host, memory).strip()} MiB")
-
-
-def test_no_client_names_the_controller(demo: Demo) -> None:
-    """The catalog, the settings of the services and Nova's cells name the virtual IPs, and so does the certificate."""
-    endpoints = demo.ask(lambda c: {(each.interface, urlsplit(each.url).hostname) for each in c.identity.endpoints()})
-    assert endpoints == {("public", PUBLIC_NAME), ("internal", INTERNAL_NAME), ("admin", INTERNAL_NAME)}
-    search = f"grep -rhsE '^[a-z_0-9]+ *=.*({CONTROLLER}|control1[:/])' {FOLDERS} /etc/openstack-dashboard; true"
-    for host in ("host1", "control1"):
-        assert [line for line in enter(demo.lab, host, search).splitlines() if not OWN_ADDRESS.match(line)] == []
-    cells = enter(demo.lab, "control1", "nova-manage cell_v2 list_cells")
-    assert (INTERNAL_NAME in cells, CONTROLLER in cells) == (True, False)
-    queues = enter(demo.lab, "control1", "rabbitmqctl -q --no-table-headers list_queues type </dev/null")
-    assert set(queues.split()) == {"quorum"}
-
-    trust = ssl.create_default_context(cafile=demo.home / INVENTORY / "access/ca.pem")
-    for port in (443, 8443):
-        with (
-            socket.create_connection((PUBLIC_ADDRESS, port), 60) as plain,
-            trust.wrap_socket(plain, server_hostname=PUBLIC_NAME) as tls,
-        ):
-            names = (tls.getpeercert() or {})["subjectAltName"]
-        assert names == (("DNS", PUBLIC_NAME), ("IP Address", PUBLIC_ADDRESS))
-    for port in (3306, 5000, 5672, 8774, 11211):
-        with pytest.raises(OSError, match="No route to host"):
-            socket.create_connection((PUBLIC_ADDRESS, port), 60)
-
-
-def run_openstack(demo: Demo, script: str) -> str:
-    """Run a script on a host that resolves the public name. It has the files for users, and `openstack` logs in as admin."""
-    folder = demo.home / INVENTORY / "access"
-    for file in folder.iterdir():
-        enter(demo.lab, "host1", 'mkdir -p "${1%/*}" && echo "$2" >"$1"', str(file), file.read_text())
-    password = (demo.lab.spec.state / "secrets/admin").read_text().strip()
-    login = f"set -e; export OS_CLIENT_CONFIG_FILE={folder}/clouds.yaml OS_CLOUD=demo; cd /root; "
-    return enter(demo.lab, "host1", f'{login} os() {{ openstack --os-password "{password}" "$@"; }}; {script}')
-
-
-def test_the_files_for_users_work(demo: Demo) -> None:
-    """The command `openstack`, the dashboard, the console and Swift answer at the public name."""
-    assert run_openstack(demo, "os server list --all -f value -c Name") == "hello\n"
-    objects = "os container create c >&2; os object create c /etc/hostname --name o >&2; os object save c o --file -"
-    assert run_openstack(demo, objects) == "host1\n"
-    fetch = f'curl -sfL --cacert {demo.home / INVENTORY}/access/ca.pem "$1"'
-    assert 'name="password"' in enter(demo.lab, "host1", fetch, f"https://{PUBLIC_NAME}/")
-    assert "s3api" in enter(demo.lab, "host1", fetch, f"https://{PUBLIC_NAME}:8443/info")
-    demo.type("check keystone.check_endpoints")
-    demo.type("check nova.deploy_console")
 
 
 def test_an_instance_writes_to_a_volume(demo: Demo) -> None:
@@ -283,6 +166,7 @@ def test_a_user_of_a_directory_logs_in(demo: Demo) -> None:
 
 def test_a_new_public_name(demo: Demo) -> None:
     """The catalog and the certificate follow, so the new files for users work. The run also starts stopped services."""
+    run_openstack(demo, "os container create c; os object create c /etc/hostname --name o")
     hosts = demo.home / INVENTORY / "hosts.yaml"
     hosts.write_text(hosts.read_text().replace(f"public: {{name: {PUBLIC_NAME}", "public: {name: cloud.example.test"))
     enter(demo.lab, "control1", "systemctl stop haproxy-openstack rabbitmq-server")
@@ -298,17 +182,6 @@ def test_maintenance(demo: Demo) -> None:
     demo.type("run maintenance.shutdown")
     demo.type("run maintenance.startup")
     wait_for(lambda: apis_answer(demo), 600, "the APIs")
-
-
-def apis_answer(demo: Demo) -> bool:
-    def read_states(cloud: Any) -> set[object]:
-        states = {service.state for service in (*cloud.compute.services(), *cloud.block_storage.services())}
-        return {*states, *(agent.is_alive for agent in cloud.network.agents()), bool(list(cloud.image.images()))}
-
-    try:
-        return bool(demo.ask(read_states) == {"up", True})
-    except nornir_stack.NornirStackError:
-        return False
 
 
 def test_all_returns_after_a_silent_power_cut(demo: Demo) -> None:
@@ -341,7 +214,7 @@ def test_an_instance_fills_ceph(demo: Demo) -> None:
     wait_for(lambda: "OSD_FULL" in enter(lab, "host1", "ceph health detail"), 900, "a full Ceph")
     ask_instance("kill $(cat /dev/writer)")
     assert ask_instance("echo frozen >/probe; sync; echo thawed") == ""
-    message = demo.type("schedule run status")
+    message = demo.type("schedule run status", FAILED)
     assert message.startswith("Storage down: Ceph is full")
     assert "run ceph.unfreeze" in message
 

@@ -1,61 +1,141 @@
-"""A cloud with the settings of `init --cloud` on one host. Nova and Cinder use their fake drivers, because the host is a container."""
+"""The cloud of `scripts/demo --cloud`, with Galera, Ceph and virtual IPs. Each test continues where the last one ended."""
 
 from __future__ import annotations
 
+import re
+import socket
 import ssl
-import urllib.request
-from typing import TYPE_CHECKING, Any
+import time
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 import pytest
 
 import nornir_stack
-from nornir_stack.tasks.site import deploy_cloud
-from tests.integration.cloud_lab import address, asked, cloud, endpoints, last_writer_wins, well
-from tests.integration.cloud_site import CINDER, PROJECTS, PUBLIC, SETTINGS
-from tests.integration.test_site_deploy_cloud_empty_host import ROLES
+from nornir_stack.lab.host_system import wait_for
+from nornir_stack.lab.saves import Save
+from nornir_stack.tasks import maintenance
+from scripts.demo_cloud import INVENTORY, ask_instance
+from tests.integration import saved_labs
+from tests.integration.cloud_lab import enter, last_writer_wins, well
+from tests.integration.cluster_lab import measured
+from tests.integration.demo_cloud import PUBLIC_NAME, Demo, apis_answer, new_demo, run_openstack
+from tests.integration.pages import run_command
+from tests.integration.shown_output import shown_blocks, unprinted_lines
 from tests.unit.cli.clouds import init_cloud
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Iterator
     from pathlib import Path
 
-    from nornir_stack.lab import Lab
-
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
+CONTROLLER, PUBLIC_ADDRESS = "10.77.32.12", "10.77.32.20"
+INTERNAL_NAME = "services.demo.internal"
+# Options that say where a service itself listens, and the list of OVN's members.
+OWN_ADDRESS = re.compile(
+    r"(my_ip|bind_host|bind_ip|html5proxy_host|server_listen|server_proxyclient_address|ovn_[ns]b_connection) *="
+)
+FOLDERS = "/etc/keystone /etc/glance /etc/placement /etc/nova /etc/neutron /etc/cinder /etc/swift/proxy-server.conf"
 
 
-def settings_of_init(folder: Path) -> dict[str, Any]:
-    """Return what `init --cloud` writes under `openstack`, with the passwords of the tests and without real instances."""
-    init_cloud(folder, "--memory", "16")
-    written = nornir_stack.open(folder / "inventory").inventory.defaults.data["openstack"]
-    return {**written, **{key: SETTINGS[key] for key in ("secret", "admin_password", "compute_driver")}}
+@pytest.fixture(scope="module")
+def demo() -> Iterator[Demo]:
+    with new_demo() as demo:
+        yield demo
 
 
-def test_deploy_twice(boot: Callable[..., Lab], tmp_path: Path) -> None:
-    """A client that trusts the CA gets the dashboard, and two instances with floating IPs. A second run changes nothing."""
-    lab = boot("c1", image="cloud", nics={"c1": {"ex1": "outside"}})
-    (tmp_path / "disk").write_text("a disk")
-    instance = {"project": "test", "image": "tiny", "flavor": "tiny", "floating_ip_network": "public"}
-    data = {
-        "openstack": settings_of_init(tmp_path / "init"),
-        "cinder": CINDER,
-        "neutron": {"provider_networks": {"public": PUBLIC}, "projects": {"test": PROJECTS["test"]}},
-        "nova": {
-            "images": {"tiny": {"file": f"{tmp_path}/disk", "format": "raw"}},
-            "flavors": {"tiny": {"vcpus": 1, "ram": 64, "disk": 1}},
-            "instances": {"a": instance, "b": instance},
-        },
-    }
-    well(deploy_cloud().run(cloud(lab, tmp_path, ROLES, {"defaults": data})))
+def read_shape(folder: Path) -> tuple[set[str], dict[str, object]]:
+    """Return the roles of a cloud, and its settings. Those of real VMs, and the secrets, are left out."""
+    inventory = nornir_stack.open(folder).inventory
+    roles = {group.name for host in inventory.hosts.values() for group in host.groups} - {"hypervisor", "vm", "instance"}
+    settings = inventory.defaults.data["openstack"]
+    return roles, {key: settings[key] for key in settings.keys() - {"secret", "admin_password", "compute_driver"}}
 
-    nr = cloud(lab, tmp_path, ROLES, {"defaults": data})  # now with the public endpoints
-    public = [url for (_, interface), (_, url) in endpoints(nr).items() if interface == "public"]
-    assert {url.partition(":")[0] for url in public} == {"https"}
-    assert asked(nr, lambda api: [server.status for server in api.compute.servers(all_projects=True)]) == ["ACTIVE"] * 2
-    assert asked(nr, lambda api: len(list(api.network.ips()))) == 2
-    assert "ovn-controller" in asked(nr, lambda api: [agent.binary for agent in api.network.agents() if agent.is_alive])
-    assert last_writer_wins(lab, "c1")
-    trust = ssl.create_default_context(cafile=tmp_path / "ca.pem")
-    with urllib.request.urlopen(f"https://{address(lab, 'c1')}/", context=trust, timeout=120) as page:
-        assert b'name="password"' in page.read()
-    assert well(deploy_cloud().run(nr)).changed == ()
+
+def test_it_has_the_shape_that_users_get(demo: Demo, tmp_path: Path) -> None:
+    init_cloud(tmp_path, "--memory", "16")
+    assert read_shape(demo.home / INVENTORY) == read_shape(tmp_path / "inventory")
+
+
+def test_the_demo(demo: Demo) -> None:
+    """The first run ends with an instance that has booted from Ceph, and the second one changes nothing."""
+    began = time.monotonic()
+    first = demo.start()
+    measured(f"the demo of a cloud: {time.monotonic() - began:.0f} s")
+    for block in shown_blocks()["tests/integration/stories/test_cloud.py"]:
+        assert unprinted_lines(block, first.replace(f"{demo.home}/", "")) == []
+    assert "/dev/vda / ext4" in ask_instance("cat /proc/mounts")
+    assert "parent: images/" in enter(demo.lab, "host1", 'rbd info "vms/$(rbd ls vms | grep _disk$)"')
+    assert "site.deploy_cloud: 0 changed" in demo.start()
+    assert "0 changes pending" in demo.type("check site.deploy_cloud")
+    with nornir_stack.open(demo.home / INVENTORY) as nr:
+        well(maintenance.check_health().run(nr, dry_run=True))
+    assert run_command(demo.home, f"lab ssh control1 -i {INVENTORY} uname -n") == "control1"
+    for host in ("host1", "control1"):
+        memory = "cat /proc/[0-9]*/smaps_rollup 2>/dev/null | awk '/^Pss:/ { sum += $2 } END { print int(sum / 1024) }'"
+        measured(f"{host} uses {enter(demo.lab, host, memory).strip()} MiB")
+
+
+def test_it_is_saved(demo: Demo) -> None:
+    """The tests of test_demo_cloud.py start from this save."""
+    saved_labs.delete_saves(demo.lab)
+    began = time.monotonic()
+    demo.type(f"lab save {saved_labs.SAVE}")
+    size = Save(demo.lab.spec, saved_labs.SAVE).archive.stat().st_size
+    measured(f"lab save: {time.monotonic() - began:.0f} s, {size >> 20} MiB")
+    assert saved_labs.SAVE in demo.type("lab status")
+    assert ask_instance("hostname", timeout=60) == "hello"
+
+
+def test_no_client_names_the_controller(demo: Demo) -> None:
+    """The catalog, the settings of the services and Nova's cells name the virtual IPs, and so does the certificate."""
+    endpoints = demo.ask(lambda c: {(each.interface, urlsplit(each.url).hostname) for each in c.identity.endpoints()})
+    assert endpoints == {("public", PUBLIC_NAME), ("internal", INTERNAL_NAME), ("admin", INTERNAL_NAME)}
+    search = f"grep -rhsE '^[a-z_0-9]+ *=.*({CONTROLLER}|control1[:/])' {FOLDERS} /etc/openstack-dashboard; true"
+    for host in ("host1", "control1"):
+        assert [line for line in enter(demo.lab, host, search).splitlines() if not OWN_ADDRESS.match(line)] == []
+    cells = enter(demo.lab, "control1", "nova-manage cell_v2 list_cells")
+    assert (INTERNAL_NAME in cells, CONTROLLER in cells) == (True, False)
+    queues = enter(demo.lab, "control1", "rabbitmqctl -q --no-table-headers list_queues type </dev/null")
+    assert set(queues.split()) == {"quorum"}
+
+    trust = ssl.create_default_context(cafile=demo.home / INVENTORY / "access/ca.pem")
+    for port in (443, 8443):
+        with (
+            socket.create_connection((PUBLIC_ADDRESS, port), 60) as plain,
+            trust.wrap_socket(plain, server_hostname=PUBLIC_NAME) as tls,
+        ):
+            names = (tls.getpeercert() or {})["subjectAltName"]
+        assert names == (("DNS", PUBLIC_NAME), ("IP Address", PUBLIC_ADDRESS))
+    for port in (3306, 5000, 5672, 8774, 11211):
+        with pytest.raises(OSError, match="No route to host"):
+            socket.create_connection((PUBLIC_ADDRESS, port), 60)
+
+
+def test_the_files_for_users_work(demo: Demo) -> None:
+    """The command `openstack`, the dashboard, the console and Swift answer at the public name."""
+    assert run_openstack(demo, "os server list --all -f value -c Name") == "hello\n"
+    objects = "os container create c >&2; os object create c /etc/hostname --name o >&2; os object save c o --file -"
+    assert run_openstack(demo, objects) == "host1\n"
+    fetch = f'curl -sfL --cacert {demo.home / INVENTORY}/access/ca.pem "$1"'
+    assert 'name="password"' in enter(demo.lab, "host1", fetch, f"https://{PUBLIC_NAME}/")
+    assert "s3api" in enter(demo.lab, "host1", fetch, f"https://{PUBLIC_NAME}:8443/info")
+    demo.type("check keystone.check_endpoints")
+    demo.type("check nova.deploy_console")
+
+
+def test_the_database_suits_nova(demo: Demo) -> None:
+    assert last_writer_wins(demo.lab, "control1")
+
+
+def test_a_load_goes_back(demo: Demo) -> None:
+    """The object of an earlier test is gone, the instance runs, and a deployment finds nothing to change."""
+    began = time.monotonic()
+    demo.type(f"lab load {saved_labs.SAVE}")
+    measured(f"lab load: {time.monotonic() - began:.0f} s")
+    wait_for(lambda: apis_answer(demo), 600, "the APIs")
+    measured(f"from lab load to the answers of the APIs: {time.monotonic() - began:.0f} s")
+    wait_for(lambda: ask_instance("hostname") == "hello", 600, "the instance")
+    saved_labs.wait_for_boot(demo.lab)
+    assert run_openstack(demo, "os container list -f value") == ""
+    assert "site.deploy_cloud: 0 changed" in demo.start()
