@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--campaign", action="store_true", help="run all cases of the unit tests that have too many for each day")
+    parser.addoption("--campaign", action="store_true", help="run all cases of the tests that have too many for each day")
     parser.addoption("--suite", default=LabSpec.suite, help="the Debian release of lab hosts, unless a test names one")
 
 

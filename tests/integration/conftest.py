@@ -22,11 +22,13 @@ from nornir_stack.execution.history import list_runs
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.lab import HostSpec, Lab, LabSpec, why_unsupported
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
+from tests.integration import saved_labs
 from tests.integration.cluster_lab import MEASURED
+from tests.integration.killed import PARTS, Share
 from tests.integration.shown_output import printed_by, shown_blocks, unprinted_lines
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
 _NUMBERS = range(200, 250)  # the third number of a lab's network
 _RESERVATIONS = Path("/run/lock/nornir-stack-tests")
@@ -104,10 +106,10 @@ def ended() -> Iterator[None]:
             host.close_connections()
 
 
-def reserve_number(reservations: ExitStack) -> int:
+def reserve_number(reservations: ExitStack, numbers: Iterable[int] = _NUMBERS) -> int:
     """Return the number of a free network. Other workers and other runs on this machine do not get it until the stack closes."""
     _RESERVATIONS.mkdir(parents=True, exist_ok=True)
-    for number in _NUMBERS:
+    for number in numbers:
         with ExitStack() as attempt, suppress(BlockingIOError):
             fcntl.flock(attempt.enter_context((_RESERVATIONS / str(number)).open("w")), fcntl.LOCK_EX | fcntl.LOCK_NB)
             if not Path(f"/sys/class/net/ns-t{number}").exists():  # a run that was killed leaves its lab
@@ -116,12 +118,17 @@ def reserve_number(reservations: ExitStack) -> int:
     pytest.fail("All networks for tests are in use. Remove the bridges ns-t* that earlier runs left.")
 
 
+@pytest.fixture(params=range(PARTS), ids=lambda part: f"part {part + 1} of {PARTS}")
+def share(request: pytest.FixtureRequest, campaign: bool) -> Share:
+    return Share(request.param, PARTS, is_sample=not campaign)
+
+
 @pytest.fixture(scope="module")
 def boot(state_folder: Path, pytestconfig: pytest.Config) -> Iterator[Callable[..., Lab]]:
     """Return a function that starts a lab: `boot("db1", "db2", image="db", disk_mib=0)`. Delete the labs when the module ends.
 
     `image` and `suite` apply to all hosts, or map host names to values. `nics` maps a host to its additional NICs, and each NIC
-    to its network segment. `offered` lists the packages that hosts can install.
+    to its network segment. `offered` lists the packages that hosts can install. `saved` is a name in `saved_labs.NUMBERS`.
     """
     del state_folder  # must be set before a lab is created
     default_suite = pytestconfig.getoption("suite")
@@ -134,8 +141,9 @@ def boot(state_folder: Path, pytestconfig: pytest.Config) -> Iterator[Callable[.
         suite: str | Mapping[str, str] = "",
         nics: Mapping[str, Mapping[str, str]] | None = None,
         offered: tuple[str, ...] = MIRRORED_PACKAGES,
+        saved: str = "",
     ) -> Lab:
-        number = reserve_number(cleanup)
+        number = reserve_number(cleanup, [saved_labs.NUMBERS[saved]] if saved else _NUMBERS)
         network = ip_network(f"10.77.{number}.0/24")
         images = dict.fromkeys(names, image) if isinstance(image, str) else {**dict.fromkeys(names, "base"), **image}
         suites = dict.fromkeys(names, suite) if isinstance(suite, str) else {**dict.fromkeys(names, ""), **suite}
@@ -146,7 +154,10 @@ def boot(state_folder: Path, pytestconfig: pytest.Config) -> Iterator[Callable[.
         )
         lab = Lab(LabSpec(f"t{number}", network, nodes, suite=default_suite, mirror=offered))  # type: ignore[arg-type]
         cleanup.callback(lab.down)
-        lab.up()
+        if saved:
+            saved_labs.start(lab)
+        else:
+            lab.up()
         return lab
 
     with cleanup:

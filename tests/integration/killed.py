@@ -10,8 +10,6 @@ import threading
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-import pytest
-
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
@@ -19,7 +17,8 @@ if TYPE_CHECKING:
     from tests.integration.cluster_lab import Cluster
 
 END_SECONDS = 400.0
-THIRDS = ("early", "middle", "late")  # of the events of a long campaign. Each is a proof in tests/proofs.py
+THIRDS = ("early", "middle", "late")  # of the events of a long campaign. Each has its own name in tests/proofs.py
+SAMPLE = 3  # killed runs of each share, unless pytest has --campaign
 PARTS = 2  # of a campaign: as many as labs may run at the same time
 
 
@@ -29,16 +28,17 @@ class Share:
 
     part: int
     parts: int
+    is_sample: bool
 
     def of(self, cases: Sequence[Any]) -> Sequence[Any]:
-        """Return the cases of this part. All parts together have all cases."""
+        """Return the cases of this part. All parts together have all cases, or a fixed sample from all over the list."""
+        if self.is_sample:
+            size = SAMPLE * self.parts
+            cases = [cases[(2 * number + 1) * len(cases) // (2 * size)] for number in range(size)]
         return cases[self.part :: self.parts]
 
     def __str__(self) -> str:
         return f"part {self.part + 1} of {self.parts}"
-
-
-in_shares = pytest.mark.parametrize("share", [Share(part, PARTS) for part in range(PARTS)], ids=str)
 
 
 @dataclass

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import shutil
 import socket
-import time
 from collections import Counter
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -19,6 +18,7 @@ from nornir_stack.tasks import site
 from nornir_stack.tasks.openstack.topology import get_topology
 from scripts.demo_cloud import INVENTORY, ask_instance
 from tests import ROOT
+from tests.integration import saved_labs
 from tests.integration.cloud_lab import ADMIN, address, enter, well
 from tests.integration.cloud_site import ALICE, MASTER
 from tests.integration.cluster_lab import measured
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from nornir_stack import Chain, Report
     from nornir_stack.lab import Lab
 
+HELLO = 100  # the floating IP of the demo's instance
 TUNNEL_ENDS = {"host1": "172.16.99.1", "host2": "172.16.99.2", "host3": "172.16.99.3"}
 _STATE = "~/.local/state/nornir-stack/lab/stack"
 _HOST2 = """host2:
@@ -100,22 +101,33 @@ class Cloud:
         return OpenStackConnection(cloud, str(self.folder / "users.yaml"), names=names).change
 
 
-def deploy_cloud(boot: Callable[..., Lab], folder: Path) -> Cloud:
-    cloud = boot_cloud(boot, folder)
-    began = time.monotonic()
-    well(cloud.run(site.deploy_cloud()))
-    measured(f"a cloud with two compute nodes: {time.monotonic() - began:.0f} s")
+def deploy_cloud(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
+    """Return the deployed cloud. It starts from a saved lab."""
+    cloud = boot_cloud(boot, folder, *others, saved="tenant")
+    deploy_and_save(cloud)
     return cloud
 
 
-def boot_cloud(boot: Callable[..., Lab], folder: Path, *others: str, spare: Sequence[str] = (), disk_mib: int = 0) -> Cloud:
+def deploy_and_save(cloud: Cloud) -> None:
+    """Deploy a cloud of one controller on empty hosts, or bring its saved lab to the present code."""
+    saved_labs.wait_for_boot(cloud.lab)
+    report = well(cloud.run(site.deploy_cloud()))
+    measured(f"the deployment on {'saved' if saved_labs.is_saved(cloud.lab) else 'empty'} hosts: {report.duration:.0f} s")
+    wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    saved_labs.save(cloud.lab)
+
+
+def boot_cloud(
+    boot: Callable[..., Lab], folder: Path, *others: str, spare: Sequence[str] = (), disk_mib: int = 0, saved: str = ""
+) -> Cloud:
     """Boot the hosts of the cloud, and write its inventory. It has neither the `spare` hosts of a cloud nor the empty `others`."""
     names = ("host1", "control1", "host2", *spare)
     own = {name: {"ex1": "lab", "data1": "data"} if name in TUNNEL_ENDS else {"data1": "data"} for name in names}
-    lab = boot(*own, *others, image=dict.fromkeys(own, "cloud"), nics=own, disk_mib=disk_mib)
-    prepare_containers(lab, *own)
-    for script in (ROOT / "scripts/demo_image.sh", Path(__file__).with_name("login_guest.sh")):
-        enter(lab, "host1", script.read_text())
+    lab = boot(*own, *others, image=dict.fromkeys(own, "cloud"), nics=own, disk_mib=disk_mib, saved=saved)
+    if not saved_labs.is_saved(lab):
+        prepare_containers(lab, *own)
+        for script in (ROOT / "scripts/demo_image.sh", Path(__file__).with_name("login_guest.sh")):
+            enter(lab, "host1", script.read_text())
     for name in ("vmlinuz", "initrd", "disk"):
         shutil.copy(lab.container("host1").root / "root/image" / name, folder)
     cloud = Cloud(lab, folder)

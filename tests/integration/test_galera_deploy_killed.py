@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.integration.cluster_lab import DATADIR, DB, NO_CLUSTER, Cluster, inside, measured
-from tests.integration.killed import THIRDS, Controllers, chosen_in, in_shares
+from tests.integration.killed import THIRDS, Controllers, chosen_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -66,7 +66,6 @@ def survived(cluster: Cluster, folder: Path, kill: Callable[[Controllers], str])
     return ""
 
 
-@in_shares
 @pytest.mark.parametrize("third", THIRDS)
 def test_killed_at_an_event(
     cluster: Cluster,
@@ -90,7 +89,6 @@ def test_killed_at_an_event(
     assert not failures, "\n\n".join(failures)
 
 
-@in_shares
 def test_killed_at_a_moment(
     cluster: Cluster,
     whole: tuple[list[dict[str, Any]], float],

@@ -10,7 +10,7 @@ import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from tests.integration.cluster_lab import DB, measured, primaries
-from tests.integration.killed import Controllers, chosen, in_shares
+from tests.integration.killed import Controllers, chosen
 from tests.integration.life import Life, well
 
 if TYPE_CHECKING:
@@ -74,7 +74,6 @@ def survived(life: Life, folder: Path, number: int, *, bank: bool) -> str:
     return ""
 
 
-@in_shares
 def test_killed_at_an_event(life: Life, whole: list[dict[str, Any]], tmp_path: Path, share: Share) -> None:
     """The controller is killed at any event. One more run ends with the same cluster.
 

@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.bank import Bank
 from tests.integration.cluster_lab import CONFIG, DB, measured
-from tests.integration.killed import THIRDS, Controllers, chosen_in, in_shares
+from tests.integration.killed import THIRDS, Controllers, chosen_in
 from tests.integration.life import well
 from tests.integration.test_galera_rolling_restart import Balanced
 
@@ -81,7 +81,6 @@ def serving(before: set[int], now: Callable[[], set[int]]) -> None:
     wait_for(lambda: len(now()) > len(before) + 10, 60, "10 more transfers")
 
 
-@in_shares
 @pytest.mark.parametrize("third", THIRDS)
 def test_killed_at_an_event(life: Balanced, whole: list[dict[str, Any]], tmp_path: Path, third: str, share: Share) -> None:
     """The controller is killed at any event. Clients continue to write, and one more run restarts the remaining members."""

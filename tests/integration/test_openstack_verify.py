@@ -1,4 +1,4 @@
-"""Tempest judges the cloud: the Interop list, and its tests of resizes, migrations and backups, with logins to instances."""
+"""Tempest judges the cloud: resizes, migrations and backups, with logins to instances. Three machines get the Interop list."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ import pytest
 
 import nornir_stack
 from nornir_stack import bind, survey
-from nornir_stack.tasks import openstack, site
+from nornir_stack.tasks import openstack
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.verification.suites import SERVICES
 from nornir_stack.tasks.openstack.verification.verify import read_outcomes
 from tests.integration.cloud_lab import well
 from tests.integration.cluster_lab import measured
-from tests.integration.tenant_cloud import Cloud, boot_cloud
+from tests.integration.tenant_cloud import Cloud, boot_cloud, deploy_and_save
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -44,9 +44,9 @@ BEYOND_INTEROP = {
 @pytest.fixture(scope="module")
 def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
     """Ceph gets a sparse disk, because the file of the other proofs has room for only eight instances."""
-    cloud = boot_cloud(boot, tmp_path_factory.mktemp("cloud"), disk_mib=100 << 10)
+    cloud = boot_cloud(boot, tmp_path_factory.mktemp("cloud"), disk_mib=100 << 10, saved="tempest")
     cloud.edit("hosts", "file_size: 24G", f"disks: [{cloud.lab.container('host1').attach_disk()}]")
-    well(cloud.run(site.deploy_cloud()))
+    deploy_and_save(cloud)
     return cloud
 
 
@@ -65,7 +65,3 @@ def test_what_the_interop_list_does_not_see(cloud: Cloud) -> None:
     for feature, pattern in BEYOND_INTEROP.items():
         statuses = {outcome.status for outcome in outcomes if re.search(pattern, outcome.test)}
         assert statuses == {"passed"}, feature
-
-
-def test_the_interop_list(cloud: Cloud) -> None:
-    measured(well(cloud.run(openstack.verify(suite="interop", user="root"))).answer)

@@ -17,7 +17,7 @@ from nornir_stack.tasks import nova, openstack, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import enter, well
 from tests.integration.cloud_site import ALICE
-from tests.integration.tenant_cloud import Cloud, capture, create_instance, deploy_cloud, wait_for_answer
+from tests.integration.tenant_cloud import HELLO, Cloud, capture, create_instance, deploy_cloud, wait_for_answer
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 LOGIN_PAGE = "https://demo.internal/horizon/auth/login/"
-HELLO = 100  # the floating IP of the demo's instance
 
 
 @pytest.fixture(scope="module")

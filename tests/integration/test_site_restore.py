@@ -20,7 +20,7 @@ from tests.integration.backup_lab import S3_KEY, start_s3_server
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_site import MASTER
 from tests.integration.cluster_lab import measured
-from tests.integration.tenant_cloud import Cloud, boot_cloud, create_instance, prepare_containers, wait_for_answer
+from tests.integration.tenant_cloud import HELLO, Cloud, create_instance, deploy_cloud, prepare_containers, wait_for_answer
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.site.backups.catalog import Identity
 
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
-HELLO = 100  # the floating IP of the demo's instance
 HOSTS = ("host1", "control1", "host2")
 STORE = "/var/backups/cloud/demo"
 IN_VAULT = "{host: vault, projects: [main]}"
@@ -44,7 +43,7 @@ OWN_OPTION = "max_page_size = 777"
 
 
 def create_cloud(boot: Callable[..., Lab], folder: Path) -> Cloud:
-    cloud = boot_cloud(boot, folder, "vault")
+    cloud = deploy_cloud(boot, folder, "vault")
     cloud.edit("hosts", "host2:", f"vault: {{hostname: {address(cloud.lab, 'vault')}}}\n\nhost2:")
     cloud.edit("hosts", "    neutron:", f"    octavia:\n      load_balancers:\n        shell: {BALANCER}\n    neutron:")
     cloud.edit("defaults", "    workers:", "    balancer_driver: ovn\n    workers:")

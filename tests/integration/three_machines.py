@@ -10,11 +10,12 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks import site
+from nornir_stack.tasks import maintenance, site
+from tests.integration import saved_labs
 from tests.integration.cloud_lab import address, well
 from tests.integration.cloud_load import Clients
 from tests.integration.cluster_lab import measured
-from tests.integration.tenant_cloud import Cloud, boot_cloud, create_instance, prepare_containers, wait_for_answer
+from tests.integration.tenant_cloud import HELLO, Cloud, boot_cloud, create_instance, prepare_containers, wait_for_answer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -23,8 +24,7 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
 
 HOSTS = tuple(f"{kind}{number}" for kind in ("host", "control") for number in (1, 2, 3))
-HELLO = 100  # the floating IP of the demo's instance
-SECOND = 99  # and that of an instance on another machine
+SECOND = 99  # the floating IP of an instance on another machine
 SURVIVES = "The cloud works, and would survive the loss of any machine."
 _MACHINE = """\
 host{number}:
@@ -57,9 +57,9 @@ def _describe_machine(cloud: Cloud, number: int) -> str:
     return _MACHINE.format(number=number, host=address(lab, host), controller=address(lab, f"control{number}"), disk=disk)
 
 
-def boot_machines(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
+def boot_machines(boot: Callable[..., Lab], folder: Path, *others: str, saved: str = "") -> Cloud:
     """Boot three machines. The inventory has only the first one, and the empty hosts `others`."""
-    cloud = boot_cloud(boot, folder, *others, spare=("control2", "host3", "control3"), disk_mib=100 << 10)
+    cloud = boot_cloud(boot, folder, *others, spare=("control2", "host3", "control3"), disk_mib=100 << 10, saved=saved)
     hosts = folder / "hosts.yaml"
     own = "".join(f"{name}: {{hostname: {address(cloud.lab, name)}}}\n" for name in others) + _describe_machine(cloud, 1)
     hosts.write_text(own + "demo:" + hosts.read_text().partition("\ndemo:")[2])
@@ -83,15 +83,19 @@ def declare_machine(cloud: Cloud, number: int) -> None:
 
 
 def deploy_three(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
-    """Deploy a cloud that begins with three machines."""
-    cloud = boot_machines(boot, folder, *others)
+    """Return a cloud that began with three machines. It starts from a saved lab."""
+    cloud = boot_machines(boot, folder, *others, saved="three")
     prepare_groups(cloud)
     declare_machine(cloud, 2)
     declare_machine(cloud, 3)
+    is_loaded = saved_labs.is_saved(cloud.lab)
+    if is_loaded:
+        well(cloud.run(maintenance.startup()))
     report = well(cloud.run(site.deploy_cloud()))
-    measured(f"a cloud on three machines: {report.duration:.0f} s")
+    measured(f"the deployment on three {'saved' if is_loaded else 'empty'} machines: {report.duration:.0f} s")
     wait_for_redundancy(cloud)
     wait_for_answer(cloud.address(HELLO), "hostname", "hello")
+    saved_labs.save(cloud.lab)
     return cloud
 
 
