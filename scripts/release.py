@@ -19,8 +19,8 @@ _TOOLS = Path(sys.executable).parent  # scripts/release installs build, twine an
 _PYENV = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv"))
 
 
-def main() -> int:
-    """Build and test the release in dist/VERSION."""
+def main(gate: str) -> int:
+    """Build and test the release in dist/VERSION. `gate` is the end of the notes."""
     with TemporaryDirectory(prefix="nornir-stack-release-") as name:
         source = Path(name, "source")
         run("git", "clone", "--quiet", str(ROOT), str(source), at=ROOT)
@@ -33,7 +33,7 @@ def main() -> int:
         target = ROOT / "dist" / version
         shutil.rmtree(target, ignore_errors=True)
         target.mkdir(parents=True)
-        (target / NOTES).write_text(notes)
+        (target / NOTES).write_text(f"{notes.rstrip()}\n\n{gate}\n")
         build(source, target, read_extras((source / "setup.cfg").read_text()))
         pythons = {python: find_python(python) for python in PYTHONS}
         for python, found in pythons.items():
@@ -132,4 +132,4 @@ def _start(argv: list[str], at: Path) -> subprocess.CompletedProcess[str]:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1]))

@@ -1,4 +1,4 @@
-"""When libvirt gives up the bridge of an uplink. The proof `cloud-machines` changes a real one."""
+"""When libvirt gives up the bridge of an uplink. The proof `cloud-notebook` changes a real one."""
 
 from __future__ import annotations
 
