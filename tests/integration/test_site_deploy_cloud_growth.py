@@ -13,6 +13,7 @@ from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, well
 from tests.integration.cloud_load import keeping_blocks, under_load
 from tests.integration.cluster_lab import measured
+from tests.integration.tenant_cloud import deploy_and_save
 from tests.integration.three_machines import (
     HELLO,
     SURVIVES,
@@ -39,8 +40,8 @@ pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDepr
 
 @pytest.fixture(scope="module")
 def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
-    cloud = boot_machines(boot, tmp_path_factory.mktemp("cloud"))
-    well(cloud.run(site.deploy_cloud()))
+    cloud = boot_machines(boot, tmp_path_factory.mktemp("cloud"), saved="growth")
+    deploy_and_save(cloud)
     return cloud
 
 
