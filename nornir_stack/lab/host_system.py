@@ -28,6 +28,7 @@ PACKAGES = {
     "nft": "nftables",
     "losetup": "mount",
     "nsenter": "util-linux",
+    "bsdtar": "libarchive-tools",
     "zstd": "zstd",
 }
 _CGROUPS = Path("/sys/fs/cgroup")

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel
 
 from nornir_stack.errors import UsageError
-from nornir_stack.lab import host_system
-from nornir_stack.lab.host_system import LabError, run
+from nornir_stack.lab import archive, host_system
+from nornir_stack.lab.host_system import LabError
 from nornir_stack.lab.images import cache_folder
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
@@ -28,10 +28,6 @@ if TYPE_CHECKING:
 _FORMAT = StoredFormat("the save of a lab")
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9._-]{0,63}")
 _RESERVE_BYTES = 5 << 30  # the hosts need room too. A small file system keeps a tenth
-# An overlay marks replaced folders with extended attributes. The checksum of zstd shows any damage.
-_TAR = ("tar", "--use-compress-program=zstd -1 -T0 --check", "--numeric-owner", "--acls", "--xattrs", "--xattrs-include=*")
-# These belong to the running hosts. `root` is the mounted overlay, whose own files are in `upper`.
-_LEFT_OUT = ("./lock", "./containers/*/root", "./containers/*/work", "./containers/*/pid", "./containers/*/console.log")
 
 
 class SavedHost(BaseModel):
@@ -93,10 +89,7 @@ class Save:
                 )
         if not hosts:
             raise UsageError(f"The lab '{self.spec.name}' does not have a host to save. Run: nornir-stack lab up")
-        # du complains about files that a running host deletes, and still prints the sum.
-        size = int(
-            run("du", "--summarize", "--one-file-system", "--block-size=1", str(self.spec.state), check=False).split()[0]
-        )
+        size = archive.measure(self.spec.state)
         self.folder.parent.mkdir(parents=True, exist_ok=True)
         host_system.remove(self._unfinished)
         self._require_room(self.folder.parent, size)
@@ -109,12 +102,11 @@ class Save:
     def write(self, manifest: Manifest) -> None:
         """Write the save. No host may write meanwhile."""
         new = self._unfinished
-        archive = new / self.archive.name
+        file = new / self.archive.name
         new.mkdir()
         try:
-            archive.touch(mode=0o600)  # it has the keys and the secrets
-            left_out = ["--anchored", "--no-wildcards-match-slash", *(f"--exclude={pattern}" for pattern in _LEFT_OUT)]
-            run(*_TAR, "--create", "--sparse", f"--file={archive}", f"--directory={self.spec.state}", *left_out, ".")
+            file.touch(mode=0o600)  # it has the keys and the secrets
+            archive.pack(self.spec.state, file)
             (new / "manifest.json").write_text(_FORMAT.format_json(manifest.model_dump(mode="json")))
             os.sync()
             new.rename(self.folder)
@@ -127,11 +119,10 @@ class Save:
         for name, host in manifest.hosts.items():
             self._check_host(name, host)
         self._require_room(target.parent, manifest.size)
+        if not archive.is_intact(self.archive):
+            raise self._damaged(f"{self.archive.name} is missing, cut or changed")
         target.mkdir(mode=0o700)
-        try:
-            run(*_TAR, "--extract", f"--file={self.archive}", f"--directory={target}")
-        except LabError as error:
-            raise self._damaged(str(error).rpartition("exit code ")[2].partition(": ")[2].partition("\n")[0]) from None
+        archive.unpack(self.archive, target)
         for name in manifest.hosts:
             if not (target / "containers" / name / "upper").is_dir():
                 raise self._damaged(f"its archive does not have the host {name}")

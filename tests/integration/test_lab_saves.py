@@ -21,12 +21,15 @@ CHANGES = """set -e
 rm /etc/issue
 rm -r /usr/share/common-licenses && mkdir /usr/share/common-licenses
 echo saved >/root/note && chown 1234:4321 /root/note && ln /root/note /root/link
+fallocate -l 2G /root/reserved && echo written | dd of=/root/reserved bs=1M seek=1000 conv=notrunc
+touch /root/grün "/root/$(printf '\\377')"
 echo on the disk | dd of="$1" bs=1M seek=50000
 """
 READ = """ls /etc/issue /usr/share/common-licenses/* 2>/dev/null; stat -c '%u %g %h' /root/note; cat /root/link
+dd if=/root/reserved bs=1M skip=1000 count=1 2>/dev/null | head -n 1; ls /root/grün; ls /root | wc -l
 dd if="$1" bs=1M skip=50000 count=1 2>/dev/null | head -n 1
 """
-SAVED = "1234 4321 2\nsaved\non the disk\n"
+SAVED = "1234 4321 2\nsaved\nwritten\n/root/grün\n5\non the disk\n"
 
 
 @pytest.fixture(scope="module")
@@ -74,12 +77,13 @@ def test_the_hosts_go_on_after_a_save(lab):
 
 
 def test_a_load_goes_back(lab):
-    """Later files are gone. The disk has its old device, and stays sparse."""
+    """Later files are gone. The disk has its old device. Neither its holes nor reserved space take room."""
     device = lab.container("s1").device
     enter(lab, "s1", 'echo later | tee /root/note /etc/issue | dd of="$1" bs=1M seek=50000', device)
     lab.load("first")
     assert enter(lab, "s1", READ, device) == SAVED
-    assert (lab.container("s1").folder / "disk.img").stat().st_blocks * 512 < 10 << 20
+    assert int(run("du", "-sxm", str(lab.spec.state)).split()[0]) < 100
+    assert Save(lab.spec, "first").read_manifest().size < 100 << 20
 
 
 def test_a_load_after_down(lab):

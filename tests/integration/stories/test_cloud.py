@@ -6,7 +6,7 @@ import re
 import socket
 import ssl
 import time
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 import pytest
@@ -84,7 +84,7 @@ def test_it_is_saved(demo: Demo) -> None:
     size = Save(demo.lab.spec, saved_labs.SAVE).archive.stat().st_size
     measured(f"lab save: {time.monotonic() - began:.0f} s, {size >> 20} MiB")
     assert saved_labs.SAVE in demo.type("lab status")
-    assert ask_instance("hostname", timeout=60) == "hello"
+    assert ask_instance("echo awake", timeout=60) == "awake"
 
 
 def test_no_client_names_the_controller(demo: Demo) -> None:
@@ -128,14 +128,27 @@ def test_the_database_suits_nova(demo: Demo) -> None:
     assert last_writer_wins(demo.lab, "control1")
 
 
+def lists_resources(demo: Demo) -> bool:
+    def read(cloud: Any) -> bool:
+        list(cloud.block_storage.volumes())
+        lists = (cloud.compute.servers(all_projects=True), cloud.image.images(), cloud.network.networks())
+        return all(list(resources) for resources in lists)
+
+    try:
+        return bool(demo.ask(read))
+    except nornir_stack.NornirStackError:
+        return False
+
+
 def test_a_load_goes_back(demo: Demo) -> None:
     """The object of an earlier test is gone, the instance runs, and a deployment finds nothing to change."""
     began = time.monotonic()
     demo.type(f"lab load {saved_labs.SAVE}")
     measured(f"lab load: {time.monotonic() - began:.0f} s")
-    wait_for(lambda: apis_answer(demo), 600, "the APIs")
+    wait_for(lambda: lists_resources(demo), 600, "the APIs")
     measured(f"from lab load to the answers of the APIs: {time.monotonic() - began:.0f} s")
-    wait_for(lambda: ask_instance("hostname") == "hello", 600, "the instance")
+    wait_for(lambda: apis_answer(demo), 600, "all services")
+    wait_for(lambda: ask_instance("echo booted") == "booted", 600, "the instance")
     saved_labs.wait_for_boot(demo.lab)
     assert run_openstack(demo, "os container list -f value") == ""
     assert "site.deploy_cloud: 0 changed" in demo.start()
