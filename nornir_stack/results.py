@@ -361,7 +361,7 @@ class Report(_Printable):
     def ok(self) -> bool:
         """True if nothing failed. A failed host counts, even if its stage continued without that host.
 
-        A host that did not answer a read does not count: the chain decides what that means. A bug in a read counts.
+        A host that did not answer a read counts, unless the read has `allow_missing=True`. A bug in a read always counts.
         """
         has_failed_stage = any(stage.status.is_failure for stage in self.stages)
         return not (self.error or self.interrupted or has_failed_stage or self.failed_hosts)

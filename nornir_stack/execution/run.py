@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from nornir_stack.chain import Chain, Stage, to_bound_task
-from nornir_stack.errors import StoppedError, UsageError, as_sentences, refuse
+from nornir_stack.errors import RefusedError, StoppedError, UsageError, as_sentences, refuse
 from nornir_stack.execution.requirements import require_installed
 from nornir_stack.redaction import redact
+from nornir_stack.results import function_name
 from nornir_stack.selection import require_selector
 
 if TYPE_CHECKING:
@@ -21,6 +22,13 @@ if TYPE_CHECKING:
     from nornir_stack.selection import Selector
 
 T = TypeVar("T")
+
+
+class _Silence(NamedTuple):
+    """A host that did not answer a read. `is_uncertain` means that the pending changes of a dry run may be the reason."""
+
+    problem: str
+    is_uncertain: bool
 
 
 class Run:
@@ -44,6 +52,7 @@ class Run:
         self._steps = steps
         self._decision: Decision | None = None
         self._has_uncertain_read = False
+        self._unanswered: dict[tuple[str, str], _Silence] = {}  # by task and host
 
     @property
     def inventory(self) -> Inventory:
@@ -55,13 +64,17 @@ class Run:
         """Whether this is a dry run. Stages need no test for that, because the engine sends none of their changes."""
         return self._engine.state.dry_run
 
-    def read(self, task: Callable[..., Result[T]] | BoundTask[T], hosts: Selector, *, name: str = "") -> Survey[T]:
+    def read(
+        self, task: Callable[..., Result[T]] | BoundTask[T], hosts: Selector, *, name: str = "", allow_missing: bool = False
+    ) -> Survey[T]:
         """Run a read-only task on hosts, even on those outside of the run's limit.
 
         Args:
             task: It fails if it tries to change a host.
-            hosts: A host that fails or does not answer is in `missing` of the result. The chain continues.
+            hosts: A host that fails or does not answer is in `missing` of the result. The function continues, but the chain fails
+                at its end, unless the inventory skips the host or it answers a later read of the same task.
             name: For the report. By default, the name of the task.
+            allow_missing: The function decides what a missing answer means, so the chain can succeed without it.
         """
         require_selector("run.read", hosts)
         bound = to_bound_task(task)
@@ -72,6 +85,12 @@ class Run:
         self._decision = self._engine.begin_decision(self._steps.new_path(name or bound.name), hosts)
         self._has_uncertain_read = self._decision.is_uncertain
         survey, self._decision.hosts = self._engine.runner.observe(bound, hosts)
+        for host in survey:
+            self._unanswered.pop((function_name(bound.function), host), None)
+        if not allow_missing:
+            for host in survey.unreachable:
+                silence = _Silence(survey.describe_missing(host), self._has_uncertain_read)
+                self._unanswered.setdefault((function_name(bound.function), host), silence)
         return survey
 
     def refuse(self, blockers: Iterable[str], *, run: str = "") -> None:
@@ -195,7 +214,17 @@ class Run:
             error = _unreported_error(raised)
         if error:
             self._current_decision()
+        elif self._unanswered and not self._steps.stopped:
+            error = self._refuse_missing_answers()
         self._end_decision(error)
+
+    def _refuse_missing_answers(self) -> RefusedError:
+        """Return the error for hosts that the function has passed over. Its conclusion does not cover them."""
+        silences = self._unanswered.values()
+        self._current_decision().is_uncertain = all(silence.is_uncertain for silence in silences)
+        if not (self._steps.path or self._engine.is_outage):
+            self._engine.answer = ""
+        return RefusedError("\n".join(dict.fromkeys(silence.problem for silence in silences)))
 
 
 def _unreported_error(error: BaseException | None) -> Exception | None:

@@ -60,7 +60,7 @@ def complete_cluster(run: Run, storage: Survey[HostStorage], confirm: str) -> No
     for number in range(2, copies + 1):
         run.stage(f"{number} copies", [bind(raise_copies, copies=number)], first, after=is_copied)
 
-    states = run.read(cluster_state, CEPH, name="result")
+    states = run.read(cluster_state, CEPH, name="result", allow_missing=True)
     state = answering_state(states)
     if state is None and not run.dry_run:
         run.refuse([*states.missing_problems(), "Ceph does not answer after its deployment."], run="ceph.status")

@@ -108,7 +108,7 @@ def replace_host(run: Run, *, host: str, confirm: str = "") -> None:
 
 def _read_members(run: Run) -> tuple[Selector, Members]:
     """Return a host that reaches the monitors, and the members. Refuse if the inventory has too few hosts for the copies."""
-    states = run.read(cluster_state, CEPH, name="hosts")
+    states = run.read(cluster_state, CEPH, name="hosts", allow_missing=True)
     name = next((name for name, state in states.items() if state.health), None)
     if name is None:
         raise RefusedError(NO_ANSWER, run="ceph.deploy")

@@ -26,7 +26,7 @@ def status(run: Run) -> None:
     that is full or stopped, so this is the check to trust.
     """
     declared_copies = count_copies(run.inventory)
-    states = run.read(cluster_state, CEPH, name="hosts")
+    states = run.read(cluster_state, CEPH, name="hosts", allow_missing=True)
     state = answering_state(states)
     if state:
         run.warn(cluster_warnings(state))

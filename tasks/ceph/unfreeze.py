@@ -26,7 +26,7 @@ def unfreeze(run: Run) -> None:
     `ceph.deploy`, which restores the reserve. If you know which instance fills Ceph, stop it first.
     """
     copies = count_copies(run.inventory)
-    states = run.read(cluster_state, CEPH, name="space")
+    states = run.read(cluster_state, CEPH, name="space", allow_missing=True)
     state = answering_state(states)
     if state is None:
         raise RefusedError(NO_ANSWER, run="ceph.deploy")

@@ -41,7 +41,7 @@ def deploy(run: Run, *, timeout: float = 60.0) -> None:
     backends_answer = Check(closed_check_ports, check_port_problems, LOADBALANCER, timeout=_CHECK_SECONDS)
     run.stage("backends", [], LOADBALANCER, before=backends_answer)
 
-    balancers = run.read(virtual_ip_status, LOADBALANCER, name="haproxy")
+    balancers = run.read(virtual_ip_status, LOADBALANCER, name="haproxy", allow_missing=True)
     tasks = (hosts_file, haproxy, bind(keepalived, join=False))
     for host in change_order(balancers):
         others_serve = None

@@ -31,7 +31,7 @@ def audit(run: Run) -> None:
     and from this machine, and runs the checklist of the OpenStack Security Guide. Nothing is changed. Exit code 1: a finding is
     severe, or a host did not answer. 3: there are only warnings. 0: no findings.
     """
-    secrets = run.read(readable_secrets, shell_hosts - INSTANCES, name="secrets")
+    secrets = run.read(readable_secrets, shell_hosts - INSTANCES, name="secrets", allow_missing=True)
     findings: Findings = [(host, problem) for host, problems in secrets.items() for problem in problems]
     findings += _without_answer(secrets.missing)
     summary = [f"Searched {len(secrets)} hosts for readable secrets."]
@@ -61,7 +61,7 @@ def _has_own_cloud(inventory: Inventory) -> bool:
 def _audit_ports(run: Run, findings: Findings) -> str:
     """Add the findings about ports, and return what was tried."""
     inventory = run.inventory
-    listeners = run.read(read_listeners, CLOUD_HOSTS, name="ports")
+    listeners = run.read(read_listeners, CLOUD_HOSTS, name="ports", allow_missing=True)
     findings += _without_answer(listeners.missing)
     for name, found in listeners.items():
         known = settings_of(inventory.hosts[name], Care).known_ports
@@ -70,7 +70,9 @@ def _audit_ports(run: Run, findings: Findings) -> str:
     positions = reach.plan_positions(inventory, dict(listeners))
     attempts = 0
     for position in positions:
-        results = run.read(bind(reach.connect, position=position), hosts(position.host), name=f"from {position.title}")
+        results = run.read(
+            bind(reach.connect, position=position), hosts(position.host), name=f"from {position.title}", allow_missing=True
+        )
         findings += _without_answer(results.missing)
         for connections in results.values():
             findings += reach.judge(inventory, position, connections)
@@ -81,7 +83,7 @@ def _audit_ports(run: Run, findings: Findings) -> str:
 
 def _audit_settings(run: Run, findings: Findings) -> str:
     """Add the findings of the Security Guide, and return its score."""
-    controllers = run.read(guide.run_checklist, CONTROLLER, name="Security Guide")
+    controllers = run.read(guide.run_checklist, CONTROLLER, name="Security Guide", allow_missing=True)
     findings += _without_answer(controllers.missing)
     for name, outcomes in controllers.items():
         findings += [(name, problem) for problem in guide.find_problems(outcomes)]

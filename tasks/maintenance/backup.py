@@ -44,14 +44,16 @@ def backup(run: Run) -> None:
     are deleted. Only root can read archives, because they have secrets. The run fails if a host has no current archive at its end.
     """
     list_archives = bind(archive_status, packing=False)
-    survey = run.read(list_archives, shell_hosts, name="list archives")
+    survey = run.read(list_archives, shell_hosts, name="list archives", allow_missing=True)
     run.refuse(backup_blockers(survey))
     _prepare_transport(run, survey)  # this changes /etc, so it comes before the digests
 
     storage_hosts = hosts(*sorted({status.storage_host for status in survey.values() if status.settings}))
-    stores = run.read(bind(inspect_archives).with_timeout(READ_SECONDS), storage_hosts, name="read archives")
+    stores = run.read(
+        bind(inspect_archives).with_timeout(READ_SECONDS), storage_hosts, name="read archives", allow_missing=True
+    )
     run.warn(damage_warnings(stores))
-    survey = run.read(bind(archive_status).with_timeout(READ_SECONDS), shell_hosts, name="compare archives")
+    survey = run.read(bind(archive_status).with_timeout(READ_SECONDS), shell_hosts, name="compare archives", allow_missing=True)
     left_out = run.left_out(shell_hosts)
     work = {host: settings for host, settings in hosts_to_archive(survey, stores).items() if host not in left_out}
     fresh = {}
@@ -73,7 +75,7 @@ def backup(run: Run) -> None:
     problems = unsaved_host_problems(run.inventory, survey, stores, left_out)
     if fresh:
         expected = {host: (survey[host].storage_host, name) for host, name in fresh.items()}
-        problems += archive_problems(run.read(list_archives, shell_hosts, name="verify"), expected)
+        problems += archive_problems(run.read(list_archives, shell_hosts, name="verify", allow_missing=True), expected)
     run.refuse(problems)
 
 

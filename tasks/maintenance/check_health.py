@@ -46,7 +46,7 @@ def check_health(run: Run, *, lost: Sequence[str] = (), textfile: str = "") -> N
     if textfile:
         remaining.resolve(run.inventory)  # an unknown host in `lost` is a usage error
     try:
-        survey = run.read(host_health, shell_hosts, name="hosts")
+        survey = run.read(host_health, shell_hosts, name="hosts", allow_missing=True)
         warnings = summarize(survey, lost=lost, members=DB.resolve(run.inventory))
         run.warn(warnings)
         if warnings:

@@ -95,14 +95,14 @@ def patch(
         cluster.require_hosts(run.inventory)
     clusters = [*clusters, *cloud_clusters(run.inventory)]
     accept = [*accept, *(vm for vm in VMS.resolve(run.inventory) if machine_of(run.inventory, vm) in accept)]
-    notes = run.read(read_note, shell_hosts, name="interrupted reboots")
+    notes = run.read(read_note, shell_hosts, name="interrupted reboots", allow_missing=True)
     if outages := [outage for outage in notes.values() if outage]:
         run.explain([f"An earlier run has stopped {outage}. These start first." for outage in outages])
         for outage in outages:
             run.include(end_outage(outage=outage))
         if run.dry_run:  # the stopped hosts cannot list their updates
             return
-        notes = run.read(read_note, shell_hosts, name="hosts")
+        notes = run.read(read_note, shell_hosts, name="hosts", allow_missing=True)
     survey = _read_updates(run, nodes, accept, notes)
     _refuse_all(run, patch_blockers(survey, accept))
     run.warn(left_out_warnings(survey, nodes))
@@ -153,7 +153,7 @@ def _read_patched(run: Run, task: Callable[..., Result[T]], names: Sequence[str]
     """Ask hosts what the patch has left to do. Warn about those that do not tell."""
     if not names:
         return {}
-    answers = run.read(task, hosts(*names), name=name)
+    answers = run.read(task, hosts(*names), name=name, allow_missing=True)
     run.warn(answers.unreachable_problems())
     return dict(answers)
 
@@ -176,7 +176,7 @@ def _read_updates(
     wanted = hosts(*nodes) if nodes else shell_hosts
     run.stage("package lists", [refresh_package_lists], wanted - hosts(*answers.unreachable))
     drained = _read_drained_members(run, answers)
-    survey = run.read(pending_updates, shell_hosts, name="updates")
+    survey = run.read(pending_updates, shell_hosts, name="updates", allow_missing=True)
     marked = {host: replace(updates, drained=True) for host, updates in survey.items() if host in drained}
     return replace(survey, answers={**survey, **marked})
 
@@ -186,7 +186,7 @@ def _read_drained_members(run: Run, answers: Survey[Outage | None]) -> set[str]:
     members, balancers = DB.resolve(run.inventory), LOADBALANCER - hosts(*answers.missing)
     if len(members) <= 1 or not balancers.resolve(run.inventory):
         return set()
-    states = run.read(backend_status, balancers, name="load balancers")
+    states = run.read(backend_status, balancers, name="load balancers", allow_missing=True)
     run.warn(states.unreachable_problems())
     return {name for state in states.values() for name in state.drained if name in members}
 
@@ -242,7 +242,7 @@ def _reboot_compute_nodes(run: Run, names: Sequence[str], stoppable: Sequence[st
 
     Of the others, return the `stoppable` ones and the only node of a cloud, which cannot be drained. Warn about the rest.
     """
-    clouds = run.read(list_compute_nodes, CLOUD, name="compute nodes")
+    clouds = run.read(list_compute_nodes, CLOUD, name="compute nodes", allow_missing=True)
     survey = run.read(pending_updates, hosts(*names), name="reboots")
     survey.require_all()
     waiting = {host: updates for host, updates in survey.items() if updates.reboot_reason}

@@ -62,7 +62,7 @@ def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
     remaining.resolve(run.inventory)  # an unknown host in `lost` is a usage error
 
     run.refuse(partial_stop_blockers(run))
-    services = run.read(service_state, shell_hosts, name="check hosts")
+    services = run.read(service_state, shell_hosts, name="check hosts", allow_missing=True)
     check_reachable(services, lost=lost, off=off)
     run.explain(describe_running(services))
     require_database_can_stop(run, lost=lost)
@@ -82,7 +82,7 @@ def partial_stop_blockers(run: Run) -> list[str]:
 
 def require_database_can_stop(run: Run, *, lost: Sequence[str] = ()) -> None:
     """Refuse before the services stop, if their database could not."""
-    targets = run.read(observe_target, _DATABASE_HOSTS, name="check database")
+    targets = run.read(observe_target, _DATABASE_HOSTS, name="check database", allow_missing=True)
     run.explain(check_database(targets, lost=lost))
 
 
@@ -100,7 +100,7 @@ def stop_services(run: Run, where: Selector, *, database: bool, lost: Sequence[s
 @chain("database", hosts=_DATABASE_HOSTS)
 def stop_database(run: Run, *, lost: Sequence[str] = ()) -> None:
     """Stop the running members one after the other, and find the one that stopped last."""
-    targets = run.read(observe_target, _DATABASE_HOSTS, name="members")
+    targets = run.read(observe_target, _DATABASE_HOSTS, name="members", allow_missing=True)
     order = stop_order(targets, lost=lost)
     if order:
         run.explain([f"The members stop in this order: {', '.join(order)}."])
@@ -112,7 +112,7 @@ def stop_database(run: Run, *, lost: Sequence[str] = ()) -> None:
         has_stopped = Check(member_status, partial(still_running_problems, name=name), hosts(name))
         run.stage(f"stop {name}", [stop_member], hosts(name), after=has_stopped)
 
-    members = run.read(member_status, DB, name="last member")
+    members = run.read(member_status, DB, name="last member", allow_missing=True)
     run.explain(check_last_member(members, lost=lost))
 
 
@@ -123,7 +123,7 @@ def startup(run: Run) -> None:
     The cluster starts from its most advanced member (galera.recover). After an unplanned power cut the hosts have no list of
     stopped services. Then only the database is recovered. Run maintenance.check_health to find other problems.
     """
-    services = run.read(service_state, shell_hosts, name="start")
+    services = run.read(service_state, shell_hosts, name="start", allow_missing=True)
     # An instance cannot be switched on before its cloud runs.
     instances = [host for host in (INSTANCES - DB).resolve(run.inventory) if host in services.unreachable]
     run.refuse(startup_blockers(services, instances))

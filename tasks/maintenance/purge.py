@@ -70,7 +70,7 @@ def purge(run: Run, *, days: int = 90, services: Sequence[str] = (), rows: int =
     wanted = services or list(PURGES)
     count = bind(count_deleted_rows, days=days)
 
-    survey = run.read(count, CLOUD_DB | CONTROLLER, name="count")
+    survey = run.read(count, CLOUD_DB | CONTROLLER, name="count", allow_missing=True)
     deleted = find_counts(survey)
     purge_hosts = choose_purge_hosts(survey, wanted)
     reasons = [describe_rows(name, deleted) for name in purge_hosts]
@@ -80,7 +80,7 @@ def purge(run: Run, *, days: int = 90, services: Sequence[str] = (), rows: int =
         task = bind(run_purge, service=name, day=deleted.day, days=days, rows=rows, batches=batches, description=description)
         run.stage(name, [task], hosts(host))
 
-    remaining = find_counts(run.read(count, CLOUD_DB | CONTROLLER, name="count again"))
+    remaining = find_counts(run.read(count, CLOUD_DB | CONTROLLER, name="count again", allow_missing=True))
     run.warn([f"Rows remain. {describe_rows(name, remaining)}" for name in wanted if remaining.total(name)])
 
 

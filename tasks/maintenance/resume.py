@@ -40,7 +40,7 @@ def resume(run: Run) -> None:
     Run this when a machine has booted after maintenance.stop_machine. maintenance.patch does it by itself, unless its run failed or
     was interrupted. This command installs nothing and reboots nothing.
     """
-    notes = run.read(read_note, _MACHINES, name="interrupted reboots")
+    notes = run.read(read_note, _MACHINES, name="interrupted reboots", allow_missing=True)
     outages = [outage for outage in notes.values() if outage]
     for outage in outages:
         run.include(end_outage(outage=outage))

@@ -51,7 +51,7 @@ def _read_hosts(run: Run, machine: str) -> Survey[PendingUpdates]:
     resting = [host for host, outage in notes.items() if outage]
     run.refuse([f"{host} is still out of service. Run maintenance.resume first." for host in resting], run="maintenance.resume")
 
-    before = run.read(pending_updates, shell_hosts, name="services")
+    before = run.read(pending_updates, shell_hosts, name="services", allow_missing=True)
     run.refuse(before.describe_missing(host) for host in before.missing if host in notes)
     if before[machine].is_this_machine:
         run.refuse([f"This command runs on {machine}, and would end with it. Run it on another computer."])

@@ -36,6 +36,6 @@ def deploy(run: Run) -> None:
 @chain("database account", hosts=DB)
 def _create_account(run: Run) -> None:
     """Create the exporter's account on one Synced member. Without a cluster, there is nothing to do."""
-    members = run.read(member_status, DB, name="members")
+    members = run.read(member_status, DB, name="members", allow_missing=True)
     if members.hosts:
         run.stage("write", [exporter_account], first_synced(members))

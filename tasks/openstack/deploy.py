@@ -104,7 +104,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
         horizon: Install the dashboard too.
         timeout: Seconds until services answer and agents report, after their start.
     """
-    run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems")))
+    run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems", allow_missing=True)))
 
     # Wrong settings raise here, before the first change.
     inventory = run.inventory
@@ -170,7 +170,7 @@ def _databases_in_cluster(run: Run) -> None:
 
     As a separate chain, it lets a dry run continue while the cluster does not exist yet.
     """
-    members = run.read(member_status, CLOUD_DB, name="members")
+    members = run.read(member_status, CLOUD_DB, name="members", allow_missing=True)
     synced = [host for host, member in members.items() if member.synced]
     if not synced:
         raise RefusedError(

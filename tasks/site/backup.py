@@ -75,7 +75,7 @@ def backup(run: Run) -> None:
     inventory = run.inventory
     get_store(inventory)  # raises for a cloud of another shape
     require_whole_cloud(run, SAVED_HOSTS)
-    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
     store = get_store(inventory, down=states.missing)
     run.refuse(silent_host_blockers(states, inventory, store))
     controllers = [host for host in CONTROLLER.resolve(inventory) if host in states]

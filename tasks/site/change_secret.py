@@ -55,7 +55,7 @@ def change_secret(run: Run) -> None:
     topology = get_topology(run.inventory)
     file = secret_file(topology.secret)
     run.refuse([*skipped_cloud_blockers(run.inventory), *shared_file_blockers(run.inventory, file)])
-    run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems")))
+    run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems", allow_missing=True)))
     is_continued = _is_continued(topology.secret)
     if is_continued:
         run.read(check_both_secrets, CONTROLLER, name="controller").require_all()

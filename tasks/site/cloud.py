@@ -84,7 +84,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     deploy_services(run)
     if instances:
         run.include(deploy_instances())
-    clouds = run.read(read_access, CLOUD, name="result")
+    clouds = run.read(read_access, CLOUD, name="result", allow_missing=True)
     if not run.dry_run:
         clouds.require_all()
     for access in clouds.values():
@@ -94,7 +94,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
 def check_site(run: Run, confirm: str) -> list[str]:
     """Refuse hosts and settings that would stop the deployment. Return the machines that cannot try KVM yet."""
     # The VMs may not exist yet. `openstack.deploy` checks them later.
-    systems = run.read(read_system, (HYPERVISORS | OPENSTACK_HOSTS) - VMS, name="systems")
+    systems = run.read(read_system, (HYPERVISORS | OPENSTACK_HOSTS) - VMS, name="systems", allow_missing=True)
     run.refuse(system_blockers(systems))
     untried_kvm = check_machines(run)
 
@@ -124,7 +124,7 @@ def deploy_machines(run: Run, untried_kvm: list[str]) -> None:
     connect_machines(run)
     if hypervisors:
         run.include(deploy_vms())
-        run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs")))
+        run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs", allow_missing=True)))
     if exposed := [host.name for host in hypervisors if has_public_network(host)]:
         run.stage("nftables", [bind(packages, present=("nftables",), no_start=True)], hosts(*exposed))
         if has_uplinks:

@@ -29,7 +29,7 @@ def list_backups(run: Run) -> None:
 
     Only one machine and the store must answer. A new machine gets restic and its access to the store first.
     """
-    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
     store = get_store(run.inventory, down=states.missing)
     contents = read_contents(run, store)
     problems = _store_problems(store, contents, states)
@@ -50,7 +50,7 @@ def verify_backups(run: Run) -> None:
     This transfers the whole store to one machine. After a failure, it names the newest backup that can still be restored. The weekly
     job `restore` runs it.
     """
-    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
     store = get_store(run.inventory, down=states.missing)
     contents = read_contents(run, store)
     problems = _store_problems(store, contents, states)

@@ -16,10 +16,10 @@ def refuse_lost_controllers(run: Run) -> None:
     topology = get_topology(run.inventory)
     if not (topology.ceph and topology.virtual_ips):
         return
-    controllers = run.read(bind(has_file, path=RECORD), CONTROLLER, name="earlier cloud")
+    controllers = run.read(bind(has_file, path=RECORD), CONTROLLER, name="earlier cloud", allow_missing=True)
     if controllers.missing or any(controllers.values()):
         return
-    nodes = run.read(bind(has_file, path=COMPUTE_ID), COMPUTE, name="earlier compute nodes")
+    nodes = run.read(bind(has_file, path=COMPUTE_ID), COMPUTE, name="earlier compute nodes", allow_missing=True)
     if survivors := [host for host, has_id in nodes.items() if has_id]:
         blocker = (
             f"The cloud has lost its data on {join_words(list(controllers))}, but not on {join_words(survivors)}. Run site.restore."

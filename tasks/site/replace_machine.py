@@ -113,7 +113,7 @@ def _end_maintenance(run: Run, machine: str) -> None:
     members = [name for name in CLOUD_DB.resolve(inventory) if machine_of(inventory, name) == machine]
     if members:
         run.include(Chain("return to service", *map(return_to_service, members)))
-    flags = run.read(has_noout, hosts(machine) & CLOUD_CEPH, name="flags of Ceph")
+    flags = run.read(has_noout, hosts(machine) & CLOUD_CEPH, name="flags of Ceph", allow_missing=True)
     run.warn(flags.unreachable_problems())
     if any(flags.values()):
         run.warn(

@@ -75,7 +75,7 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     store = get_store(inventory)
     require_whole_cloud(run, SAVED_HOSTS | CLOUD)
     # The VMs may not exist yet, so the hosts are checked twice.
-    states = run.read(host_state, SAVED_HOSTS, name="hosts")
+    states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
     run.refuse(alive_blockers(states, _CORE.resolve(inventory)))
     untried_kvm = check_site(run, confirm)
     chosen = _choose_whole_backup(run, states, backup or begun_label(states))
@@ -120,7 +120,7 @@ def _unneeded_parts(run: Run, states: Mapping[str, HostState], backups: Sequence
     if manager not in states or not (states[manager].is_deployed or states[manager].restore_label):
         return set()
     # If Ceph does not answer, all disks are read.
-    disks = run.read(list_disks, hosts(manager), name="disks in Ceph").get(manager, ())
+    disks = run.read(list_disks, hosts(manager), name="disks in Ceph", allow_missing=True).get(manager, ())
     return {DISK + disk for disk in disks}
 
 
@@ -178,7 +178,7 @@ def _check_resources(run: Run, manifest: Manifest) -> None:
         start = bind(reboot_failed_instances, ids=[instance.id for instance in expected])
         run.stage("start instances", [start], CLOUD)
     wait = bind(wait_for_instances, expected=expected).with_timeout(_START_SECONDS + _READ_SECONDS)
-    states = run.read(wait, COMPUTE, name="instances")
+    states = run.read(wait, COMPUTE, name="instances", allow_missing=True)
     run.warn(stopped_warnings(expected, states))
     run.warn(running_warnings(contents.resources, states))
     if cloud_settings(inventory, KeystoneSettings).ldap_domains:

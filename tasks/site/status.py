@@ -60,14 +60,14 @@ def status(run: Run, *, textfile: str = "") -> None:
         )
     if textfile and not MONITORING.resolve(inventory):
         raise UsageError("textfile= needs a host with the role monitoring.")
-    found = run.read(host_parts, CLOUD_HOSTS, name="hosts")
+    found = run.read(host_parts, CLOUD_HOSTS, name="hosts", allow_missing=True)
     parts = list(list_parts(inventory, topology, found))
     lines = format_parts(parts)
     if topology.telemetry and topology.is_redundant:
         lines.append(f"Telemetry is not redundant. It runs only on {topology.controller}.")
 
     problems = redundancy_problems(found, inventory=inventory)
-    notes = run.read(read_note, hosts(*found), name="maintenance")
+    notes = run.read(read_note, hosts(*found), name="maintenance", allow_missing=True)
     resting = [host for host, outage in notes.items() if outage]
     problems += [f"{host} is out of service. Run maintenance.resume, unless another run is at work." for host in resting]
     problems += notes.missing_problems()
@@ -76,12 +76,12 @@ def status(run: Run, *, textfile: str = "") -> None:
     if not is_outage:  # otherwise the question would only wait for its timeout
         public_problems = _ask_neighbours(run, hosts(*found))
         expected = tuple((host, binary) for host, binary in expected_agents(inventory) if host in found)
-        clouds = run.read(bind(check_apis, expected=expected), CLOUD, name="APIs")
+        clouds = run.read(bind(check_apis, expected=expected), CLOUD, name="APIs", allow_missing=True)
         is_outage = bool(clouds.missing or public_problems)
         problems += [*clouds.missing_problems(), *public_problems]
         problems += [problem for cloud in clouds.values() for problem in cloud.problems]
     if not is_outage and (silent := [host for host in COMPUTE.resolve(inventory) if host in found.missing]):
-        compute = run.read(list_compute_nodes, CLOUD, name="instances")
+        compute = run.read(list_compute_nodes, CLOUD, name="instances", allow_missing=True)
         problems += [line for nodes in compute.values() for line in describe_silent_nodes(nodes, silent)]
     off = list(found.connect_reasons)
     unknown = sorted(found.unreachable.keys() - off)  # a busy host accepts the login, but may answer too late
@@ -109,7 +109,7 @@ def _ask_neighbours(run: Run, answering: Selector) -> list[str]:
     neighbours = select_neighbours(run.inventory) & answering
     if not neighbours.resolve(run.inventory):
         return []
-    answers = run.read(reaches_public_address, neighbours, name="public address")
+    answers = run.read(reaches_public_address, neighbours, name="public address", allow_missing=True)
     run.warn(answers.missing_problems())
     return public_address_problems(answers)
 

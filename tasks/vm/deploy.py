@@ -36,14 +36,14 @@ def deploy(run: Run, *, restart: Sequence[str] = (), timeout: float = 600.0) -> 
         timeout: Seconds for new VMs to answer by SSH.
     """
     run.stage("hypervisors", [libvirt, bind(networks, restart=restart), pools, create_images], HYPERVISORS)
-    hypervisors = run.read(list_domains, HYPERVISORS, name="vms")
+    hypervisors = run.read(list_domains, HYPERVISORS, name="vms", allow_missing=True)
     run.refuse(misplaced_vms(hypervisors))
     if not run.dry_run:  # which has not installed libvirt
         run.warn([hypervisors.describe_missing(host, "It may have these VMs too.") for host in hypervisors.unreachable])
     run.stage("create", [create], HYPERVISORS, after=ssh_check(VMS, timeout=timeout))
 
     # In a dry run, new VMs do not run yet.
-    domains = run.read(status, HYPERVISORS, name="guests")
+    domains = run.read(status, HYPERVISORS, name="guests", allow_missing=True)
     if not run.dry_run:
         run.warn([domains.describe_missing(host, "Its VMs were not configured.") for host in domains.unreachable])
     running = _running_vms(domains)

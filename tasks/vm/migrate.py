@@ -42,7 +42,7 @@ def migrate(run: Run, *, vm: str, live: bool = False, timeout: float = 600.0, co
         confirm: The token that the last run printed. It deletes the old VM with its disks.
     """
     if live:
-        hypervisors = run.read(list_domains, HYPERVISORS, name="live")
+        hypervisors = run.read(list_domains, HYPERVISORS, name="live", allow_missing=True)
         move_running_vm(run, hypervisors, vm=vm, timeout=timeout)
         return
     # Each part reads the hypervisors again, so an interrupted run continues.
@@ -53,7 +53,7 @@ def migrate(run: Run, *, vm: str, live: bool = False, timeout: float = 600.0, co
 
 def _stop_old_vm(run: Run, *, vm: str, timeout: float) -> None:
     """Check both hypervisors and shut the VM down, unless it runs on its declared hypervisor."""
-    hypervisors = run.read(list_domains, HYPERVISORS, name="preflight")
+    hypervisors = run.read(list_domains, HYPERVISORS, name="preflight", allow_missing=True)
     target, source = locate(hypervisors, vm)
     is_on_target = vm in hypervisors[target].domains
     if is_on_target and (not source or hypervisors[target].domains[vm].running):
@@ -88,7 +88,7 @@ def _copy_vm(run: Run, *, vm: str, timeout: float) -> None:
 
 def _delete_old_vm(run: Run, *, vm: str, timeout: float, confirm: str) -> None:
     """Delete the old VM if that is confirmed, and the new one answers by SSH. Without `confirm`, show the token."""
-    hypervisors = run.read(list_domains, HYPERVISORS, name="cleanup")
+    hypervisors = run.read(list_domains, HYPERVISORS, name="cleanup", allow_missing=True)
     target, source = locate(hypervisors, vm)
     if not source:
         run.explain([f"Only {target} has {vm}."])

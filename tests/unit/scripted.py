@@ -278,8 +278,8 @@ def lose_answer(monkeypatch: pytest.MonkeyPatch, step: str, host: str) -> str:
     """Let a host miss the read of a chain with this name, although it answers before and after. Return the sentence about it."""
     read = Run.read
 
-    def without_host(run: Run, task: Any, selector: Selector, *, name: str = "") -> Survey[Any]:
-        survey = read(run, task, selector, name=name)
+    def without_host(run: Run, task: Any, selector: Selector, *, name: str = "", **options: Any) -> Survey[Any]:
+        survey = read(run, task, selector, name=name, **options)
         if (name or task.__name__) != step:
             return survey
         answers = {other: answer for other, answer in survey.items() if other != host}

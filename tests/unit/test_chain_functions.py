@@ -310,3 +310,62 @@ def test_a_function_whose_body_would_not_run_is_refused() -> None:
 def test_help_shows_the_parameters_of_the_call() -> None:
     assert list(inspect.signature(clear).parameters) == ["keep"]
     assert inspect.getdoc(clear) == "Clear the caches of idle web servers."
+
+
+@chain("web.watch", hosts=WEB)
+def watch(run: Run, *, allow_missing: bool = False, change_first: bool = False) -> None:
+    if change_first:
+        run.stage("prepare", [bind(do, what="prepare")], ONE)
+    run.read(visitors, WEB, allow_missing=allow_missing)
+    run.stage("note", [bind(do, what="note")], ONE)
+    run.conclude("All is well.")
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_a_host_without_an_answer_fails_the_run(site: Site, *, dry_run: bool) -> None:
+    """The function runs to its end, but its conclusion does not count, and the report names the host."""
+    site["web2"].answer("visitors", Reply(exit_code=1))
+    report = watch().run(site.nr, dry_run=dry_run)
+    assert (report.exit_code, report.answer) == (1, "")
+    assert report.stage("note").changed
+    assert "web.watch failed: web2: " in str(report)
+
+
+def test_a_read_can_allow_missing_answers(site: Site) -> None:
+    """With `allow_missing`, the chain succeeds with the hosts that answer."""
+    site["web2"].answer("visitors", Reply(exit_code=1))
+    report = watch(allow_missing=True).run(site.nr)
+    assert (report.exit_code, report.answer) == (0, "All is well.")
+
+
+def test_a_skipped_host_needs_no_answer(site: Site) -> None:
+    """The inventory has already said that the host is missing."""
+    site.nr.inventory.hosts["web2"].data["skip"] = "in repair"
+    assert watch().run(site.nr).exit_code == 0
+
+
+def test_a_missing_answer_after_pending_changes_is_unknown(site: Site) -> None:
+    """The changes that the dry run has left out may be what the read needs."""
+    site["web2"].answer("visitors", Reply(exit_code=1))
+    assert watch(change_first=True).run(site.nr, dry_run=True).exit_code == 3
+    assert watch(change_first=True).run(site.nr).exit_code == 1
+
+
+def test_a_later_answer_counts(site: Site) -> None:
+    """A function may repair a host, and read it again."""
+
+    @chain(hosts=WEB)
+    def repair(run: Run) -> None:
+        assert "web2" in run.read(visitors, WEB).missing
+        site["web2"].answer("visitors", "0")
+        run.read(visitors, WEB)
+
+    site["web2"].answer("visitors", Reply(exit_code=1))
+    assert repair().run(site.nr).ok
+
+
+def test_a_missing_answer_of_an_included_chain_stops_the_outer_one(site: Site) -> None:
+    """A check that has passed over a host does not allow the next step."""
+    site["web2"].answer("visitors", Reply(exit_code=1))
+    report = Chain("outer", watch(), Stage("next", [bind(do, what="next")], ONE)).run(site.nr)
+    assert report.stage("next").status is Status.NOT_REACHED

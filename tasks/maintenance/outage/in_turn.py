@@ -98,11 +98,11 @@ def plan_turn(run: Run, machine: str, before: Survey[PendingUpdates], clusters: 
         RefusedError: The machine must not stop now. The message has the way forward.
     """
     inventory = run.inventory
-    answers = run.read(active_vms, hosts(machine), name="VMs")
+    answers = run.read(active_vms, hosts(machine), name="VMs", allow_missing=True)
     answers.require_all()
     vms = answers[machine]
     names = (hosts(*hosts_on(machine, vms, inventory)) & COMPUTE).resolve(inventory)
-    cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="instances"))
+    cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="instances", allow_missing=True))
     if unknown := [name for name in names if not cloud.find(name)]:
         raise RefusedError(f"Nova does not have a compute node {join_words(unknown)}. Run site.deploy_cloud.")
     nodes = [node for node in cloud.nodes if node.host in names]

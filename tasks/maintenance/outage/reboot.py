@@ -112,7 +112,7 @@ def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequ
         RefusedError: The machine must not reboot now. The message has the way forward.
     """
     by_hand = BY_HAND.format(machine)
-    answers = run.read(active_vms, hosts(machine), name="VMs")
+    answers = run.read(active_vms, hosts(machine), name="VMs", allow_missing=True)
     answers.require_all()
     vms = answers[machine]
     stopping = hosts(*hosts_on(machine, vms, run.inventory))
@@ -131,7 +131,7 @@ def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequ
         *command_blockers(outage, before),
     ]
     has_ceph = (stopping & CEPH).resolve(run.inventory)
-    if has_ceph and (problems := ceph_problems(run.read(cluster_state, CEPH, name="Ceph"))):
+    if has_ceph and (problems := ceph_problems(run.read(cluster_state, CEPH, name="Ceph", allow_missing=True))):
         blockers += [*problems, "ceph.status shows how to repair Ceph."]
     if blockers:
         raise RefusedError(f"{' '.join(blockers)} Then run maintenance.patch again.")
@@ -145,7 +145,7 @@ def _read_compute_nodes(run: Run, stopping: Selector) -> list[ComputeNode]:
     names = (COMPUTE if has_ceph else stopping & COMPUTE).resolve(run.inventory)
     if not names:
         return []
-    cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="instances"))
+    cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="instances", allow_missing=True))
     if unknown := [name for name in names if not cloud.find(name)]:
         raise RefusedError(f"Nova does not have a compute node {join_words(unknown)}.")
     return [node for node in cloud.nodes if node.host in names]

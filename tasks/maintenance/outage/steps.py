@@ -30,7 +30,7 @@ def is_agreed(run: Run, machine: str, effect: str, agreed: Collection[str]) -> b
 def with_state_before(run: Run, outage: Outage, before: Survey[PendingUpdates]) -> Outage:
     """Add what must be as before when the outage ends: Ceph's flag, and the failed units."""
     if ceph_hosts := (hosts(*outage.hosts) & CEPH).resolve(run.inventory):
-        flags = run.read(has_noout, hosts(ceph_hosts[0]), name="flags of Ceph")
+        flags = run.read(has_noout, hosts(ceph_hosts[0]), name="flags of Ceph", allow_missing=True)
         flags.require_all()
         if not flags[ceph_hosts[0]]:
             outage = replace(outage, ceph_host=ceph_hosts[0])

@@ -130,7 +130,7 @@ def diagnose(run: Run) -> None:
     the hosts for causes.
     """
     # The logs are read after the request to Cinder, because the request itself may log the cause.
-    services = run.read(service_status, CLOUD, name="services")
+    services = run.read(service_status, CLOUD, name="services", allow_missing=True)
     has_no_causes = Check(diagnose_host, partial(volume_problems, services=services), CONTROLLER | STORAGE)
     run.stage("hosts", [], CONTROLLER | STORAGE, after=has_no_causes)
 

@@ -52,7 +52,7 @@ def parse_initiator_name(text: str) -> str:
 
 def require_distinct_initiators(run: Run, nodes: Selector) -> None:
     """Refuse if hosts share an initiator name. Hosts that do not answer or do not have open-iscsi yet do not count."""
-    run.refuse(duplicate_initiator_problems(run.read(initiator_name, nodes, name="iSCSI names")))
+    run.refuse(duplicate_initiator_problems(run.read(initiator_name, nodes, name="iSCSI names", allow_missing=True)))
 
 
 def duplicate_initiator_problems(names: Mapping[str, str]) -> list[str]:

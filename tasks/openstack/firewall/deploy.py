@@ -99,7 +99,7 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
         lost: Hosts that are down. They keep their old rules.
     """
     remaining = CLOUD_HOSTS - hosts(*lost)
-    survey = run.read(read_addresses, remaining, name="addresses")
+    survey = run.read(read_addresses, remaining, name="addresses", allow_missing=True)
     # The cloud works without one member of its database. No rule of such a host names a node, so its old rules harm no new one.
     optional = (DATABASE_HOSTS - OPENSTACK_HOSTS - CLOUD_CEPH).resolve(run.inventory)
     silent = [name for name in survey.unreachable if name in optional and name not in survey.failed]
@@ -118,7 +118,7 @@ def update_firewall(run: Run) -> None:
     """Update the rules before tenants get addresses or networks that the present rules may admit. A cloud without rules gets none."""
     if run.has_included(deploy_firewall()):  # a dry run would show the same changes again
         return
-    outdated = run.read(has_old_rules, CLOUD_HOSTS, name="firewall rules")
+    outdated = run.read(has_old_rules, CLOUD_HOSTS, name="firewall rules", allow_missing=True)
     run.warn([outdated.describe_missing(host, _UNKNOWN_RULES) for host in outdated.unreachable])
     if any(outdated.values()):
         run.include(deploy_firewall())

@@ -68,7 +68,7 @@ def probe_endpoints(run: Run, cloud: str, catalog: Catalog, selection: EndpointS
     urls = endpoint_urls(catalog, selection.types, selection.region)
     # Services may use other ports than the default ones.
     ports = sorted({parse_base_url(url).port for url in endpoint_urls(catalog, selection.types, "")})
-    answers = run.read(bind(service_status, places=urls, ports=ports), SERVICE_HOSTS, name="probe")
+    answers = run.read(bind(service_status, places=urls, ports=ports), SERVICE_HOSTS, name="probe", allow_missing=True)
     require_reachable(answers, selection.lost)
 
     wrong = _wrong_endpoints(catalog, answers, selection)
@@ -86,7 +86,7 @@ def probe_endpoints(run: Run, cloud: str, catalog: Catalog, selection: EndpointS
 def _correct_endpoints(run: Run, cloud: str, wrong: Sequence[WrongEndpoint]) -> None:
     """Set the new URLs that answer on every host. Then refuse if other endpoints stay wrong."""
     urls = tuple(dict.fromkeys(probe_url(each.type, each.new) for each in wrong if each.new))
-    answers = run.read(bind(service_status, places=urls), SERVICE_HOSTS, name="verify")
+    answers = run.read(bind(service_status, places=urls), SERVICE_HOSTS, name="verify", allow_missing=True)
     verified = verify_corrections(wrong, answers)
     tasks = [
         bind(endpoint, service=each.service, interface=each.interface, url=each.new, region=each.region)

@@ -41,7 +41,7 @@ def deploy_console(run: Run) -> None:
 
     Running instances keep their old console until a hard reboot. The chain lists them.
     """
-    configurations = run.read(console_status, COMPUTE | CONTROLLER, name="configuration")
+    configurations = run.read(console_status, COMPUTE | CONTROLLER, name="configuration", allow_missing=True)
     run.explain([*console_problems(configurations), *hard_reboot_warnings(configurations)])
 
     is_consistent = Check(console_status, console_problems, COMPUTE | CONTROLLER)

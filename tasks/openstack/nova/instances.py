@@ -154,7 +154,7 @@ def _check_server_at(run: Run, name: str, address: str, source: str) -> None:
     answers = Check(scan, partial(ssh_problems, instance=name, address=address), hosts(source), timeout=_SSH_SECONDS)
     run.stage(f"{name} answers by SSH", [], hosts(source), after=answers)
 
-    offered = run.read(scan, hosts(source), name=f"host keys of {name}").get(source, ())
+    offered = run.read(scan, hosts(source), name=f"host keys of {name}", allow_missing=True).get(source, ())
     find_problems = partial(host_key_problems, instance=name, address=address, offered=offered)
     keys_match = Check(bind(instance_status, instances=(name,)), find_problems, CLOUD)
     run.stage(f"console of {name}", [], CLOUD, after=keys_match)

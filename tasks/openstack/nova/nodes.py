@@ -69,7 +69,7 @@ def add_node(run: Run, *, node: str) -> None:
     if known:
         run.refuse(enable_blockers(known))
 
-    systems = run.read(read_system, hosts(node) | CONTROLLER, name="systems")
+    systems = run.read(read_system, hosts(node) | CONTROLLER, name="systems", allow_missing=True)
     dead = _dead_controllers(systems, node) if known else []  # their firewalls would deny a new node after their return
     run.refuse(systems.describe_missing(host) for host in systems.missing if host not in dead)
     controllers = CONTROLLER - hosts(*dead)
@@ -167,9 +167,13 @@ def evacuate_node(run: Run, *, node: str, fenced: str = "", instances: Sequence[
     run.explain(describe_rebuilds(source, selected, has_ceph=bool(CLOUD_CEPH.resolve(run.inventory))))
 
     own_probe = bind(service_status, unit=COMPUTE_UNITS[0])
-    run.refuse(own_probe_blockers(run.read(own_probe, hosts(node), name="probe from this machine"), node))
+    run.refuse(own_probe_blockers(run.read(own_probe, hosts(node), name="probe from this machine", allow_missing=True), node))
     controller_probe = bind(probe_ssh, node=node)
-    run.refuse(controller_probe_blockers(run.read(controller_probe, CONTROLLER, name="probe from the controller"), node))
+    run.refuse(
+        controller_probe_blockers(
+            run.read(controller_probe, CONTROLLER, name="probe from the controller", allow_missing=True), node
+        )
+    )
 
     ids = tuple(instance.id for instance in selected)
     have_moved = Check(list_compute_nodes, partial(remaining_instance_problems, node=node, instances=ids), CLOUD)
@@ -228,7 +232,9 @@ def _check_migration(run: Run, nodes: ComputeNodes, source: ComputeNode) -> None
     statuses = {instance.status for instance in source.instances}
     targets = {target.host: target.address for target in nodes.targets(source.host)}
     probe = bind(probe_migration, targets=targets, live=bool(statuses - {"SHUTOFF"}), cold="SHUTOFF" in statuses)
-    probes = run.read(probe, hosts(source.host), name="connections") if source.host in nodes.declared else {}
+    probes = (
+        run.read(probe, hosts(source.host), name="connections", allow_missing=True) if source.host in nodes.declared else {}
+    )
     problems = probes.get(source.host)
     if problems is None:
         # A failed migration loses nothing, and a node that refuses logins may be the one that must be emptied.

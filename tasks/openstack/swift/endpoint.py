@@ -48,7 +48,7 @@ def probe_keystone(run: Run, catalog: Catalog, region: str, lost: Sequence[str])
         RefusedError: Keystone does not answer, or a host that is not lost did not answer.
     """
     urls = endpoint_urls(catalog, ("identity",), region)
-    answers = run.read(bind(service_status, places=urls), SERVICE_HOSTS, name="keystone")
+    answers = run.read(bind(service_status, places=urls), SERVICE_HOSTS, name="keystone", allow_missing=True)
     return find_keystone_urls(catalog, answers, region, lost)
 
 

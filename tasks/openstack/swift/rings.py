@@ -208,12 +208,12 @@ def grow_rings(run: Run, *, layout: SwiftLayout) -> None:
     """Add the declared devices to the rings, after their servers have started. Swift's replicators then copy the objects."""
     run.warn(handoff_warnings(layout))
     nodes = hosts(*layout.nodes)
-    states = run.read(ring_status, nodes, name="rings")
+    states = run.read(ring_status, nodes, name="rings", allow_missing=True)
     source = growth_source(states, layout)
     if not source:
         return
     run.stage("add devices", [add_devices], hosts(source))
-    _copy_rings(run, run.read(ring_status, nodes, name="new rings"), source)
+    _copy_rings(run, run.read(ring_status, nodes, name="new rings", allow_missing=True), source)
 
 
 def handoff_warnings(layout: SwiftLayout) -> list[str]:

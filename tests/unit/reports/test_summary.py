@@ -315,10 +315,10 @@ def test_a_host_that_did_not_answer_a_read_is_named(site: Site) -> None:
         return Result(task.host, None)
 
     @chain("c", hosts=all_hosts)
-    def careless(run: Run) -> None:
-        run.read(look, all_hosts)
+    def tolerant(run: Run) -> None:
+        run.read(look, all_hosts, allow_missing=True)
 
-    assert summary(site.run(careless()))[1:] == ["Could not read a2: it sleeps"]
+    assert summary(site.run(tolerant()))[1:] == ["Could not read a2: it sleeps"]
 
 
 def test_hosts_without_an_answer_keep_their_own_causes(scripted: Script) -> None:
@@ -329,10 +329,10 @@ def test_hosts_without_an_answer_keep_their_own_causes(scripted: Script) -> None
         raise RefusedError("it sleeps") if name == "a1" else ConnectError(f"10.0.0.{name[1]}:22: the port is closed")
 
     @chain("c", hosts=all_hosts)
-    def careless(run: Run) -> None:
-        run.read(look, all_hosts)
+    def tolerant(run: Run) -> None:
+        run.read(look, all_hosts, allow_missing=True)
 
-    lines = summary(scripted(fleet({"app": ["a1", "a2", "a3"]})).run(careless()))
+    lines = summary(scripted(fleet({"app": ["a1", "a2", "a3"]})).run(tolerant()))
     assert lines[1:] == ["Could not read a1: it sleeps", "No answer from a2, a3: the port is closed"]
 
 
