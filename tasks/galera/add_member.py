@@ -66,7 +66,7 @@ def replace_member(
     if full_copy:
         _discard_old_data(run, member, keep=backup_first)
     elif backup_first:
-        members = run.read(member_status, DB, name="old data")
+        members = run.read(member_status, DB, name="old data", allow_missing=True)
         if member in members.missing:
             run.refuse([members.describe_missing(member)])
         if has_old_data(members, member):
@@ -79,7 +79,7 @@ def replace_member(
 
 def _discard_old_data(run: Run, name: str, *, keep: bool) -> None:
     """Stop a member and empty its data directory, if the others can serve the clients and send it their data."""
-    members = run.read(inspect_member, DB, name="old data")
+    members = run.read(inspect_member, DB, name="old data", allow_missing=True)
     run.refuse(copy_blockers(members, name))
     if not members[name].has_data:
         return

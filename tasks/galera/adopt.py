@@ -63,7 +63,7 @@ def adopt(run: Run) -> None:
     The decision lists the settings with which the inventory describes the running servers. Add them to the inventory, and run the command
     again until it lists nothing. Then `galera.deploy` manages the cluster, and a later restart changes no value.
     """
-    configs = run.read(read_running_config, DB, name="inventory")
+    configs = run.read(read_running_config, DB, name="inventory", allow_missing=True)
     run.refuse(adoption_blockers(configs))
     run.explain([propose_inventory(configs)])
 

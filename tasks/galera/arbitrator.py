@@ -45,10 +45,10 @@ def deploy_arbitrator(run: Run) -> None:
     if len(DB.resolve(run.inventory)) == 1:  # it may still bootstrap at each start
         run.stage("clear bootstrap leftovers", [clear_bootstrap_leftovers], DB)
     # The CA of the members signs the certificates of arbitrators.
-    members = run.read(observe_certificates, DB, name="certificates")
+    members = run.read(observe_certificates, DB, name="certificates", allow_missing=True)
     authority = find_authority(members)
     run.refuse([] if authority else members.unreachable_problems())
-    arbitrators = run.read(observe_garbd, ARBITRATOR, name="arbitrators")
+    arbitrators = run.read(observe_garbd, ARBITRATOR, name="arbitrators", allow_missing=True)
     run.refuse(arbitrators.describe_missing(name) for name in sorted(arbitrators.failed))
     for name, votes in expected_votes(arbitrators).items():
         is_counted = Check(

@@ -138,7 +138,7 @@ def back_up_to(
         after = replace(after, stream=None)
     plan = replace(plan, is_streamed=after.stream is not None)
     if len(DB.resolve(run.inventory)) > 1:
-        run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(plan.member), name="tables")))
+        run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(plan.member), name="tables", allow_missing=True)))
     run.include(backup_chain(survey, plan, folder=folder))
 
     # A failed upload must not fill the disks, so the hosts delete first.
@@ -165,7 +165,7 @@ def back_up_to(
 def read_backup_hosts(run: Run, name: str, *, folder: str, storage_host: str) -> Survey[BackupInputs]:
     """Read what a backup needs to know from members, load balancers and the storage host."""
     observe = bind(observe_host, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
-    return run.read(observe, backup_hosts(storage_host), name=name)
+    return run.read(observe, backup_hosts(storage_host), name=name, allow_missing=True)
 
 
 def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str, keep_full: int, keep_days: int) -> Aftercare:

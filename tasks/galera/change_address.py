@@ -66,7 +66,7 @@ def change_address(run: Run, *, member: str) -> None:
         member: Host of the member, by its new name.
     """
     tls_preflight(run)
-    survey = run.read(observe_address, DB | LOADBALANCER | ARBITRATOR, name="addresses")
+    survey = run.read(observe_address, DB | LOADBALANCER | ARBITRATOR, name="addresses", allow_missing=True)
     require_changeable(survey, member)
     state = survey[member]
     run.explain(describe_change(member, state))

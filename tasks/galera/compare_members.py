@@ -30,7 +30,7 @@ def compare_members(run: Run, *, ignore: Sequence[str] = (), lost: Sequence[str]
         lost: Members that are lost.
     """
     hosts(*lost).resolve(run.inventory)  # an unknown host is a usage error
-    members = run.read(member_status, DB - hosts(*lost), name="members")
+    members = run.read(member_status, DB - hosts(*lost), name="members", allow_missing=True)
     run.refuse([] if members.hosts else [NO_MEMBERS])
     absent = members.unreachable_problems()
     absent += [
@@ -63,7 +63,7 @@ def compare(run: Run, members: Survey[Member], *, ignore: Sequence[str] = (), qu
     versions = [parse_version(members[name].version) for name in serving]
     has_one_release = len({version.release for version in versions if version}) <= 1
     task = bind(compare_servers, members=tuple(serving), ignore=tuple(ignore), quick=quick, has_one_release=has_one_release)
-    answers = run.read(task.with_timeout(_LONGEST_SECONDS), hosts(serving[0]), name="compare")
+    answers = run.read(task.with_timeout(_LONGEST_SECONDS), hosts(serving[0]), name="compare", allow_missing=True)
     if serving[0] not in answers:
         return Comparison(errors=[f"The members could not be compared: {answers.missing[serving[0]]}"])
     comparison = answers[serving[0]]

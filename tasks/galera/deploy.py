@@ -56,7 +56,7 @@ def deploy(run: Run, *, lost: Sequence[str] = ()) -> None:
     """
     prepare_members(run, tuple(lost))
     form_cluster(run, tuple(lost))
-    members = run.read(observe_maintenance, members_except(lost), name="result")
+    members = run.read(observe_maintenance, members_except(lost), name="result", allow_missing=True)
     require_result(run, members)
     run.explain(restart_advice(members))
     states = Survey({name: state.member for name, state in members.items()}, members.missing, members.hosts)
@@ -78,7 +78,7 @@ def prepare_members(run: Run, lost: tuple[str, ...]) -> None:
     """Run the first half of `galera.deploy`: refuse what cannot work, then install the servers."""
     members = members_except(lost)
     members.resolve(run.inventory)  # an unknown host is a usage error
-    survey = run.read(member_status, DB, name="preflight")
+    survey = run.read(member_status, DB, name="preflight", allow_missing=True)
     run.explain(get_vendor(run.inventory).caveats)
     require_possible_start(survey, lost)
     has_primary = any(member.primary for member in survey.values())
@@ -87,7 +87,7 @@ def prepare_members(run: Run, lost: tuple[str, ...]) -> None:
             run.include(stage)
 
     tls_preflight(run, lost)
-    blockers = run.read(setup_blockers, members, name="clients")
+    blockers = run.read(setup_blockers, members, name="clients", allow_missing=True)
     run.refuse([blocker for of_host in blockers.values() for blocker in of_host])
     run.refuse(blockers.describe_missing(host) for host in blockers.missing if host in survey)
 
@@ -118,12 +118,12 @@ def form_cluster(run: Run, lost: tuple[str, ...]) -> None:
 @chain("accounts", hosts=DB)
 def _sync_databases(run: Run) -> None:
     """Create databases and users. The dry run of a new cluster finds no Synced member, which ends only this chain."""
-    members = run.read(last_member_status, DB, name="databases")
+    members = run.read(last_member_status, DB, name="databases", allow_missing=True)
     writer = first_synced(members)
     versions = [parse_version(member.version) for member in members.values()]
     has_parsec = all(version and version.release >= PARSEC_RELEASE for version in versions)
     run.stage("write", [bind(sync_accounts, has_parsec=has_parsec), create_heartbeat], writer)
-    differences = run.read(account_differences, writer, name="differences")
+    differences = run.read(account_differences, writer, name="differences", allow_missing=True)
     require_result(run, differences)
     for remarks in differences.values():
         run.explain(remarks)

@@ -55,7 +55,7 @@ def _encrypt(run: Run) -> None:
     """Restart each member that does not encrypt yet."""
     remedy = "Stop all members, set galera.tls, and run galera.deploy."
     run.refuse(experimental_blockers(run.inventory, "the change to TLS without a pause", remedy))
-    survey = run.read(observe_conversion, DB | LOADBALANCER, name="encrypt")
+    survey = run.read(observe_conversion, DB | LOADBALANCER, name="encrypt", allow_missing=True)
     members = _tls_states(survey)
     plain = plain_members(members)
     if not plain:
@@ -79,7 +79,7 @@ def _encrypt(run: Run) -> None:
 @chain("second restart", hosts=DB | LOADBALANCER)
 def _refuse_unencrypted(run: Run) -> None:
     """Restart each member that still accepts connections without a certificate."""
-    survey = run.read(observe_conversion, DB | LOADBALANCER, name="refuse unencrypted")
+    survey = run.read(observe_conversion, DB | LOADBALANCER, name="refuse unencrypted", allow_missing=True)
     members = _tls_states(survey)
     run.refuse(enforcement_blockers(members))
     if is_enforced(survey):

@@ -20,7 +20,7 @@ def evict(run: Run, *, member: str) -> None:
         member: Host of the member.
     """
     hosts(member).resolve(run.inventory)  # an unknown host is a usage error
-    members = run.read(inspect_member, DB, name="members")
+    members = run.read(inspect_member, DB, name="members", allow_missing=True)
     if member not in members.hosts:
         run.refuse([f"{member} is not a member of the cluster."])
     if member not in members or members[member].running:

@@ -56,7 +56,7 @@ def list_backups(*, folder: str = "", storage_host: str = "", max_age: str = "")
     def steps(run: Run, folder: str, storage_host: str) -> None:
         folder, storage_host = choose_place(run.inventory, folder, storage_host)
         run.refuse(product_blockers(run.inventory))
-        members = run.read(member_status, DB, name="members")
+        members = run.read(member_status, DB, name="members", allow_missing=True)
         stores = read_stores(run, folder=folder, storage_host=storage_host, checks_files=True)
         password = password_id(get_password(run.inventory))
         states = list(members.values())
@@ -80,12 +80,14 @@ def read_stores(run: Run, *, folder: str, storage_host: str, checks_files: bool 
     """Read the backups on the storage host or on the members, and in the bucket. `checks_files` leaves out what is damaged."""
     places = hosts(storage_host) if storage_host else DB
     read = bind(list_store, folder=folder, checks_files=checks_files)
-    stores = run.read(read, places, name="backups")
+    stores = run.read(read, places, name="backups", allow_missing=True)
     if provide_rclone(run, stores):
-        stores = run.read(read, places, name="backups")
+        stores = run.read(read, places, name="backups", allow_missing=True)
     readers = [host for host, store in stores.items() if store.bucket and not store.bucket.unreadable]
     if checks_files and readers:  # one download is enough
-        buckets = run.read(bind(check_copies, bucket=stores[readers[0]].bucket), hosts(readers[0]), name="backups")
+        buckets = run.read(
+            bind(check_copies, bucket=stores[readers[0]].bucket), hosts(readers[0]), name="backups", allow_missing=True
+        )
         bucket = buckets.get(readers[0]) or BackupStore(unreadable=tuple(buckets.missing_problems()))
         stores = replace(stores, answers={host: replace(store, bucket=bucket) for host, store in stores.items()})
     return add_bucket(stores)

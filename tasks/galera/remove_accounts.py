@@ -28,7 +28,7 @@ def remove_accounts(run: Run, *, confirm: str = "") -> None:
     Args:
         confirm: The token. It is valid until the list changes.
     """
-    members = run.read(member_status, DB, name="accounts")
+    members = run.read(member_status, DB, name="accounts", allow_missing=True)
     run.stage("write", [bind(drop_former_accounts, confirm=confirm)], first_synced(members))
 
 

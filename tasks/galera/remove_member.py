@@ -40,7 +40,7 @@ def remove_member(run: Run, *, member: str, backup_first: bool = True, folder: s
         storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
     """
     folder, storage_host = choose_place(run.inventory, folder, storage_host)
-    survey = run.read(observe_target, DB | LOADBALANCER, name="members")
+    survey = run.read(observe_target, DB | LOADBALANCER, name="members", allow_missing=True)
     require_removable(survey, member)
     run.explain(describe_removal(survey, member))
     if backup_first and _is_running(survey, member):

@@ -96,7 +96,7 @@ def restore(
         if marker:
             if role("controller").resolve(run.inventory):
                 run.warn([_CLOUD_ADVICE])
-            members = run.read(last_member_status, members_except(request.lost), name="result")
+            members = run.read(last_member_status, members_except(request.lost), name="result", allow_missing=True)
             run.conclude(" ".join([describe_cluster(members, request.lost), *_describe_end(marker)]))
 
     return steps()

@@ -63,7 +63,7 @@ def restore_database(
     end = parse_target(str(until))
 
     run.refuse(product_blockers(run.inventory) or future_problems(end, now=int(time.time())))
-    comments = run.read(bind(read_comment, database=target), DB, name="target")
+    comments = run.read(bind(read_comment, database=target), DB, name="target", allow_missing=True)
     if comment := find_complete_copy(comments, target=target, source=source, label=backup, until=end):
         run.explain([f"The database {target} exists already. It has {comment}."])
         return
@@ -103,10 +103,10 @@ def _copy_and_clean_up(run: Run, plan: PrivateRestore, copy: BoundTask, *, folde
             for stage in fetch_stages(plan.recovery, plan.member, folder=folder):
                 run.include(stage)
             run.stage("copy tables", [copy], member)
-            if progress := run.read(read_progress, member, name="restored data").get(plan.member):
+            if progress := run.read(read_progress, member, name="restored data", allow_missing=True).get(plan.member):
                 reached = progress.reached
                 run.warn(progress.warnings)
-            warnings = run.read(read_warnings, member, name="warnings")
+            warnings = run.read(read_warnings, member, name="warnings", allow_missing=True)
             run.warn([f"{plan.member}: {line}" for line in warnings.get(plan.member, ())] + warnings.missing_problems())
         finally:
             run.stage("clean up", [remove_staging], member, always=True)

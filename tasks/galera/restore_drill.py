@@ -84,10 +84,10 @@ def _query_and_compare(run: Run, plan: PrivateRestore, *, folder: str) -> None:
     try:
         for stage in fetch_stages(plan.recovery, plan.member, folder=folder):
             run.include(stage)
-        is_missing = run.read(bind(lacks_record, label=plan.label), member, name="record")
+        is_missing = run.read(bind(lacks_record, label=plan.label), member, name="record", allow_missing=True)
         run.warn(record_warnings(is_missing, backup=plan.recovery.backup))
         run.stage("query tables", [bind(query_tables, plan=plan)], member)
-        if progress := run.read(read_progress, member, name="restored data").get(plan.member):
+        if progress := run.read(read_progress, member, name="restored data", allow_missing=True).get(plan.member):
             run.explain([f"The last restored transaction is {progress.reached}."])
             run.warn(progress.warnings)
     finally:

@@ -40,7 +40,7 @@ def rolling_restart(run: Run, *, members: Sequence[str] = (), upgrade: bool = Fa
         run.stage("package lists", [refresh_package_lists], DB)
 
     observe = bind(observe_target, upgrade=upgrade).with_timeout(_PREFLIGHT_SECONDS)
-    survey = run.read(observe, DB | LOADBALANCER, name="members")
+    survey = run.read(observe, DB | LOADBALANCER, name="members", allow_missing=True)
     steps = plan_restart_order(survey, members=tuple(members), only_changed=only_changed)
     if upgrade and (problems := release_problems(survey)):
         run.refuse([f"No member restarts: {' '.join(problems)}"])

@@ -34,7 +34,7 @@ def rotate_password(run: Run, *, user: str, drop_old_password: bool = False) -> 
         drop_old_password: True removes the old password.
     """
     run.refuse(experimental_blockers(run.inventory, "two passwords for a user", "galera.deploy sets the new password."))
-    members = run.read(member_status, DB, name="password")
+    members = run.read(member_status, DB, name="password", allow_missing=True)
     run.stage("write", [bind(set_password, user=user, drop_old_password=drop_old_password)], first_synced(members))
 
 

@@ -62,9 +62,11 @@ def check_schema(run: Run, *, ignore: Sequence[str] = ()) -> None:
     Args:
         ignore: Known tables to accept, as database.table.
     """
-    schemas = run.read(read_schema, DB, name="databases")
+    schemas = run.read(read_schema, DB, name="databases", allow_missing=True)
     problems = schema_problems(schemas, frozenset(ignore))
-    comparison = compare(run, run.read(member_status, hosts(*schemas), name="members"), ignore=ignore, quick=True)
+    comparison = compare(
+        run, run.read(member_status, hosts(*schemas), name="members", allow_missing=True), ignore=ignore, quick=True
+    )
     run.refuse([*problems, *comparison.describe_differences(), *comparison.errors])
     run.explain(["All tables use InnoDB and have a primary key."])
 

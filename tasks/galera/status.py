@@ -74,16 +74,16 @@ def status(
     """
     thresholds = Thresholds(flow_control, receive_queue, certification_failures, disk_free, clock, join)
     if textfile:  # first, because a problem ends the chain
-        states = run.read(bind(read_status, window=window), DB, name="metrics")
+        states = run.read(bind(read_status, window=window), DB, name="metrics", allow_missing=True)
         count = count_problems(states, thresholds=thresholds, lost=lost)
         write = bind(write_metrics, folder=textfile, problems=count, window=window)
         # If a member cannot write, for example on a full disk, the checks must still follow.
         run.stage("write", [write], hosts(*states) - hosts(*lost), max_failures=len(states))
 
-    stores = run.read(local_backups, DB, name="backups")
+    stores = run.read(local_backups, DB, name="backups", allow_missing=True)
     run.warn(place_problems(stores))
 
-    members = run.read(bind(metrics, window=window), DB, name="members")
+    members = run.read(bind(metrics, window=window), DB, name="members", allow_missing=True)
     run.refuse([] if members.hosts else [NO_MEMBERS])
     view = _look_as_client(run, members)
     run.warn(login_warnings(view))
@@ -119,18 +119,18 @@ def _look_as_client(run: Run, measured: Survey[MemberMetrics]) -> ClientView:
     crowded = tuple(name for name, one in measured.items() if one.is_crowded)
     view = ClientView(members, commits=not run.dry_run, crowded=crowded)
     if LOADBALANCER.resolve(run.inventory):
-        view = replace(view, balancers=run.read(backend_status, LOADBALANCER, name="load balancers"))
+        view = replace(view, balancers=run.read(backend_status, LOADBALANCER, name="load balancers", allow_missing=True))
     if view.balancers and not view.balancers.missing:  # a silent one may have the address, and is reported anyway
-        view = replace(view, addresses=run.read(virtual_ip_status, LOADBALANCER, name="virtual IPs"))
+        view = replace(view, addresses=run.read(virtual_ip_status, LOADBALANCER, name="virtual IPs", allow_missing=True))
     if not view.available:
         return view
-    passwords = run.read(read_heartbeat_password, hosts(*view.available), name="login")
+    passwords = run.read(read_heartbeat_password, hosts(*view.available), name="login", allow_missing=True)
     password = next(filter(None, passwords.values()), None)
     if password is None:
         return replace(view, attempts=Survey({}, passwords.missing))
     of_members = [name for name, state in view.balancers.items() if any(backend in members for _, backend in state.declared)]
     attempt = bind(try_as_client, password=password, commits=view.commits)
-    return replace(view, attempts=run.read(attempt, hosts(*(of_members or view.available)), name="clients"))
+    return replace(view, attempts=run.read(attempt, hosts(*(of_members or view.available)), name="clients", allow_missing=True))
 
 
 def read_status(task: Task, *, window: float) -> Result[tuple[MemberMetrics, BackupStore]]:

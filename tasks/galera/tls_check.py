@@ -84,7 +84,7 @@ class TlsState:
 @chain("galera.check_tls", hosts=DB)
 def check_tls(run: Run) -> None:
     """Find certificates that prevent a member from joining. Fail with exit code 1 and a sentence for each problem."""
-    survey = run.read(observe_tls, DB, name="certificates")
+    survey = run.read(observe_tls, DB, name="certificates", allow_missing=True)
     unasked = [state.no_answer for state in survey.values() if state.no_answer]
     run.refuse(tls_problems(survey) + unasked + survey.missing_problems())
     run.explain(expiring_certificates(survey))
@@ -95,7 +95,7 @@ def tls_preflight(run: Run, lost: Sequence[str] = ()) -> None:
 
     The next step of each command decides about members that do not answer.
     """
-    survey = run.read(observe_tls, members_except(lost), name="certificates")
+    survey = run.read(observe_tls, members_except(lost), name="certificates", allow_missing=True)
     run.refuse(tls_problems(survey) + [survey.describe_missing(host) for host in sorted(survey.failed)])
     run.explain(expiring_certificates(survey))
     due = {host: state.renewal for host, state in survey.items() if state.renewal}

@@ -72,7 +72,7 @@ def upgrade(run: Run, *, backup_first: bool = True, folder: str = "", storage_ho
     run.refuse(experimental_blockers(run.inventory, "upgrades to another release", "Follow the manual of that product."))
     tls_preflight(run)
     observe = bind(observe_upgrade).with_timeout(_PREFLIGHT_SECONDS)
-    survey = run.read(observe, DB | LOADBALANCER, name="members")
+    survey = run.read(observe, DB | LOADBALANCER, name="members", allow_missing=True)
     early = before_repositories(survey)
     first_steps = plan_upgrade_order(early)  # it refuses before the first change
     is_due = bool(first_steps)
@@ -86,7 +86,7 @@ def upgrade(run: Run, *, backup_first: bool = True, folder: str = "", storage_ho
             first_backup()
             needs_backup = False
         run.stage("repositories", [configure_repository], DB)
-        survey = run.read(observe, DB | LOADBALANCER, name="check again")
+        survey = run.read(observe, DB | LOADBALANCER, name="check again", allow_missing=True)
 
     steps = plan_upgrade_order(survey)
     if not steps:

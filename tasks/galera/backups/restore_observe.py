@@ -32,11 +32,11 @@ def read_restore_inputs(run: Run, *, folder: str, storage_host: str) -> Survey[R
     """Read what a restore needs to know from members, load balancers and the storage host."""
     run.refuse(product_blockers(run.inventory))
     observe = bind(observe_restore, folder=folder, storage_host=storage_host).with_timeout(OBSERVE_SECONDS)
-    survey = run.read(observe, backup_hosts(storage_host), name="preflight")
+    survey = run.read(observe, backup_hosts(storage_host), name="preflight", allow_missing=True)
     if storage_host in survey.missing:
         run.refuse([silent_storage_problem(storage_host, survey.missing[storage_host])])
     if provide_rclone(run, {host: state.inputs.store for host, state in survey.items() if state.inputs.store}):
-        return run.read(observe, backup_hosts(storage_host), name="preflight")
+        return run.read(observe, backup_hosts(storage_host), name="preflight", allow_missing=True)
     return survey
 
 

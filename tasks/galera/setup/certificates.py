@@ -68,7 +68,7 @@ def with_library_tls(node: Node, galera: Galera) -> Galera:
 @chain("tls", hosts=DB)
 def certificates(run: Run, lost: Sequence[str] = ()) -> None:
     """Create the certificates of a new cluster, and renew those that expire soon. A running cluster keeps its mode."""
-    survey = run.read(observe_certificates, members_except(lost), name="encryption")
+    survey = run.read(observe_certificates, members_except(lost), name="encryption", allow_missing=True)
     managed = [host for host, state in survey.items() if state.managed]
     authority = find_authority(survey)
     if not managed or (authority is None and survey.missing):  # the missing member may have the CA. The run stops later.

@@ -53,7 +53,7 @@ def is_ready(name: str, *, timeout: float = 0.0) -> Check[Member]:
 @chain("replication", hosts=DB)
 def check_replication(run: Run, lost: Sequence[str] = ()) -> None:
     """Write a row on one member, read it on all others, and check the whole cluster."""
-    members = run.read(member_status, DB, name="write test row")
+    members = run.read(member_status, DB, name="write test row", allow_missing=True)
     replicated = Check(check_replication_probe, replication_problems, members_except(lost))
     run.stage("write", [write_replication_probe], first_synced(members), after=replicated)
     run.stage("verify", [], members_except(lost), after=is_complete(lost))
@@ -61,7 +61,7 @@ def check_replication(run: Run, lost: Sequence[str] = ()) -> None:
 
 def conclude_with_members(run: Run, lost: Sequence[str] = ()) -> None:
     """End a command with the state of the cluster."""
-    members = run.read(last_member_status, members_except(lost), name="result")
+    members = run.read(last_member_status, members_except(lost), name="result", allow_missing=True)
     require_result(run, members)
     run.conclude(describe_cluster(members, lost))
 

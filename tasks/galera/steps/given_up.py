@@ -38,7 +38,7 @@ def share_exclusions(
             exclusions.append(Exclusion(name, str(address), now, seqno))
 
         # An arbitrator would relay the messages of a member that the others do not talk to.
-        arbitrators = run.read(read_exclusions, role("arbitrator"), name="arbitrators")
+        arbitrators = run.read(read_exclusions, role("arbitrator"), name="arbitrators", allow_missing=True)
         if not all(exclusion.has_ended for exclusion in exclusions) or readmit:
             advice = "It does not know which members are given up. When it is back, run galera.recover."
             run.warn([arbitrators.describe_missing(name, advice) for name in arbitrators.missing])
@@ -57,7 +57,7 @@ def _change_backends(run: Run, names: Sequence[str], old: AdminState, new: Admin
     """
     if not names:
         return
-    balancers = run.read(backend_status, LOADBALANCER - hosts(*lost), name=f"load balancers before {new}")
+    balancers = run.read(backend_status, LOADBALANCER - hosts(*lost), name=f"load balancers before {new}", allow_missing=True)
     run.explain(balancers.missing_problems())
     for name in names:
         selected = [host for host, haproxy in balancers.items() if old in haproxy.states_of(name)]
