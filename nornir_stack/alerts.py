@@ -157,7 +157,12 @@ def _failures(stage: StageReport) -> list[str]:
 
 def _pending_changes(report: Report) -> list[str]:
     tasks = [(host.host, task) for stage in report.stages for host in stage.hosts for task in host.tasks if task.changed]
-    return [f"{host} would change: {change}" for host, task in tasks for change in task.changes or (task.task,)]
+    lines = []
+    for host, task in tasks:
+        lines += [f"{host} would change: {change}" for change in task.changes or (task.task,)]
+        if task.ends_early:
+            lines.append(f"{host}: more changes may follow: {task.reason}")
+    return lines
 
 
 def _unknown_hosts(report: Report) -> list[str]:

@@ -96,13 +96,20 @@ class Deadline:
         self._aborted = aborted or _NEVER
         self._is_closed = False
         self._earlier: list[Deadline] = []
+        self._later: Deadline | None = None
 
     def postpone(self, seconds: float) -> None:
-        """Move this deadline and those of `with_timeout`, because the host had to wait for other hosts."""
+        """Move all deadlines of the host, because it had to wait for other hosts or for the operator."""
+        if self._later:
+            self._later.postpone(seconds)
+        else:
+            self._move(seconds)
+
+    def _move(self, seconds: float) -> None:
         if self.deadline is not None:
             self.deadline += seconds
         for earlier in self._earlier:
-            earlier.postpone(seconds)
+            earlier._move(seconds)  # noqa: SLF001  of this class
 
     def close(self) -> None:
         """Refuse everything from now on."""
@@ -118,6 +125,7 @@ class Deadline:
     def with_timeout(self, seconds: float | None, on_change: Callable[[Change], None] | None) -> Deadline:
         """Return an earlier deadline with another listener. It closes together with this one."""
         earlier = Deadline(deadline=self.deadline, aborted=self._aborted, read_only=self.read_only, on_change=on_change)
+        earlier._later = self
         self._earlier.append(earlier)
         if self._is_closed:  # only now: another thread may close this deadline meanwhile
             earlier.close()
@@ -196,9 +204,10 @@ class RunState(GlobalState):
         task_timeout: The time limit in seconds for each task on a host, or None.
         turns: The order in which the hosts of the current batch stop services. None if any order is safe.
         answers: What earlier steps have read. None outside of a chain.
+        consent: Called with the host before each change of the run. It raises if the operator does not allow the change.
     """
 
-    __slots__ = ("aborted", "answers", "overlays", "run", "stop", "task_timeout", "turns")
+    __slots__ = ("aborted", "answers", "consent", "overlays", "run", "stop", "task_timeout", "turns")
 
     def __init__(self, *, dry_run: bool = False, run: str = "", task_timeout: float | None = None) -> None:
         super().__init__(dry_run=dry_run)
@@ -209,11 +218,13 @@ class RunState(GlobalState):
         self.overlays: dict[str, dict[str, FileState | None]] = {}
         self.turns: Turns | None = None
         self.answers: Answers | None = None
+        self.consent: Callable[[str, Change, Deadline], None] | None = None
 
     def branch(self) -> RunState:
         """Return the state for a survey or a background stage of this run. It is not a dry run."""
         other = RunState(run=self.run, task_timeout=self.task_timeout)
         other.stop, other.aborted, other.answers = self.stop, self.aborted, self.answers
+        other.consent = self.consent
         return other
 
 
@@ -280,7 +291,10 @@ class ChangeGate:
         self._first = len(self._log.changes)
         self.dry_run = _is_dry_run(task)
         self._host = task.host.name
-        self._answers = task.nornir.data.answers if isinstance(task.nornir.data, RunState) else None
+        state = task.nornir.data if isinstance(task.nornir.data, RunState) else None
+        self._answers = state.answers if state else None
+        # The changes of a dry subtask of a real run are only a preview.
+        self._consent = state.consent if state and state.dry_run == self.dry_run else None
 
     @property
     def changes(self) -> tuple[Change, ...]:
@@ -385,12 +399,14 @@ class ChangeGate:
         if self._deadline.read_only:
             raise UnwatchedError(f"A read-only task tried to change the host: {what}")
         self._deadline.check(what)
+        change = Change(what, diff, idempotent, path)
+        if self._consent:
+            self._consent(self._host, change, self._deadline)
         if not self.dry_run:
             self._deadline.lock()
             connect()
             self._deadline.check(what)
         SLOT.set(Slot())
-        change = Change(what, diff, idempotent, path)
         self._log.changes.append(change)
         if self._deadline.on_change:
             self._deadline.on_change(change)

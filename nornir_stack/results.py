@@ -141,6 +141,7 @@ class TaskReport:
         is_unexpected: The error is not one that the library raises for the state of a host. No pending change can explain it.
         diff_lengths: For each change, the number of its lines in `diff`.
         notes: The lines that the task gave to `Node.explain`.
+        ends_early: The dry run could not follow the task to its end, so more changes may follow. `reason` names the place.
     """
 
     task: str
@@ -159,6 +160,7 @@ class TaskReport:
     is_unexpected: bool = False
     diff_lengths: tuple[int, ...] = ()
     notes: tuple[str, ...] = ()
+    ends_early: bool = False
 
     def __post_init__(self) -> None:
         redact_fields(self, "diff", "error", "reason", "changes", "notes")
@@ -187,6 +189,17 @@ class HostReport:
     @property
     def notes(self) -> tuple[str, ...]:
         return tuple(note for task in self.tasks for note in task.notes)
+
+    @property
+    def is_incomplete(self) -> bool:
+        """Whether a real run may do more on this host than the dry run shows."""
+        return self.status is Status.UNKNOWN or any(task.ends_early for task in self.tasks)
+
+    @property
+    def why_incomplete(self) -> str:
+        """What the dry run could not know."""
+        reasons = [task.reason for task in self.tasks if task.ends_early or task.status is Status.UNKNOWN]
+        return self.reason or next(filter(None, reasons), "no reason was given")
 
     @property
     def has_unexpected_error(self) -> bool:

@@ -70,6 +70,8 @@ def _outcome(host: HostReport, *, dry_run: bool) -> _Outcome | None:
         return _Outcome("failure", str(host.status), host.error or host.reason)
     if host.changed and dry_run:
         lines = [line for task in host.tasks for line in (*task.changes, task.diff) if line]
+        if host.is_incomplete:
+            lines.append(f"More changes may follow: {host.why_incomplete}")
         return _Outcome("failure", "changes pending", "\n".join(lines))
     if host.status in {Status.SKIPPED, Status.UNKNOWN}:
         reason = host.reason or next((task.reason for task in host.tasks if task.reason), "")

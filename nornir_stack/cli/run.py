@@ -15,17 +15,21 @@ from nornir_stack.cli.formats import format_report
 from nornir_stack.cli.output import check_writable, print_error, print_line, print_result, write_file
 from nornir_stack.cli.registry import find, python_lines
 from nornir_stack.errors import Interrupted, UsageError
+from nornir_stack.execution.consent import Answer, Consent
 
 if TYPE_CHECKING:
     from argparse import Namespace
+    from collections.abc import Callable
 
     from nornir.core import Nornir
 
     from nornir_stack.chain import Chain
+    from nornir_stack.changes import Change
     from nornir_stack.cli.registry import Entry
     from nornir_stack.results import Report
 
 _WIDTH = 100
+_YES = frozenset({"y", "yes"})
 
 
 def command(args: Namespace) -> int:
@@ -49,10 +53,11 @@ def command(args: Namespace) -> int:
     with open_inventory(args.inventory, args.forks) as nr:
         chain = build_chain(entry, given, args.limit, nr)
         check_limit(chain, args.limit, nr)
+        consent = Consent(_ask_again) if args.ask else None
         try:
-            if args.ask and (code := _ask(chain, args, nr)) is not None:
+            if consent and (code := _ask(chain, args, nr, consent)) is not None:
                 return code
-            report = _run(chain, args, nr, dry_run=args.dry_run)
+            report = _run(chain, args, nr, consent, dry_run=args.dry_run)
         except Interrupted as interrupted:
             _print_report(interrupted.report, args)
             raise
@@ -105,10 +110,13 @@ def build_chain(entry: Entry, given: dict[str, object], limit: str | None, nr: N
     return chain
 
 
-def _run(chain: Chain, args: Namespace, nr: Nornir, *, dry_run: bool) -> Report:
+def _run(chain: Chain, args: Namespace, nr: Nornir, consent: Consent | None, *, dry_run: bool) -> Report:
+    from nornir_stack.execution.executor import execute  # noqa: PLC0415
+
     has_data = args.json == "-" or args.output != "table"  # then a `print` in a task would spoil the report
     with redirect_stdout(sys.stderr) if has_data else nullcontext(), show_run(args.verbose) as listener:
-        return chain.run(
+        return execute(
+            chain,
             nr,
             dry_run=dry_run,
             limit=args.limit,
@@ -117,6 +125,7 @@ def _run(chain: Chain, args: Namespace, nr: Nornir, *, dry_run: bool) -> Report:
             listeners=[listener],
             command=args.command_line,
             ask=_agrees if _has_terminal() else None,
+            consent=consent,
         )
 
 
@@ -140,17 +149,33 @@ def _agrees(question: str) -> bool:
     """Ask on the terminal. Ctrl-C ends the wait, and then has its usual effect."""
     handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # that of a run would continue to wait
     try:
-        sys.stderr.write(f"\n{question} Type 'yes': ")
-        sys.stderr.flush()
-        while not select.select([sys.stdin], [], [], 0.1)[0]:
-            pass  # a blocking read would miss a signal that came just before it
-        return sys.stdin.readline().strip().lower() in {"y", "yes"}
+        return _read_answer(f"{question} Type 'yes': ") in _YES
     except KeyboardInterrupt:
         signal.signal(signal.SIGINT, handler)
         signal.raise_signal(signal.SIGINT)
         return False
     finally:
         signal.signal(signal.SIGINT, handler)
+
+
+def _ask_again(host: str, change: Change, is_interrupted: Callable[[], bool]) -> Answer:
+    """Ask about a change that the dry run could not see."""
+    lines = [f"The dry run did not show this change on {host}:", f"  {change.description}"]
+    lines += [f"      {line}" for line in change.diff.splitlines()]
+    lines.append("Type 'yes' to make it, or 'all' to make all further changes without a question: ")
+    word = _read_answer("\n".join(lines), is_interrupted)
+    if word == "all":
+        return Answer.ALL
+    return Answer.YES if word in _YES else Answer.NO
+
+
+def _read_answer(prompt: str, is_interrupted: Callable[[], bool] = lambda: False) -> str:
+    sys.stderr.write(f"\n{prompt}")
+    sys.stderr.flush()
+    while not select.select([sys.stdin], [], [], 0.1)[0]:  # a blocking read would miss a signal that came just before it
+        if is_interrupted():
+            return ""
+    return sys.stdin.readline().strip().lower()
 
 
 def _check_can_ask(args: Namespace) -> None:
@@ -162,14 +187,14 @@ def _check_can_ask(args: Namespace) -> None:
         )
 
 
-def _ask(chain: Chain, args: Namespace, nr: Nornir) -> int | None:
+def _ask(chain: Chain, args: Namespace, nr: Nornir, consent: Consent) -> int | None:
     """Show a dry run and ask. Return None to continue, or the exit code. Stdout stays free for the report of the real run."""
     from rich.console import Console  # noqa: PLC0415  slow
 
     from nornir_stack.reports.terminal import print_report  # noqa: PLC0415
     from nornir_stack.results import Status  # noqa: PLC0415
 
-    report = _run(chain, args, nr, dry_run=True)
+    report = _run(chain, args, nr, consent, dry_run=True)
     print_report(report, Console(stderr=True, highlight=False), verbose=bool(args.verbose))
     if not report.ok:
         print_error("The dry run failed, so nothing was changed. To leave out a host, use --limit=-HOST.")

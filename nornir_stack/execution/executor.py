@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack.chain import Chain, FunctionChain, Stage, batches
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
     from nornir.core import Nornir
 
+    from nornir_stack.execution.consent import Consent
     from nornir_stack.execution.events import Listener
 
 
@@ -45,8 +47,9 @@ def execute(
     listeners: Sequence[Listener] = (),
     command: str = "",
     ask: Callable[[str], bool] | None = None,
+    consent: Consent | None = None,
 ) -> Report:
-    """Run a chain, as `Chain.run` describes."""
+    """Run a chain, as `Chain.run` describes. With `consent`, a real run asks before each change that its dry run did not have."""
     require_no_outer_run()
     dry_run = dry_run or nr.data.dry_run
     only = _limit_of(nr, limit)
@@ -59,6 +62,7 @@ def execute(
     record = new_run(chain.name, dry_run=dry_run, job=job, inventory=inventory)
     state.run, state.answers = record.run, Answers()
     emit = Emitter((record.listener, *listeners))
+    state.consent = partial(consent.require, state, emit) if consent else None
     owner = locks.lock_owner(record.run, chain.name)
     run = ChainRun(
         HostRunner(nr, state), emit, only, owner, takes_locks=chain.locks and not dry_run, lock_timeout=wait, ask=ask

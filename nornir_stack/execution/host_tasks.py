@@ -274,6 +274,7 @@ def task_report(name: str, result: NornirResult | None, error: BaseException | N
             remedy=remedy_of(error),
             is_unexpected=is_unexpected(error),
             diff_lengths=lengths,
+            ends_early=known,
         )
     skipped, unknown = getattr(result, "skipped", ""), getattr(result, "unknown", "")
     status = Status.CHANGED if changed else Status.SKIPPED if skipped else Status.UNKNOWN if unknown else Status.OK

@@ -114,6 +114,13 @@ def answer_of(report: Report) -> tuple[str, ...]:
     return last.decided if last.kind == "plan" and "/" not in last.name else ()
 
 
+def incomplete_hosts(report: Report) -> list[str]:
+    """List the hosts on which a real run may do more than this dry run shows. A host that failed is not one of them."""
+    statuses = report.hosts
+    incomplete = {host.host for stage in report.stages for host in stage.hosts if host.is_incomplete}
+    return [host for host, status in statuses.items() if host in incomplete and not status.is_failure]
+
+
 def find_failures(report: Report) -> list[Failure]:
     """List what failed by itself. What was not reached after another failure is left out.
 
@@ -178,6 +185,8 @@ def _all_fine(report: Report) -> str:
 def _changed(report: Report) -> str:
     count = len({host.host for stage in report.stages for host in stage.hosts if host.changed})
     hosts = "1 host" if count == 1 else f"{count} hosts"
+    if count and incomplete_hosts(report):
+        return f"Changes are pending on {hosts}, and more may follow"
     if report.dry_run:
         return f"Changes are pending on {hosts}" if count else "No changes are pending" if report.ok else ""
     return f"{hosts} changed" if count else "Nothing was changed"

@@ -9,7 +9,7 @@ from rich.text import Text
 
 from nornir_stack.reports.formatting import count_statuses, format_duration, format_hosts
 from nornir_stack.reports.grouped_changes import group_changes
-from nornir_stack.reports.headline import Failure, answer_of, find_failures, next_step
+from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, next_step
 from nornir_stack.reports.values import answer_table, cell_style, final_values
 from nornir_stack.results import Status, unreached_hosts
 from nornir_stack.text import advised_chain, shorten_list
@@ -61,8 +61,8 @@ def summary_line(report: Report) -> Text:
     elif not report.ok:
         line.append(f"failed ({count_statuses(failed, dry_run=report.dry_run)}), " if failed else "failed, ", "bold red")
     line.append(f"{count} {verb}{where}", "bold yellow" if count else "bold green" if report.ok else "")
-    if unknown := sum(1 for status in report.hosts.values() if status is Status.UNKNOWN):
-        line.append(f", the rest is unknown on {_count(unknown, 'host')}", "magenta")
+    if unknown := incomplete_hosts(report):
+        line.append(f", the rest is unknown on {_count(len(unknown), 'host')}", "magenta")
     return line.append(f" in {format_duration(report.duration)}")
 
 
@@ -224,11 +224,16 @@ def _unknown_steps(report: Report) -> list[Text]:
     """Name the steps of a dry run that depend on its changes. Their reasons describe the hosts without these changes."""
     names = []
     for stage in report.stages:
-        if Status.UNKNOWN in {stage.status, *(host.status for host in stage.hosts)}:
+        if stage.status is Status.UNKNOWN or any(host.is_incomplete for host in stage.hosts):
             names.append(stage.name.rpartition("/")[2])
     if not names:
         return []
-    return [Text(f"Only a real run can tell the rest of: {shorten_list(names)}. -v shows why.", "magenta")]
+    return [
+        Text(
+            f"Only a real run can tell the rest of: {shorten_list(names)}. More changes may follow there. -v shows why.",
+            "magenta",
+        )
+    ]
 
 
 def _values(report: Report) -> list[Text]:

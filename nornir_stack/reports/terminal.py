@@ -213,9 +213,8 @@ def _skipped(report: Report) -> list[Text]:
 def _unknown(stage: StageReport) -> list[Text]:
     reasons: dict[str, list[str]] = {}
     for host in stage.hosts:
-        if host.status is Status.UNKNOWN:
-            reason = host.reason or next((task.reason for task in host.tasks if task.reason), "") or "no reason was given"
-            reasons.setdefault(reason, []).append(host.host)
+        if host.is_incomplete:
+            reasons.setdefault(host.why_incomplete, []).append(host.host)
     return [Text.assemble((", ".join(hosts), "bold"), f" in {stage.name}: {reason}") for reason, hosts in reasons.items()]
 
 

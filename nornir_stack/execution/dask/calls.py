@@ -47,6 +47,7 @@ def pack_request(
         batch_age=now - state.turns.started if state.turns else None,
         overlay=overlay_of(task),
         logs_commands=LOGGER.isEnabledFor(logging.DEBUG),
+        needs_consent=state.consent is not None,
     )
     try:
         return Parcel(request)
@@ -87,6 +88,8 @@ def _answer(task: Task, question: str, value: Any) -> object:
         return secret
     if question == "turn" and (turns := _state_of(task).turns):
         turns.wait(task.host.name, ChangeGate(task))
+    if question == "consent" and (consent := _state_of(task).consent):
+        consent(task.host.name, replace(value), deadline_of(task))
     return None  # for `confirm`, any answer is enough
 
 

@@ -50,6 +50,7 @@ class Request:
     batch_age: float | None
     overlay: dict[str, FileState | None]
     logs_commands: bool
+    needs_consent: bool
 
 
 @dataclass

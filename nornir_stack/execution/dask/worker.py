@@ -191,6 +191,7 @@ class _Call:
         state = self._state
         state.dry_run, state.run, state.overlays = request.dry_run, request.run, {request.host.name: request.overlay}
         state.turns = None if request.batch_age is None else _Turns(self, self._started - request.batch_age)
+        state.consent = self._require_consent if request.needs_consent else None
         processors = Processors([DrySubtasks()])
         task = Task(request.function, _Nornir(self, state), request.dry_run, processors, request.name, **request.arguments)
         task.host = request.host
@@ -205,6 +206,12 @@ class _Call:
             if holder := locks.lock_host(host, self.request.config, lock.owner):
                 raise LockedError(host.name, holder, host=host.name)
             self._session.owners[host.name] = lock.owner
+
+    def _require_consent(self, host: str, change: Change, deadline: Deadline) -> None:
+        del host
+        asked = time.monotonic()
+        self.ask("consent", change)
+        deadline.postpone(time.monotonic() - asked)
 
     def _announce(self, change: Change) -> None:
         """Report a change before it is made. The first one needs the token, or else the confirmation of the controller."""

@@ -10,6 +10,7 @@ import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+import pytest
 from nornir.core.task import Task  # noqa: TC002  task functions are inspected
 
 from nornir_stack import Run, all_hosts, bind, chain, hosts
@@ -20,8 +21,6 @@ from tests.unit.cli.test_cli import FORM, program
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-    import pytest
 
     from nornir_stack.results import Result
 
@@ -127,3 +126,49 @@ def test_ask_needs_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     assert "--ask needs a terminal" in capsys.readouterr().err
     assert main(["run", FORM, "--ask", "--dry-run"]) == 2
     assert "exclude each other" in capsys.readouterr().err
+
+
+def write_three(task: Task, *, folder: str) -> Result[None]:
+    """Write three files. A dry run ends after the first."""
+    node = Node(task)
+    node.change("touch", f"{folder}/first")
+    node.read("true")
+    node.change("touch", f"{folder}/second")
+    node.change("touch", f"{folder}/third")
+    return node.result()
+
+
+@pytest.mark.parametrize(
+    ("answers", "exit_code", "files"),
+    [
+        ([b"no\n"], 1, ["first"]),
+        ([b"yes\n", b"\n"], 1, ["first", "second"]),
+        ([b"all\n"], 0, ["first", "second", "third"]),
+        ([signal.SIGINT], 130, ["first"]),
+    ],
+)
+def test_a_change_that_was_not_shown_needs_another_answer(
+    place: Path, answers: list[bytes | signal.Signals], exit_code: int, files: list[str]
+) -> None:
+    """The first "yes" covers only the plan."""
+    folder = place / "notes"
+    folder.mkdir()
+    controller, worker = pty.openpty()
+    words = program("run", f"{HERE}:write_three", f"folder={folder}", "--limit", "db1", "--ask")
+    with subprocess.Popen(words, cwd=ROOT, stdin=worker, stdout=worker, stderr=worker) as process:
+        os.close(worker)
+        shown = b""
+        for number, answer in enumerate([b"yes\n", *answers], 1):
+            while shown.count(b"Type 'yes'") < number:
+                shown += os.read(controller, 65536)
+            if isinstance(answer, bytes):
+                os.write(controller, answer)
+            else:
+                process.send_signal(answer)
+        with suppress(OSError):  # the last writer is gone
+            while os.read(controller, 65536):
+                pass
+    os.close(controller)
+    assert b"More changes may follow" in shown
+    assert f"touch {folder}/second".encode() in shown
+    assert (process.returncode, sorted(path.name for path in folder.iterdir())) == (exit_code, files)
