@@ -90,6 +90,9 @@ class Node:
     Pass the words of a command one by one: no shell interprets them. `sh()` creates a command that needs a shell. All times are in
     seconds.
 
+    The methods for files follow links. They raise RefusedError if another user controls a link in the path, and that link leads to
+    something that the user does not own.
+
     Several methods have the parameter `ignore_pending`. In a dry run, a read raises DryRunUnknownError after a change that was
     not made, since the answer may depend on that change. With `ignore_pending=True` the caller states that it does not.
     """
@@ -289,17 +292,23 @@ class Node:
         return None if now is None or now.kind == files.LINK else now
 
     def _file_or_link(
-        self, path: str, *, ignore_pending: bool = False, limit: int | None = files.DIFF_BYTES, checksum: bool = False
+        self,
+        path: str,
+        *,
+        ignore_pending: bool = False,
+        limit: int | None = files.DIFF_BYTES,
+        checksum: bool = False,
+        any_link: bool = False,
     ) -> files.FileState | None:
-        """Read the state of a file or link. For `limit` and `checksum` see `files.read_command`."""
-        read = files.read_command(path, limit, checksum=checksum)
+        """Read the state of a file or link. For `limit`, `checksum` and `any_link` see `files.read_command`."""
+        read = files.read_command(path, limit, checksum=checksum, any_link=any_link)
         overlay = overlay_of(self.task) if self.dry_run else {}
         if path in overlay and not ((known := overlay[path]) and known.kind.startswith("regular") and known.content is None):
             return self.gate.read(read.line, lambda: known, ignore_pending=ignore_pending)
         found = self.gate.read(
             read.line, lambda: self._run(read, READ_SECONDS, files.describe_state), ignore_pending=ignore_pending
         )
-        now = files.parse_state(found.check().out, limit)
+        now = files.parse_state(files.check_output(self.name, found).out, limit)
         if now is None and any(state and at.startswith(f"{path}/") for at, state in overlay.items()):
             return files.new_directory(path, mode="", owner="")  # the dry run would have created it for a file in it
         changed = overlay.get(now.path, now) if now else None
@@ -317,7 +326,7 @@ class Node:
         """
         output = self._change(wanted, CHANGE_SECONDS, diff=diff, idempotent=True, path=path)
         if output is not None:
-            output.check()
+            files.check_output(self.name, output)
             return
         overlay = overlay_of(self.task)
         target = now.path if now and (then or not now.link) else path
@@ -450,7 +459,7 @@ class Node:
 
     def remove_file(self, path: str) -> bool:
         """Delete a file, or a link but not its target. Return whether it existed. A copy stays as for `write_file`."""
-        now = self._file_or_link(path, checksum=True)
+        now = self._file_or_link(path, checksum=True, any_link=True)
         if now is None:
             return False
         if now.kind == "directory" and not now.link:

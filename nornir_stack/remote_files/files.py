@@ -20,14 +20,17 @@ if TYPE_CHECKING:
     from nornir_stack.commands import Output
 
 
-_SET_ATTRIBUTES = read_script("set_attributes.sh")
-_MAKE_DIRECTORY = read_script("make_directory.sh")
-_READ_STATE = read_script("store.sh", "read_state.sh")
+_SET_ATTRIBUTES = read_script("paths.sh", "set_attributes.sh")
+_MAKE_DIRECTORY = read_script("paths.sh", "make_directory.sh")
+_READ_STATE = read_script("paths.sh", "store.sh", "read_state.sh")
 _RECORD_FORMAT = StoredFormat("the record of its checksum")
-_WRITE = f"format={shlex.quote(_RECORD_FORMAT.format_text('', as_comment=True))}\n" + read_script("store.sh", "write.sh")
-_REMOVE = read_script("store.sh", "remove.sh")
+_WRITE = f"format={shlex.quote(_RECORD_FORMAT.format_text('', as_comment=True))}\n" + read_script(
+    "paths.sh", "store.sh", "write.sh"
+)
+_REMOVE = read_script("paths.sh", "store.sh", "remove.sh")
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
 _OTHERS = 0o007
+_REFUSED = 77  # the exit code of paths.sh
 LINK = "symbolic link"  # the kind in stat(1). Only a link that leads to nothing has it, since links are followed
 
 
@@ -81,18 +84,26 @@ def _checksum(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()
 
 
-def read_command(path: str, limit: int | None = None, *, checksum: bool = False) -> Command:
+def read_command(path: str, limit: int | None = None, *, checksum: bool = False, any_link: bool = False) -> Command:
     """Return the command that reads the state and the content of a file, for `parse_state`.
 
     Args:
         path: Absolute.
         limit: Do not read the content of a larger file, in bytes.
         checksum: Read the checksum of a larger file instead.
+        any_link: If the path is a link that another user controls, read the state of the link, and do not refuse.
     """
     if not path.startswith("/"):
         raise UsageError(f"The path of a file on a host must be absolute: {path!r}")
-    words = ("" if limit is None else str(limit), "yes" if checksum else "")
+    words = ("" if limit is None else str(limit), "yes" if checksum else "", "yes" if any_link else "")
     return sh(_READ_STATE, path, HOST_FOLDER, *words, label=f"read {path}")
+
+
+def check_output(host: str, output: Output) -> Output:
+    """Return the output of a command of this module. Raise RefusedError for a link that another user controls, or CommandError."""
+    if output.exit_code == _REFUSED:
+        raise RefusedError(f"{host}: {output.stderr.strip()}")
+    return output.check()
 
 
 def parse_state(out: bytes, limit: int | None = None) -> FileState | None:
@@ -231,7 +242,7 @@ def removal_diff(path: str, now: FileState) -> str:
     if now.content is not None:
         what += " that only some users may read"
     if now.link:
-        what = "a link to nothing" if now.kind == LINK else f"a link to {now.path}"
+        what = "a link" if now.kind == LINK else f"a link to {now.path}"
     return f"--- {path}\n+++ /dev/null\n-{what}\n"
 
 

@@ -1,7 +1,16 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2154  # paths.sh sets $path
 # Create the directory $1 and its parents. $2: mode, $3: owner.
 set -e
-mkdir -p -- "$1"
-chmod -- "${2:-0755}" "$1"
-if [ -n "$3" ]; then chown -- "$3" "$1"; fi
-if [ -e /sys/fs/selinux/enforce ] && command -v restorecon >/dev/null; then restorecon -- "$1"; fi
+above='' below=${1#/}/
+while [ -n "$below" ]; do
+    above=$above/${below%%/*} below=${below#*/}
+    [ ! -d "$above" ] || continue
+    resolve "${above%/*}/"
+    enter "$path"
+    mkdir -- "./${above##*/}" || [ -d "./${above##*/}" ]
+done
+resolve "$1"
+enter "$path"
+chmod -- "${2:-0755}" .
+if [ -n "$3" ]; then chown -- "$3" .; fi
+if [ -e /sys/fs/selinux/enforce ] && command -v restorecon >/dev/null; then restorecon -- "$path"; fi

@@ -2,16 +2,6 @@
 # Functions of the other scripts in this folder. $store has a checksum of each file that this library wrote, under `written`, and
 # copies of the files of others that it replaced, under `replaced`.
 
-# resolve FILE: set $path as `readlink -f` prints it. Most files need no process for this.
-resolve() {
-    case $1 in
-    */ | */. | */.. | *//*) ;;
-    *) [ ! -L "$1" ] && cd -P -- "${1%/*}/" 2>/dev/null && path=${PWD%/}/${1##*/} && [ "${path#//}" = "$path" ] && return ;;
-    esac
-    # shellcheck disable=SC2034  # the callers read it
-    path=$(readlink -f -- "$1")
-}
-
 # find_store FOLDER: set $store to the folder, or to one in the home of a login that is not root.
 find_store() {
     store=$1
