@@ -33,7 +33,7 @@ from nornir_stack.tasks.maintenance.service_state import (
 )
 from nornir_stack.tasks.openstack.cloud import INSTANCES
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.services import one_uptime_check, service
 from nornir_stack.text import join_words
 
 HYPERVISORS = role("hypervisor")
@@ -321,8 +321,9 @@ def start_group(task: Task, *, group: Group) -> Result[tuple[str, ...]]:
     node = Node(task)
     saved = read_service_state(node).stopped.get(group, ())
     units = tuple(reversed(saved))
-    for unit in units:
-        node.run_task(service, unit=unit, state="started")
+    with one_uptime_check(node):
+        for unit in units:
+            node.run_task(service, unit=unit, state="started")
     return node.result(units)
 
 

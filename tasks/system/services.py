@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from typing import ClassVar, Literal
 
@@ -25,6 +28,8 @@ from nornir_stack import (
 from nornir_stack.text import parse_pairs
 
 SETTLE_SECONDS = 90
+MIN_UPTIME = 1.0  # seconds. Most programs have read their files and opened their ports by then
+_MOST_RESTARTS = 2  # systemd may restart a service that came up before something that it needs
 _START_SECONDS = 900.0
 _JOURNAL_LINES = "20"
 _RUNNING_STATES = frozenset({"active", "reloading", "refreshing"})
@@ -72,6 +77,32 @@ class UnitState:
         return self.active_state not in _TRANSITION_STATES
 
 
+@dataclass(frozen=True)
+class _Start:
+    """A service that has started. `seen_at` is when it had this state, in monotonic time."""
+
+    name: str
+    state: UnitState
+    seen_at: float
+    min_uptime: float
+
+
+_UNCHECKED_STARTS: ContextVar[dict[str, _Start] | None] = ContextVar("unchecked_starts", default=None)
+
+
+@contextmanager
+def one_uptime_check(node: Node) -> Iterator[None]:
+    """Check at the end of the block that the services of the block stay up. So they share one wait."""
+    starts: dict[str, _Start] = {}
+    outer = _UNCHECKED_STARTS.set(starts)
+    try:
+        yield
+    finally:
+        _UNCHECKED_STARTS.reset(outer)
+    for start in starts.values():
+        _require_uptime(node, start)
+
+
 def service_status(task: Task, *, unit: str) -> Result[UnitState]:
     """Show the state of a service."""
     node = Node(task)
@@ -93,6 +124,7 @@ def service(
     state: Literal["started", "stopped"] | None = None,
     enabled: bool | None = None,
     masked: bool | None = None,
+    min_uptime: float = MIN_UPTIME,
 ) -> Result[UnitState]:
     """Start, stop, enable, disable, mask or unmask a service. Never restarts it.
 
@@ -103,7 +135,9 @@ def service(
         state: By default the service keeps running or stays stopped.
         enabled: Start it at boot.
         masked: Prevent every start.
+        min_uptime: Seconds for which the service must stay up after its start.
     """
+    _check_min_uptime(min_uptime)
     node = Node(task)
 
     def is_as_wanted(seen: UnitState) -> bool:
@@ -126,26 +160,38 @@ def service(
         return node.result(lambda: _read_unit(node, unit))
     if not node.gate.changes:
         return node.result(current)
-    return node.result(lambda: _wait_for_unit(node, unit, state))
+    return node.result(lambda: _wait_for_unit(node, unit, state, min_uptime=0 if current.running else min_uptime))
 
 
 @interrupts_host
-def restart_service(task: Task, *, unit: str) -> Result[UnitState]:
-    """Restart a service, and wait until it is running. Hosts that replace each other restart it one after the other."""
-    return restart_unit(task, unit=unit)
+def restart_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Result[UnitState]:
+    """Restart a service, and wait until it is running. Hosts that replace each other restart it one after the other.
+
+    Args:
+        unit: The systemd unit.
+        min_uptime: Seconds for which the service must stay up. Otherwise the task fails, and the next host does not restart.
+    """
+    return restart_unit(task, unit=unit, min_uptime=min_uptime)
 
 
-def restart_unit(task: Task, *, unit: str) -> Result[UnitState]:
+def restart_unit(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Result[UnitState]:
     """Restart a service as a step of another task. Only a service that may have clients waits for its turn."""
+    _check_min_uptime(min_uptime)
     node = Node(task)
     current = _read_unit(node, unit)
     _check_exists(node, current)
     _run_systemctl(node, "restart", current)
-    return node.result(lambda: _wait_for_unit(node, unit, "started"))
+    return node.result(lambda: _wait_for_unit(node, unit, "started", min_uptime=min_uptime))
 
 
-def reload_service(task: Task, *, unit: str) -> Result[UnitState]:
-    """Reload the configuration of a running service. Raises RefusedError if it is stopped or cannot reload."""
+def reload_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Result[UnitState]:
+    """Reload the configuration of a running service. Raises RefusedError if it is stopped or cannot reload.
+
+    Args:
+        unit: The systemd unit.
+        min_uptime: Seconds for which the service must stay up afterwards.
+    """
+    _check_min_uptime(min_uptime)
     node = Node(task)
     current = _read_unit(node, unit)
     _check_exists(node, current)
@@ -153,7 +199,7 @@ def reload_service(task: Task, *, unit: str) -> Result[UnitState]:
         problem = "cannot reload its configuration" if current.running else f"is {current.active_state}"
         raise RefusedError(f"{node.name}: {unit} {problem}. Restart it instead.")
     _run_systemctl(node, "reload", current)
-    return node.result(lambda: _wait_for_unit(node, unit, "started"))
+    return node.result(lambda: _wait_for_unit(node, unit, "started", min_uptime=min_uptime))
 
 
 def systemctl_verbs(
@@ -237,16 +283,58 @@ def _run_systemctl(node: Node, verb: str, unit: UnitState) -> None:
         raise _unit_error(node, unit.name, done)
 
 
-def _wait_for_unit(node: Node, name: str, state: str | None) -> UnitState:
-    unit = _read_unit(node, name, seconds=SETTLE_SECONDS, twice=state == "started")
-    if state == "started" and not (unit.running and unit.settled):
-        problem = f"{name} is {unit.active_state} after its start ({unit.sub_state}, {unit.result})"
-        raise _unit_error(node, name, Output(command("systemctl", "start", name), 1, b"", problem.encode(), 0.0))
+def _check_min_uptime(seconds: float) -> None:
+    if not 0 <= seconds <= _START_SECONDS:
+        raise UsageError(f"min_uptime: {seconds:g} is not between 0 and {_START_SECONDS:g} seconds.")
+
+
+def _wait_for_unit(node: Node, name: str, state: str | None, *, min_uptime: float) -> UnitState:
+    if state == "started":
+        return _wait_for_start(node, name, min_uptime)
+    unit = _read_unit(node, name, seconds=SETTLE_SECONDS)
     if state == "stopped" and unit.running:
         raise RefusedError(
             f"{node.name}: {name} runs again after its stop. Stop the socket or timer that starts it, or set masked=yes."
         )
     return unit
+
+
+def _wait_for_start(node: Node, name: str, min_uptime: float) -> UnitState:
+    unit = _read_running_unit(node, name, twice=not min_uptime)
+    # A timer, a socket or a script that has exited has no process that could end.
+    if not min_uptime or unit.sub_state != "running":
+        return unit
+    start = _Start(name, unit, time.monotonic(), min_uptime)
+    unchecked = _UNCHECKED_STARTS.get()
+    if unchecked is None:
+        return _require_uptime(node, start)
+    unchecked[name] = start
+    return unit
+
+
+def _require_uptime(node: Node, start: _Start) -> UnitState:
+    """Wait until a service has run for its minimum time. If systemd restarts it, the time begins again."""
+    for _ in range(_MOST_RESTARTS + 1):
+        remaining = start.seen_at + start.min_uptime - time.monotonic()
+        node.gate.wait(max(remaining, 0), f"check that {start.name} stays up")
+        unit = _read_running_unit(node, start.name)
+        if (unit.active_since, unit.restarts) == (start.state.active_since, start.state.restarts):
+            return unit
+        start = replace(start, state=unit, seen_at=time.monotonic())
+    raise _start_error(
+        node, start.name, f"{start.name} does not stay up for {start.min_uptime:g} s. systemd keeps restarting it"
+    )
+
+
+def _read_running_unit(node: Node, name: str, *, twice: bool = False) -> UnitState:
+    unit = _read_unit(node, name, seconds=SETTLE_SECONDS, twice=twice)
+    if not (unit.running and unit.settled):
+        raise _start_error(node, name, f"{name} is {unit.active_state} after its start ({unit.sub_state}, {unit.result})")
+    return unit
+
+
+def _start_error(node: Node, name: str, problem: str) -> CommandError:
+    return _unit_error(node, name, Output(command("systemctl", "start", name), 1, b"", problem.encode(), 0.0))
 
 
 def _unit_error(node: Node, name: str, failed: Output) -> CommandError:

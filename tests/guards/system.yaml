@@ -43,7 +43,11 @@ dangerous:
     tests: [tests/unit/system/test_selinux.py]
   tasks/system/services.py:
     danger: Stops and restarts services.
-    tests: [tests/unit/system/test_services_guards.py, tests/unit/system/test_services.py, tests/unit/execution/test_peers.py]
+    tests:
+      - tests/unit/system/test_services_guards.py
+      - tests/unit/system/test_services.py
+      - tests/unit/system/test_uptime.py
+      - tests/unit/execution/test_peers.py
   tasks/system/swap.py:
     danger: Overwrites a file, and switches swap off.
     tests: [tests/unit/system/test_swap_guards.py, tests/unit/system/test_swap.py]

@@ -22,6 +22,7 @@ from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.services import one_uptime_check
 from nornir_stack.text import did_you_mean
 
 
@@ -62,9 +63,10 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
         files += _cluster_files(node, topology, service)
     if service == "neutron" and topology.network_driver == "ovn":
         rebuild_networks(node, topology)
-    for unit in (*wanted.units, *wanted.driver_units(topology)):
-        own_files = follow_virtual_ip(node, topology, unit) if topology.is_redundant and unit in wanted.single_units else []
-        node.run_task(restart_if_stale, unit=f"{unit}.service", files=[*files, *own_files])
+    with one_uptime_check(node):
+        for unit in (*wanted.units, *wanted.driver_units(topology)):
+            own_files = follow_virtual_ip(node, topology, unit) if topology.is_redundant and unit in wanted.single_units else []
+            node.run_task(restart_if_stale, unit=f"{unit}.service", files=[*files, *own_files])
     return node.result()
 
 

@@ -36,6 +36,7 @@ from nornir_stack.tasks.openstack.topology import (
 )
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.services import one_uptime_check
 
 # The module may be loaded, built into the kernel, or loadable.
 _HAS_KERNEL_MODULE = "[ -d /sys/module/openvswitch ] || modprobe --quiet --dry-run openvswitch 2>/dev/null"
@@ -103,9 +104,10 @@ def network_node(task: Task) -> Result[None]:
         _remove_packaged_mapping(node, mappings)
     if mappings:
         node.run_task(bridge_mappings)
-    for agent in neutron.AGENT_FILES if network else (OVS_AGENT,):
-        files = [neutron.NEUTRON_CONF, neutron.AGENT_FILES[agent]]
-        node.run_task(restart_if_stale, unit=f"{agent}.service", files=files)
+    with one_uptime_check(node):
+        for agent in neutron.AGENT_FILES if network else (OVS_AGENT,):
+            files = [neutron.NEUTRON_CONF, neutron.AGENT_FILES[agent]]
+            node.run_task(restart_if_stale, unit=f"{agent}.service", files=files)
     return node.result()
 
 

@@ -22,7 +22,7 @@ from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.services import one_uptime_check, service
 
 _MOUNTED_DEVICES = read_script("list_devices.sh")
 # Auditors find damaged files. Replicators also remove the remains of deleted objects and containers, so one device needs them too.
@@ -102,10 +102,11 @@ def storage_node(task: Task) -> Result[None]:
     proxy_files = _configure_proxy(node, address)
     if len(wanted.devices) > 1:
         _start_rsync(node, sorted({place for _, place, _ in wanted.devices}))
-    for name in (*SERVERS, *_BACKGROUND_PROGRAMS):
-        _run_unit(node, name)
-    node.run_task(restart_if_stale, unit="swift-object-expirer.service", files=[_EXPIRER_CONF, HASHES])
-    node.run_task(restart_if_stale, unit="swift-proxy.service", files=[*proxy_files, HASHES])
+    with one_uptime_check(node):
+        for name in (*SERVERS, *_BACKGROUND_PROGRAMS):
+            _run_unit(node, name)
+        node.run_task(restart_if_stale, unit="swift-object-expirer.service", files=[_EXPIRER_CONF, HASHES])
+        node.run_task(restart_if_stale, unit="swift-proxy.service", files=[*proxy_files, HASHES])
     return node.result()
 
 
