@@ -334,8 +334,8 @@ class Node:
             overlay[name] = replace(then, link=name != target) if then else None
 
     def would_change(self, path: str) -> bool:
-        """Return whether this dry run has changed the file so far. In a real run: False."""
-        return self.dry_run and path in overlay_of(self.task)
+        """Return whether this dry run has changed the file so far, or an entry of the folder. In a real run: False."""
+        return self.dry_run and any(path in {changed, changed.rpartition("/")[0]} for changed in overlay_of(self.task))
 
     def read_file(self, path: str, *, ignore_pending: bool = False) -> str | None:
         """Read a text file as UTF-8. Other bytes survive as surrogates. The result is None if the file does not exist."""

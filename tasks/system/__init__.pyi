@@ -17,6 +17,7 @@ from .repositories import package_proxy as package_proxy
 from .repositories import pin_packages as pin_packages
 from .repositories import remove_repository as remove_repository
 from .repositories import repository as repository
+from .restart_if_stale import restart_if_stale as restart_if_stale
 from .selinux import file_context as file_context
 from .selinux import selinux_mode as selinux_mode
 from .services import UnitState as UnitState

@@ -7,26 +7,52 @@ from datetime import datetime, timezone
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, read_script, sh
-from nornir_stack.tasks.system.services import UnitState, restart_unit, service
+from nornir_stack import Node, Result, UsageError, read_script, sh
+from nornir_stack.tasks.system.services import MIN_UPTIME, UnitState, reload_service, restart_unit, service
 
 _TIMES = read_script("unit_and_file_times.sh")
+_RELOAD_TIMES = read_script("reload_and_file_times.sh")
+_RELOADS = "/run/nornir-stack-reloads"  # systemd forgets when a unit was reloaded. After a boot its start counts
 
 
-def restart_if_stale(task: Task, *, unit: str, files: Sequence[str]) -> Result[UnitState]:
-    """Enable and start a unit, and restart it if it started before one of its files was written.
+def restart_if_stale(
+    task: Task, *, unit: str, files: Sequence[str], reload: bool = False, min_uptime: float = MIN_UPTIME
+) -> Result[UnitState]:
+    """Make a service run with the present content of its files: enable it, start it, and restart it if a file is newer.
 
-    So the next run restarts the unit if a run was interrupted between the file and the restart. Raises the errors of
-    `system.service`.
+    The host knows when the service started and when each file was written. So if a run ends between the file and the restart, the
+    next run restarts the service. Raises the errors of `system.service`.
+
+    Args:
+        unit: The systemd unit.
+        files: Absolute paths. A folder counts as written when a file in it is added, replaced or removed.
+        reload: Reload the service instead of restarting it.
+        min_uptime: Seconds for which the service must stay up afterwards.
     """
+    if relative := [path for path in files if not path.startswith("/")]:
+        raise UsageError(f"files: {relative[0]!r} is not an absolute path.")
     node = Node(task)
-    stale = is_stale(node, unit, files)
+    stale = is_stale(node, unit, files) and not (reload and _has_reloaded(node, unit, files))
     earlier = len(node.gate.changes)
-    state = service(task, unit=unit, state="started", enabled=True).value
+    state = service(task, unit=unit, state="started", enabled=True, min_uptime=min_uptime).value
     started = any("systemctl start" in change.description for change in node.gate.changes[earlier:])
-    if stale and not started:
-        state = node.run_task(restart_unit, unit=unit) or state
+    if started or not stale:
+        return node.result(state)
+    options = {} if min_uptime == MIN_UPTIME else {"min_uptime": min_uptime}  # a dry run may show them
+    state = node.run_task(reload_service if reload else restart_unit, unit=unit, **options) or state
+    if reload:
+        note = sh('mkdir -p -- "${1%/*}" && touch -- "$1"', f"{_RELOADS}/{unit}", label=f"note the reload of {unit}")
+        node.change(note, idempotent=True)
     return node.result(state)
+
+
+def _has_reloaded(node: Node, unit: str, files: Sequence[str]) -> bool:
+    """Tell whether this task has reloaded a unit after the last write of its files."""
+    if any(map(node.would_change, files)):
+        return False
+    read = sh(_RELOAD_TIMES, f"{_RELOADS}/{unit}", *files, label=f"read when {unit} was reloaded")
+    reloaded, *written = map(float, node.read(read).lines)
+    return all(time < reloaded for time in written)
 
 
 def is_stale(node: Node, unit: str, files: Sequence[str]) -> bool:

@@ -22,7 +22,7 @@ dangerous:
     tests: [tests/unit/system/test_firewall_guards.py]
   tasks/system/restart_if_stale.py:
     danger: Restarts a service.
-    tests: [tests/unit/openstack/config/test_apply_guards.py]
+    tests: [tests/unit/openstack/config/test_apply_guards.py, tests/unit/system/test_restart_if_stale.py]
   tasks/system/hostnames.py:
     danger: Replaces the name of a host, and lines of /etc/hosts.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_hostnames.py]

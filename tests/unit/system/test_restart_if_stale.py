@@ -1,0 +1,71 @@
+"""A service runs with its files, whichever run has written them."""
+
+import pytest
+
+from nornir_stack import Node, bind
+from nornir_stack.tasks import system
+from nornir_stack.tasks.system import services
+from tests.unit.fleets import fleet
+from tests.unit.scripted import Reply
+
+START = "Thu 1970-01-01 00:00:10 UTC"
+RUNNING = "Id=app\nLoadState=loaded\nActiveState=active\nSubState=running\nUnitFileState=enabled\nCanReload=yes\n"
+RELOAD = ["web1: systemctl reload -- app", "web1: note the reload of app"]
+
+
+@pytest.fixture
+def site(scripted):
+    site = scripted(fleet({"web": ["web1"]}))
+    site["web1"].answer(services._STATE, RUNNING)
+    return site
+
+
+def set_times(site, *, written, reloaded=0):
+    site["web1"].answer("and the times of its files", f"{START}\n{written}\n")
+    site["web1"].answer("read when app was reloaded", f"{reloaded}\n{written}\n")
+
+
+@pytest.mark.parametrize(
+    ("written", "reloaded", "reload", "changes"),
+    [
+        (5, 0, False, []),
+        (5, 0, True, []),
+        (20, 0, False, ["web1: systemctl restart -- app"]),
+        (20, 30, False, ["web1: systemctl restart -- app"]),
+        (20, 0, True, RELOAD),
+        (20, 15, True, RELOAD),
+        (20, 30, True, []),
+    ],
+)
+def test_the_times_on_the_host_decide(site, written, reloaded, reload, changes):
+    """The service started at 10. A reload does not replace a restart."""
+    set_times(site, written=written, reloaded=reloaded)
+    assert site.run(bind(system.restart_if_stale, unit="app", files=["/etc/app.conf"], reload=reload)).ok
+    assert site.changes == changes
+
+
+def test_a_reload_that_failed_is_not_noted(site):
+    """So the next run tries again."""
+    set_times(site, written=20)
+    site["web1"].answer("systemctl reload", Reply(exit_code=1))
+    site["web1"].answer("journal of")
+    assert not site.run(bind(system.restart_if_stale, unit="app", files=["/etc/app.conf"], reload=True)).ok
+    assert site.changes == RELOAD[:1]
+
+
+@pytest.mark.parametrize("watched", ["/etc/app/main.conf", "/etc/app"])
+def test_a_dry_run_shows_the_reload_for_its_own_write(site, watched):
+    """The host still has the old times."""
+
+    def configure(task):
+        node = Node(task)
+        node.write_file("/etc/app/main.conf", "new")
+        node.run_task(system.restart_if_stale, unit="app", files=[watched], reload=True)
+
+    set_times(site, written=5, reloaded=30)
+    assert "run web1: systemctl reload -- app" in site.run(configure, dry_run=True).changed
+
+
+def test_a_relative_path_is_refused(site):
+    """It would never be found, and so never cause a restart."""
+    assert "not an absolute path" in site.refusal(bind(system.restart_if_stale, unit="app", files=["app.conf"]))
