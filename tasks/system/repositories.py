@@ -13,6 +13,7 @@ from nornir_stack import Node, RefusedError, Result, UsageError, read_script, se
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import dnf
 from nornir_stack.tasks.system.packages import LOCK_SECONDS
+from nornir_stack.tasks.system.pinned_versions import Pin, install_versions, plan_versions
 from nornir_stack.tasks.system.settings import URL, System
 
 _HEAD = "# Written by nornir_stack.\n"
@@ -125,15 +126,20 @@ def pin_packages(
 ) -> Result[str] | Result[None]:
     """Pin packages to a version, a release or a server. Only for apt: with dnf use `system.packages held=`.
 
+    Installed packages whose version does not match get the pinned one, on one host of a group at a time. Raises RefusedError if no
+    repository has that version, or if the database server of a cluster member would change.
+
     Args:
         label: The name of the pin.
         packages: Names or patterns.
         to: `version 1:10.11*`, `release n=bookworm` or `origin "HOST"`, see apt_preferences(5).
-        priority: More than 1000 also downgrades packages.
+        priority: Below 1000 the pin is only a preference for later installations, and changes no package.
     """
     _check_arguments(label)
     if not re.fullmatch(r"(version|release|origin) \S[^\n]*", to):
         raise UsageError(f"to: {to!r} is not valid. Write `version ...`, `release ...` or `origin ...`.")
+    if not packages:
+        raise UsageError("packages: name at least one package.")
     if odd := [name for name in packages if not _PACKAGE.fullmatch(name)]:
         raise UsageError(f"packages: {odd[0]!r} is not the name of a package, or a pattern such as mariadb-*")
     node = Node(task)
@@ -143,7 +149,12 @@ def pin_packages(
     for other in node.read(sh(_LIST_PINS, path, label="list the pins of apt")).lines:
         if is_rival_pin(node.read_file(other) or "", packages, to, priority):
             raise RefusedError(f"{node.name}: {other} pins the same package to something else. Remove that pin first.")
-    node.write_file(path, f"{_HEAD}Package: {' '.join(packages)}\nPin: {to}\nPin-Priority: {priority}\n")
+    text = f"{_HEAD}Package: {' '.join(packages)}\nPin: {to}\nPin-Priority: {priority}\n"
+    pin = Pin(path, text, packages, to, priority)
+    changes = plan_versions(node, pin) if priority >= _FORCING_PRIORITY else {}
+    node.write_file(path, text)
+    if changes:
+        install_versions(node, pin, changes)
     return node.result(path)
 
 

@@ -35,6 +35,9 @@ dangerous:
   tasks/system/package_managers/transaction.py:
     danger: Decides whether a transaction removes or upgrades too much.
     tests: [tests/unit/system/test_packages_guards.py]
+  tasks/system/pinned_versions.py:
+    danger: Upgrades and downgrades packages.
+    tests: [tests/unit/system/test_pinned_versions.py]
   tasks/system/repositories.py:
     danger: Overwrites and deletes repositories, keys and pins.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_repositories.py]

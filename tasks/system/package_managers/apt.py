@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.system.package_managers.transaction import (
@@ -17,11 +18,40 @@ from nornir_stack.tasks.system.package_managers.transaction import (
 _APT = read_script("common.sh", "apt.sh")
 _SIMULATE = read_script("apt_simulate.sh")
 _QUERY = read_script("query_dpkg.sh")
+_PINNED = read_script("apt_pinned_versions.sh")
+_VERSION_LINE = re.compile(r"^ (?:\*\*\*|   ) (\S+) (-?\d+)\b", re.MULTILINE)
 _INSTALL_LINE = re.compile(r"^Inst (\S+) (?:\[([^]]+)\] )?\((\S+) ")
 _REMOVE_LINE = re.compile(r"^(?:Remv|Purg) (\S+) \[([^]]+)\]")
 _POLICY = re.compile(r"^(\S+):\n  Installed: .*\n  Candidate: (.*)$", re.MULTILINE)
 _UNMET = re.compile(r"^The following packages have unmet dependencies:\n((?: .*\n)+)", re.MULTILINE)
 _UNKNOWN = re.compile(r"^E: (?:Unable to locate package (\S+)|Package '([^']+)' has no installation candidate)", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class Policy:
+    """The versions of a package, as `apt-cache policy` prints them. apt would install the candidate."""
+
+    installed: str
+    candidate: str
+    priorities: Mapping[str, int]
+
+    def priority(self, version: str) -> int:
+        return self.priorities.get(version, 0)
+
+
+def policy_command(path: str, pins: str, patterns: Sequence[str]) -> Command:
+    """Return the command that shows the policies of installed packages, as if the file `path` had the text `pins`."""
+    return sh(_PINNED, path, *patterns, stdin=pins, label="ask apt for the pinned versions")
+
+
+def parse_policies(text: str) -> dict[str, Policy]:
+    """Parse the output of `apt-cache policy`."""
+    policies = {}
+    for block in re.split(r"\n(?=\S)", text):
+        if head := re.match(r"(\S+):\n  Installed: (\S+)\n  Candidate: (\S+)", block):
+            priorities = {version: int(priority) for version, priority in _VERSION_LINE.findall(block)}
+            policies[head[1]] = Policy(head[2], head[3], priorities)
+    return policies
 
 
 def query_command(names: Sequence[str]) -> Command:
@@ -101,6 +131,13 @@ def transaction_command(transaction: PackageTransaction, seconds: int) -> Comman
     packages = (*transaction.install, *(f"{name}-" for name in transaction.remove))
     words = ("install", no_start, option, " ".join(transaction.install), *packages)
     return sh(_APT, str(seconds), *words, label=f"apt-get install {' '.join(packages)}")
+
+
+def version_command(versions: Mapping[str, str], seconds: int) -> Command:
+    """Return the command that gives installed packages other versions. It removes no package, and changes no held one."""
+    wanted = [f"{name}={version}" for name, version in versions.items()]
+    words = ("install", "no", "--no-remove", "", "--allow-downgrades", "--only-upgrade", *wanted)
+    return sh(_APT, str(seconds), *words, label=f"apt-get install {' '.join(wanted)}")
 
 
 def download_command(names: Sequence[str], seconds: int) -> Command:

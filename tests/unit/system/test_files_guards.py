@@ -173,6 +173,7 @@ def pin(**arguments: Any) -> BoundTask:
         (add_repository(key="/etc/missing"), "does not exist"),
         (bind(remove_repository, names=["db", "../debian"]), "is not the name of a repository"),
         (pin(label="../debian"), "is not the name of a repository"),
+        (pin(packages=[]), "at least one package"),
         (pin(to="1*"), "is not valid"),
         (pin(packages=["a b"]), "is not the name of a package"),
         (bind(package_mirror, replace={"http://deb.debian.org": "mirror db"}), "is not a URL"),
