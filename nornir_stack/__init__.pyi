@@ -72,6 +72,7 @@ from .results import Survey as Survey
 from .rollback.apply import Rollback as Rollback
 from .rollback.apply import WriteFile as WriteFile
 from .rollback.apply import apply_with_rollback as apply_with_rollback
+from .rollback.login import checked_by_login as checked_by_login
 from .secret import Secret as Secret
 from .selection import Selector as Selector
 from .selection import all_hosts as all_hosts

@@ -208,11 +208,11 @@ class TimedOutError(NornirStackError, TimeoutError):
 
 
 class RolledBackError(NornirStackError):
-    """A change of the network or the mounts was not confirmed, and the host restored its former state."""
+    """A change of the network, the mounts or the logins was not confirmed, and the host restored its former state."""
 
 
 class RollbackError(NornirStackError):
-    """A change of the network or the mounts was not confirmed, and the host could not restore everything."""
+    """A change of the network, the mounts or the logins was not confirmed, and the host could not restore everything."""
 
 
 class CancelledError(NornirStackError):

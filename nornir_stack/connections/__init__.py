@@ -12,9 +12,10 @@ from nornir.core.exceptions import ConnectionNotOpen
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.changes import SLOT
+from nornir_stack.commands import command
 from nornir_stack.connections.passwords import hide_passwords
 from nornir_stack.connections.routes import find_jump_hosts, learned_keys_file
-from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError
+from nornir_stack.errors import ConnectError, LockedError, NornirStackError, TimedOutError, UsageError
 from nornir_stack.selection import has_shell
 from nornir_stack.watching import WatchedConnections, watched
 
@@ -32,7 +33,9 @@ if TYPE_CHECKING:
 # without a new attempt. Otherwise a survey, a lock and a stage would each wait. Callers that pass `connect_timeout` always
 # try again.
 _SLOW_SECONDS, _REPEAT_SECONDS = 2.0, 5.0
+_TRIAL_SECONDS = 20.0
 _JUMP = "ssh for other hosts"  # a second connection of the plugin `ssh`
+_TRIAL = "ssh to try a login"  # a third one
 
 
 @dataclass
@@ -106,7 +109,7 @@ def _reopen(host: Host, name: str, config: Config, extras: Mapping[str, Any]) ->
 
 def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], lock: tuple[str, str]) -> Any:
     """Open a connection. Unlike `Host.open_connection`, acquire the lock before other threads can see the connection."""
-    kind = "ssh" if name == _JUMP else name
+    kind = "ssh" if name in {_JUMP, _TRIAL} else name
     plugin = ConnectionPluginRegister.get_plugin(kind)()
     login = login_parameters(host, kind)
     hide_passwords(login)
@@ -124,6 +127,18 @@ def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], l
         raise
     host.connections[name] = plugin
     return plugin.connection
+
+
+def try_new_login(host: Host, config: Config) -> None:
+    """Log in by SSH once more, next to the open connection, and run a command. Raise ConnectError if that fails."""
+    try:
+        if not _connect(host, _TRIAL, config, {}, ("", "")).run(command("true"), timeout=_TRIAL_SECONDS).ok:
+            raise ConnectError(f"{host.name}: a new login cannot run commands.")
+    except TimedOutError as error:
+        raise ConnectError(str(error)) from None
+    finally:
+        with suppress(ConnectionNotOpen):
+            host.close_connection(_TRIAL)
 
 
 def open_jump_shell(address: str | None, host: Host, config: Config) -> Jump | None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import nullcontext
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, checked_by_login, read_script, sh
 from nornir_stack.tasks.system.settings import find_public_key
 
 _PROBE = read_script("authorized_keys_probe.sh")
@@ -17,6 +18,7 @@ def authorized_keys(task: Task, *, user: str, keys: Sequence[str], exclusive: bo
     """Allow SSH keys to log in as a user. Return all keys that can log in.
 
     Raises RefusedError if sshd does not read ~/.ssh/authorized_keys, or if `exclusive` cannot remove all other keys.
+    If a key is removed or gets other options, the task tries a new login, and restores the file if that fails.
 
     Args:
         user: An existing user of the host.
@@ -52,9 +54,12 @@ def authorized_keys(task: Task, *, user: str, keys: Sequence[str], exclusive: bo
         raise RefusedError(
             f"{node.name}: {user} can also log in with the keys in {' and '.join(others)}. Remove these files first."
         )
-    lines = merge_keys((node.read_file(path) or "").splitlines(), keys, exclusive=exclusive)
+    current = (node.read_file(path) or "").splitlines()
+    lines = merge_keys(current, keys, exclusive=exclusive)
     node.make_directory(f"{home}/.ssh", mode="0700", owner=owner)
-    node.write_file(path, "".join(f"{line}\n" for line in lines), mode="0600", owner=owner)
+    loses_a_line = not set(current) <= set(lines)
+    with checked_by_login(node, path) if loses_a_line else nullcontext():
+        node.write_file(path, "".join(f"{line}\n" for line in lines), mode="0600", owner=owner)
     return node.result(active_keys(lines))
 
 

@@ -24,6 +24,9 @@ dangerous:
     danger: Changes the network of a host, and stops the timer that would restore it.
     tests: [tests/unit/rollback/test_apply_guards.py, tests/unit/rollback/test_apply.py]
     rules: [_Confirmation.run, _Confirmation._wait_for_check, _Confirmation._raise_outcome]
+  nornir_stack/rollback/login.py:
+    danger: Stops the timer that would restore the keys of a host.
+    tests: [tests/unit/system/test_files_guards.py]
   nornir_stack/peers.py:
     danger: Decides which hosts are interrupted together.
     tests: [tests/unit/execution/test_peers.py, tests/unit/test_promises.py]

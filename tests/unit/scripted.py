@@ -344,7 +344,7 @@ def scripting(nr: Nornir) -> Iterator[Site]:
     real_connect, real_change = connections._connect, ChangeGate.change
 
     def connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], lock: tuple[str, str]) -> Any:
-        if name not in {"ssh", "local", "mysql", connections._JUMP}:
+        if name not in {"ssh", "local", "mysql", connections._JUMP, connections._TRIAL}:
             return real_connect(host, name, config, extras, lock)
         if not site[host.name].reachable:
             raise ConnectError(f"{host.name}: no answer", ConnectReason.TIMEOUT)

@@ -9,6 +9,7 @@ import pytest
 
 from nornir_stack import Node, bind
 from nornir_stack.inventory import learned_keys_file
+from nornir_stack.rollback.login import _TIMER
 from nornir_stack.tasks.system.authorized_keys import authorized_keys
 from nornir_stack.tasks.system.hostnames import hostname, hosts_file
 from nornir_stack.tasks.system.known_hosts import add_known_host, generate_host_key
@@ -62,9 +63,43 @@ def test_keys_are_not_replaced_by_ones_that_would_not_work(site: Site, probe: st
 @pytest.mark.parametrize(("arguments", "keys"), [({}, [OLD_KEY, NEW_KEY]), ({"exclusive": True}, [NEW_KEY])])
 def test_other_keys_are_removed_only_on_request(site: Site, arguments: dict[str, Any], keys: list[str]) -> None:
     """By default the task only adds keys."""
-    site["db1"].answer("read the SSH directory", USER)
+    answer_logins(site)
     assert site.run(bind(authorized_keys, user="ops", keys=[NEW_KEY], **arguments)).ok
     assert site["db1"].files[KEYS_FILE].splitlines() == keys
+    assert list_verdicts(site) == (["start", "confirm"] if arguments else [])
+
+
+def answer_logins(site: Site, *, login: int = 0, verdict: int = 0) -> None:
+    site["db1"].answer("true", lambda _: Reply(exit_code=login))
+    site["db1"]._answers.insert(0, site["db1"]._answers.pop())  # scripts have this word too
+    site["db1"].answer("read the SSH directory", USER)
+    site["db1"].answer("start the timer", "/timer")
+    site["db1"].answer("the change of the logins", Reply(exit_code=verdict))
+
+
+def list_verdicts(site: Site) -> list[str]:
+    return [command.argv[4] for command in site["db1"].commands(_TIMER)]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "login", "verdict", "last", "reason"),
+    [
+        ({"keys": [NEW_KEY], "exclusive": True}, 1, 0, "undo", "so it was restored"),
+        ({"keys": [f'from="192.0.2.1" {OLD_KEY}']}, 1, 0, "undo", "so it was restored"),
+        ({"keys": [NEW_KEY], "exclusive": True}, 1, 1, "undo", "its restore failed"),
+        ({"keys": [NEW_KEY], "exclusive": True}, 0, 1, "confirm", "took over 60 s"),
+    ],
+    ids=["key removed", "key restricted", "no restore", "too late"],
+)
+def test_keys_stay_only_after_a_new_login(
+    site: Site, *, arguments: dict[str, Any], login: int, verdict: int, last: str, reason: str
+) -> None:
+    """The timer starts before the write, so the host is safe even if the run is killed."""
+    answer_logins(site, login=login, verdict=verdict)
+    assert reason in reasons(site.run(bind(authorized_keys, user="ops", **arguments)))
+    assert list_verdicts(site) == ["start", last]
+    labels = [command.line.split()[0] for command in site["db1"].sent]
+    assert labels.index("start") < labels.index("write")
 
 
 def trust(task: Task, *, key: str = NEW_KEY, is_new: bool = False) -> Result[None]:
