@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack.chain import BoundTask, Chain, Check, FunctionChain, bind
 from nornir_stack.errors import UsageError
+from nornir_stack.peers import GuardedCluster, guard_cluster
 from nornir_stack.selection import hosts, require_selector
 from nornir_stack.text import join_words
 
@@ -49,6 +50,9 @@ class Cluster:
         etcd = Cluster("etcd", role("etcd"), observe=member_state, bootstrap=start_first, join=add_member)
         etcd.form().run(nr)
 
+    Once it exists, it guards its hosts in every run of the program: they restart services one after the other, and a healthy member
+    does so only while all started members are healthy.
+
     Attributes:
         name: For reports and messages.
         hosts: All members, present and future.
@@ -58,6 +62,7 @@ class Cluster:
         forget: A task that runs on that member before a join. Its parameter `member` gets the name of the empty host. It removes
             an earlier member of this name, if there is one, so that a host can join again after it has lost its disk.
         timeout: Seconds for the members to become healthy and to agree, after each step.
+        guards_hosts: With False, only `form`, `rolling` and the stages that get `guard` check the cluster.
     """
 
     name: str
@@ -68,6 +73,7 @@ class Cluster:
     join: Callable[..., Result[Any]]
     forget: Callable[..., Result[Any]] | None = None
     timeout: float = 120.0
+    guards_hosts: bool = True
 
     def __post_init__(self) -> None:
         require_selector(f"Cluster '{self.name}'", self.hosts)
@@ -77,6 +83,7 @@ class Cluster:
         bind(self.join, seed="")
         if self.forget:
             bind(self.forget, member="")
+        guard_cluster(self.name, GuardedCluster(self.hosts, self._turn_guard) if self.guards_hosts else None)
 
     def form(self) -> Chain:
         """Create the cluster, or add the hosts that are not members yet. A second run changes nothing.
@@ -105,6 +112,10 @@ class Cluster:
         """Raise UsageError if the inventory has no member. Every check would pass then."""
         if not self.hosts.resolve(inventory):
             raise UsageError(f"{self.name}: the inventory does not have a host of '{self.hosts}'. Add the members.")
+
+    def _turn_guard(self, names: Sequence[str], *, is_first: bool) -> Check[MemberState]:
+        find_problems = partial(turn_problems, names=names, is_first=is_first)
+        return Check(self.observe, find_problems, self.hosts, timeout=self.timeout)
 
     def _form(self, run: Run) -> None:
         states = self._read_members(run)
@@ -185,6 +196,18 @@ def barrier_problems(states: Survey[MemberState], *, required: Collection[str], 
 def completion_problems(states: Survey[MemberState]) -> list[str]:
     """Check that all hosts are healthy members and see exactly each other."""
     return barrier_problems(states, required=states.hosts)
+
+
+def turn_problems(states: Survey[MemberState], *, names: Sequence[str], is_first: bool) -> list[str]:
+    """Check that these hosts may be interrupted. One that does not serve may, so that it can be installed or repaired.
+
+    After the first turn of a run, a member that has started counts as serving. That turn may be why it is not healthy.
+    """
+    for name in names:
+        state = states.get(name)
+        if state is None or state.healthy or (state.has_started and not is_first):
+            return barrier_problems(states, required=())
+    return []
 
 
 def _describe_unhealthy(host: str, state: MemberState) -> str:

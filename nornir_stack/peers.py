@@ -1,20 +1,23 @@
 """Find the hosts that must not be interrupted together.
 
 The members of a cluster, a pair of load balancers or a team's own three proxies replace each other. So hosts that share a group are
-peers, unless the data of that group have `take_turns: false`.
+peers, unless the data of that group have `take_turns: false`. The hosts of a `Cluster` are peers too.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from nornir.core.inventory import Group, Host, Inventory
+
+    from nornir_stack.selection import Selector
 
 # The VMs of a hypervisor can have any role. So a hypervisor is the peer of every host.
 HYPERVISOR = "hypervisor"
@@ -24,9 +27,34 @@ ALWAYS_PEERS = frozenset({"db", "loadbalancer", "controller", "compute", "networ
 _PLACES = frozenset({"vm", "instance"})
 
 
+@dataclass(frozen=True)
+class GuardedCluster:
+    """The hosts of a `Cluster`. `guard` takes the hosts of a turn and `is_first`, and returns the check before that turn."""
+
+    hosts: Selector
+    guard: Callable[..., Any]
+
+
+# By name, so that a notebook can run the cell with a cluster again.
+_clusters: dict[str, GuardedCluster] = {}
+
+
+def guard_cluster(name: str, cluster: GuardedCluster | None) -> None:
+    """Guard a cluster in all later runs of this process. None ends that."""
+    if cluster:
+        _clusters[name] = cluster
+    else:
+        _clusters.pop(name, None)
+
+
+def clusters_of(host: Host) -> dict[str, GuardedCluster]:
+    """Return the guarded clusters of a host by their names."""
+    return {name: cluster for name, cluster in _clusters.copy().items() if cluster.hosts.matches(host)}
+
+
 def peer_groups(host: Host) -> set[str]:
-    """Return the groups of a host whose members replace each other, including the groups of its groups."""
-    return {group.name for group in host.extended_groups() if _makes_peers(group)}
+    """Return the clusters and groups of a host whose members replace each other, including the groups of its groups."""
+    return {group.name for group in host.extended_groups() if _makes_peers(group)} | clusters_of(host).keys()
 
 
 def _makes_peers(group: Group) -> bool:
@@ -66,7 +94,8 @@ def explain_turns(batch: Sequence[str], inventory: Inventory) -> list[str]:
         if group == HYPERVISOR and len(batch) > 1:
             reasons.append("Each host of the group 'hypervisor' has its turn alone, because its VMs can have any role.")
         elif len(names) > 1:
-            reasons.append(f"{join_words(names)} take turns because they are in the group '{group}'.")
+            kind = "group" if group in inventory.groups else "cluster"
+            reasons.append(f"{join_words(names)} take turns because they are in the {kind} '{group}'.")
     return reasons
 
 

@@ -2,6 +2,7 @@
 
 Before each turn, the guards of the roles are asked. Packages declare them as entry points of the group `nornir_stack.guards`,
 in setup.cfg: `db = mypackage.checks:guard`. A guard takes the names of the hosts and returns a check.
+Each `Cluster` of the program has a guard too.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.entry_points import entry_points
-from nornir_stack.peers import HYPERVISOR
+from nornir_stack.peers import HYPERVISOR, clusters_of
 from nornir_stack.settings import data_layers
 
 if TYPE_CHECKING:
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host, Inventory
 
     from nornir_stack.chain import Check
+    from nornir_stack.peers import GuardedCluster
 
 GROUP = "nornir_stack.guards"
 
@@ -32,11 +34,20 @@ def guard_checks(batch: Sequence[str], inventory: Inventory, *, is_first: bool) 
         is_first: The run has not interrupted any host yet. Then nothing can recover, and the checks do not wait.
     """
     hypervisors = [name for name in batch if inventory.hosts[name].has_parent_group(HYPERVISOR)]
+    affected = [host for host in inventory.hosts.values() if host.name in batch or _may_run_on(host, hypervisors, inventory)]
+    for check in _checks_of(affected, is_first=is_first):
+        yield replace(check, timeout=0.0) if is_first else check
+
+
+def _checks_of(affected: Sequence[Host], *, is_first: bool) -> Iterator[Check[Any]]:
     for entry in sorted(entry_points(group=GROUP)):
-        members = [host for host in inventory.hosts.values() if host.has_parent_group(entry.name)]
-        if names := [host.name for host in members if host.name in batch or _may_run_on(host, hypervisors, inventory)]:
-            check: Check[Any] = entry.load()(names)
-            yield replace(check, timeout=0.0) if is_first else check
+        if names := [host.name for host in affected if host.has_parent_group(entry.name)]:
+            yield entry.load()(names)
+    clusters: dict[str, GuardedCluster] = {}
+    for host in affected:
+        clusters |= clusters_of(host)
+    for cluster in clusters.values():
+        yield cluster.guard([host.name for host in affected if cluster.hosts.matches(host)], is_first=is_first)
 
 
 def _may_run_on(host: Host, hypervisors: Sequence[str], inventory: Inventory) -> bool:

@@ -34,6 +34,12 @@ def _secrets_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(autouse=True)
+def _clusters_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Start each test without the clusters that other tests and their modules have created."""
+    monkeypatch.setattr("nornir_stack.peers._clusters", {})
+
+
+@pytest.fixture(autouse=True)
 def _own_machine(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> None:
     """Give each test its own home, host lock and records of files, and hide the settings of the user who runs it."""
     machines = tmp_path_factory.getbasetemp() / "machines"  # mktemp would list the folders of all earlier tests

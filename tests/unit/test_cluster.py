@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Cluster, MemberState, Node, Result, Survey, UsageError, command, role
+from nornir_stack import Cluster, MemberState, Node, Result, Survey, UsageError, command, hosts, interrupts_host, role
 from nornir_stack.cli.arguments import arguments
 from nornir_stack.cluster import barrier_problems
+from nornir_stack.execution.runner import StackRunner
 from nornir_stack.tasks.maintenance.patch import patch
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.test_patch_guards import UPGRADE, Updates
@@ -320,3 +323,65 @@ def test_a_healthy_member_counts_even_if_it_reports_no_data():
 def test_a_host_without_an_answer_is_not_called_empty():
     states = Survey({}, {"kv1": "lost"}, ("kv1",))
     assert barrier_problems(states, required=["kv1"]) == ["No answer from kv1: lost"]
+
+
+RESTART = interrupts_host(restart)
+
+
+def test_a_cluster_guards_its_hosts_in_every_call(kv: Model) -> None:
+    """The first call leaves a member unhealthy, and no later call takes another one."""
+    replace(KV)
+    kv.form(*NAMES)
+    kv.breaking.add("kv1")
+    assert kv.site.run(RESTART, on=hosts("kv1")).ok
+    assert "kv1 is not healthy" in kv.site.refusal(RESTART, on=hosts("kv2"))
+    only_last = kv.site.nr.with_runner(StackRunner()).run(lambda task: task.host.name == "kv3" and RESTART(task), name="last")
+    assert "kv1 is not healthy" in str(only_last["kv3"].exception)
+    assert kv.site.changes == ["kv1: kv restart"]
+
+
+def test_the_hosts_of_a_cluster_take_turns_without_a_group(scripted: Script) -> None:
+    """Each waits until the one before is healthy again."""
+    kv = Model(scripted(fleet({f"rack-{name}": [name] for name in NAMES})))
+    for name in NAMES:
+        kv.site[name].answer("kv ", partial(kv.answer, name))
+    kv.form(*NAMES)
+    replace(KV, hosts=hosts(*NAMES))
+    report = kv.site.run(RESTART)
+    assert (report.ok, len(kv.site.changes), kv.overlaps) == (True, 3, 0)
+    assert report.stage("run").decided == ("kv1, kv2 and kv3 take turns because they are in the cluster 'kv'.",)
+
+
+def test_a_host_that_does_not_serve_may_be_interrupted(kv: Model) -> None:
+    """Otherwise no task could prepare a new cluster, or repair a member. But a repair that fails stops the run."""
+    replace(KV)
+    assert kv.site.run(RESTART).ok
+    kv.form(*NAMES)
+    kv.broken |= {"kv1", "kv2"}
+    kv.site.changes.clear()
+    assert not kv.site.run(RESTART).ok
+    assert kv.site.changes == ["kv1: kv restart"]
+
+
+def test_a_member_without_an_answer_is_not_interrupted(kv: Model) -> None:
+    """It may be serving."""
+    replace(KV)
+    kv.form(*NAMES)
+    kv.site["kv1"].answer("kv status", "no JSON")
+    assert "kv1" in kv.site.refusal(RESTART, on=hosts("kv1"))
+
+
+def test_a_cluster_can_leave_its_hosts_unguarded(kv: Model) -> None:
+    """The newest cluster of a name counts."""
+    replace(replace(KV), guards_hosts=False)
+    kv.form(*NAMES)
+    kv.broken.add("kv1")
+    assert kv.site.run(RESTART, on=hosts("kv2")).ok
+
+
+def test_no_import_of_the_library_adds_a_guard() -> None:
+    """Otherwise the checks of a command would depend on which other domains the program has used."""
+    script = (
+        "import nornir_stack.tasks.site.cloud, nornir_stack.tasks.ceph.deploy, nornir_stack.peers as p; assert not p._clusters"
+    )
+    subprocess.run([sys.executable, "-c", script], check=True)

@@ -125,4 +125,4 @@ def manager(task: Task) -> Result[None]:
     return node.result()
 
 
-MONITORS = Cluster("ceph", CEPH, observe=monitor_state, bootstrap=bootstrap_monitor, join=join_monitor)
+MONITORS = Cluster("ceph", CEPH, observe=monitor_state, bootstrap=bootstrap_monitor, join=join_monitor, guards_hosts=False)

@@ -174,4 +174,5 @@ RABBITMQ = Cluster(
     bootstrap=bootstrap_rabbitmq,
     join=join_rabbitmq,
     forget=forget_rabbitmq_member,
+    guards_hosts=False,
 )

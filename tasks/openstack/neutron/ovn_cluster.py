@@ -194,4 +194,6 @@ def open_ovn_databases(task: Task) -> Result[None]:
     return node.result()
 
 
-OVN = Cluster("ovn", CONTROLLER, observe=ovn_state, bootstrap=bootstrap_ovn, join=join_ovn, forget=forget_ovn_member)
+OVN = Cluster(
+    "ovn", CONTROLLER, observe=ovn_state, bootstrap=bootstrap_ovn, join=join_ovn, forget=forget_ovn_member, guards_hosts=False
+)
