@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import threading
 import time
 from collections import Counter
@@ -12,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack.chain import Chain, Check, FunctionChain, Plan, Stage, batches
 from nornir_stack.changes import Deadline, RunState
-from nornir_stack.errors import CancelledError, LockedError, RefusedError, UsageError
+from nornir_stack.errors import CancelledError, LockedError, NornirStackError, RefusedError, UsageError
+from nornir_stack.execution.group_locks import GroupLocks
 from nornir_stack.execution.guards import guard_checks
 from nornir_stack.execution.host_tasks import (
     HostProgress,
@@ -184,8 +186,10 @@ class ChainRun:
     answer: str = ""
     is_outage: bool = False
     down: tuple[str, ...] = ()
+    group_locks: GroupLocks = field(init=False)
 
     def __post_init__(self) -> None:
+        self.group_locks = GroupLocks(self.nr.inventory, self.owner, self.lock_timeout)
         self.processors = isolate_errors(self.nr.processors, self.emit.warnings.append)
         self._placement = placement_of(self.nr)
         self._stages_with_turns: set[str] = set()  # a host of an earlier batch may still recover from its turn
@@ -217,16 +221,19 @@ class ChainRun:
         """Lock hosts, unless this run already has their locks. Wait for other runs, or raise LockedError or CancelledError."""
         if not self.takes_locks:
             return
-        todo = [name for name in hosts if name not in self.locked_hosts]
+        wanted = [name for name in hosts if name not in self.locked_hosts]
+        self.group_locks.lock_for_changes(wanted, lambda: self._is_stopping)
         end = time.monotonic() + self.lock_timeout
         reported = ""
-        while todo:
-            self.lock_attempts |= dict.fromkeys(todo)
-            answers = self.runner.map(todo, lambda host: self._placement.lock(host, self.nr.config, self.owner))
-            self.locked_hosts |= {name for name in todo if answers.get(name) == ""}
-            todo = [name for name in todo if name not in self.locked_hosts]
+        while wanted:
+            self.lock_attempts |= dict.fromkeys(wanted)
+            answers = self.runner.map(wanted, lambda host: self._placement.lock(host, self.nr.config, self.owner))
+            todo = [name for name in wanted if answers.get(name) != ""]
             if not todo:
+                self.locked_hosts.update(wanted)
                 return
+            # Take all or none. Two runs that kept a part each would wait for each other.
+            self._unlock_hosts([name for name in wanted if name not in todo])
             holder = answers.get(todo[0], "an unknown run, since the host did not answer")
             if self._is_stopping:
                 raise CancelledError(f"The run was interrupted while {todo[0]} was locked by {holder}.")
@@ -237,11 +244,17 @@ class ChainRun:
                 self.emit("waiting", problems=[problem])
             reported = problem
             interruption = self.state.aborted if self.uninterruptible else self.state.stop
-            interruption.wait(_MAX_PAUSE / 2)
+            interruption.wait(random.uniform(_MIN_PAUSE, _MAX_PAUSE))  # noqa: S311  so that two runs do not meet again
 
     def unlock(self) -> None:
         """Release all locks of this run."""
-        self.runner.map(self.lock_attempts, lambda host: self._placement.unlock(host, self.nr.config, self.owner))
+        try:
+            self._unlock_hosts(self.lock_attempts)
+        finally:
+            self.group_locks.release()
+
+    def _unlock_hosts(self, names: Iterable[str]) -> None:
+        self.runner.map(names, lambda host: self._placement.unlock(host, self.nr.config, self.owner))
 
     # Chains
 
@@ -348,6 +361,7 @@ class ChainRun:
     def _start_background(self, stage: Stage, path: str) -> bool:
         """Start a stage in another thread. Return False if no thread can start."""
         other = replace(self, runner=HostRunner(self.nr, self.state.branch()), stages=[], background=[])
+        other.group_locks = self.group_locks
         index = len(self.stages)
         unfinished = self._not_reached_report(stage, path, "The stage did not end.")
 
@@ -582,6 +596,11 @@ class ChainRun:
             return ()
         if failed := self._join_background(self.background):
             return (failed,)
+        try:
+            if self.takes_locks:
+                self.group_locks.lock_for_turns(batch, lambda: self._is_stopping)
+        except NornirStackError as error:
+            return (str(error),)
         for check in guard_checks(batch, self.nr.inventory, is_first=is_first):
             if problems := self._wait_for_check(check, path, []):
                 return problems

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -17,7 +16,6 @@ from nornir_stack.execution.chain_run import ChainRun
 from nornir_stack.execution.events import Emitter
 from nornir_stack.execution.history import new_run
 from nornir_stack.execution.host_tasks import format_error
-from nornir_stack.execution.locks import inventory_lock
 from nornir_stack.execution.nesting import IS_IN_RUN, require_no_outer_run
 from nornir_stack.execution.requirements import require_installed
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
@@ -74,10 +72,9 @@ def execute(
     with SignalHandler(state, emit):
         outside = IS_IN_RUN.set(True)
         try:
-            with inventory_lock(nr.inventory, owner, wait, state.stop.is_set) if run.takes_locks else nullcontext():
-                run.lock(acting)
-                if run.run_chain(chain, ""):
-                    run.require_hosts_in_limit()
+            run.lock(acting)
+            if run.run_chain(chain, ""):
+                run.require_hosts_in_limit()
         except Exception as problem:  # the report of what was done is more important than the error
             if not isinstance(problem, NornirStackError) and not run.stages:
                 raise  # a bug, before there is anything to report

@@ -1,4 +1,4 @@
-"""Locks: one run at a time on a host, and one run of an inventory on this machine."""
+"""Locks: one run at a time on a host, and one run of an inventory or group on this machine."""
 
 from __future__ import annotations
 
@@ -62,17 +62,21 @@ _PAUSE = 0.2
 
 
 @contextmanager
-def inventory_lock(inventory: Inventory, who: str, wait: float, stopping: Callable[[], bool]) -> Iterator[None]:
-    """Hold the lock of an inventory (its hosts and their addresses). It ends with this process, whatever happens.
+def inventory_lock(
+    inventory: Inventory, who: str, wait: float, stopping: Callable[[], bool], *, group: str = ""
+) -> Iterator[None]:
+    """Hold the lock of an inventory (its hosts and their addresses), or of one of its groups. It ends with this process, whatever happens.
 
     Args:
         inventory: Two inventories with the same hosts share a lock.
         who: One line that describes the run.
         wait: Seconds to wait for another run, before LockedError is raised.
         stopping: Returns whether the run was interrupted. Then CancelledError is raised.
+        group: The name of a group or cluster. Its lock is independent of that of the inventory.
     """
     hosts = sorted(f"{name} {host.hostname}" for name, host in inventory.hosts.items())
-    path = state_folder() / "locks" / hashlib.sha256("\n".join(hosts).encode()).hexdigest()[:16]
+    lines = [*hosts, group] if group else hosts
+    path = state_folder() / "locks" / hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]
     end = time.monotonic() + wait
     with _opened(path) as lock:
         while True:
@@ -84,7 +88,8 @@ def inventory_lock(inventory: Inventory, who: str, wait: float, stopping: Callab
                     raise CancelledError("The run was interrupted while it waited for another run of this inventory.") from None
                 if time.monotonic() > end:
                     lock.seek(0)
-                    raise LockedError("This inventory", lock.read().strip() or "another run") from None
+                    where = f"The group '{group}'" if group else "This inventory"
+                    raise LockedError(where, lock.read().strip() or "another run") from None
                 time.sleep(_PAUSE)
         with suppress(OSError):  # on a full disk the lock is still held, but its owner is unknown
             lock.truncate(0)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 import pytest
 
 from nornir_stack.cli import exec as exec_command
 from nornir_stack.cli.main import main
+from nornir_stack.connections.local import LocalTransport
+from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.redaction import remember_secret
 from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
 
@@ -61,12 +64,12 @@ def test_a_command_that_hangs_ends_after_the_timeout(capsys: pytest.CaptureFixtu
 
 def test_only_a_read_runs_next_to_another_run(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """The message names --read-only, which takes no lock."""
-    from nornir_stack.execution.locks import inventory_lock  # noqa: PLC0415
-    from nornir_stack.inventory import load  # noqa: PLC0415
-
-    with inventory_lock(load(place / "inventory").inventory, "root@ctrl", 0, lambda: False):
+    with closing(ShellConnection(LocalTransport())) as holder:
+        holder.lock(str(place / "lock"), "root@ctrl")
         assert main(["exec", "echo up", "--limit", "db1"]) == 4
-        assert "locked by root@ctrl. If your command changes nothing, repeat it with --read-only." in capsys.readouterr().err
+        error = capsys.readouterr().err
+        assert "locked by root@ctrl." in error
+        assert "If your command changes nothing, repeat it with --read-only." in error
         assert printed(capsys, "echo up", "--limit", "db1", "--read-only") == (0, "db1\nup\n")
 
 

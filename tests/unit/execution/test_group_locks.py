@@ -1,0 +1,122 @@
+"""Two runs wait for each other only if their hosts depend on each other."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+
+from nornir_stack import Chain, Cluster, LockedError, Node, Stage, chain, hosts, interrupts_host
+from tests.unit.fleets import fleet
+from tests.unit.scripted import reasons
+
+GROUPS = {
+    "app": ["a1", "a2"],
+    "cache": ["c1"],
+    "db": ["db1"],
+    "loadbalancer": ["lb1"],
+    "hypervisor": ["hv1"],
+    "api": ["api1", "api2"],
+}
+
+
+@pytest.fixture
+def site(scripted):
+    return scripted(fleet(GROUPS, {name: {"connection": "none"} for name in GROUPS["api"]}))
+
+
+def change(task):
+    return Node(task).result()
+
+
+def join(task, *, seed):
+    raise AssertionError(seed)
+
+
+restart = interrupts_host(change)
+
+
+@contextmanager
+def other_run(site, task, host):
+    """Let another run do a task, and then stay until the block ends."""
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    @chain(hosts=hosts(host))
+    def stay(run):
+        run.stage("first", [task], hosts(host))
+        has_begun.set()
+        may_end.wait(60)
+
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(stay().run, site.nr)
+        try:
+            assert has_begun.wait(60)
+            yield
+        finally:
+            may_end.set()
+        assert running.result().ok
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ((change, "a1"), (change, "a2")),
+        ((change, "db1"), (restart, "a1")),
+        ((restart, "a1"), (change, "a2")),
+        ((restart, "a1"), (restart, "c1")),
+    ],
+)
+def test_runs_on_independent_hosts_do_not_wait(site, first, second):
+    """Hosts of one group are independent until both are interrupted."""
+    with other_run(site, *first):
+        assert site.run(second[0], on=hosts(second[1]), wait=0).ok
+
+
+@pytest.mark.parametrize(("first", "second"), [("db1", "lb1"), ("hv1", "db1"), ("api1", "api2")])
+def test_the_parts_of_a_site_have_one_lock(site, first, second):
+    """It ends with the run."""
+    with other_run(site, change, first), pytest.raises(LockedError, match="This inventory is locked"):
+        site.run(change, on=hosts(second), wait=0)
+    assert site.run(change, on=hosts(second), wait=0).ok
+
+
+def test_a_cluster_has_one_lock(site):
+    """Its hosts need no common group."""
+    Cluster("kv", hosts("a1", "c1"), observe=change, bootstrap=change, join=join)
+    with other_run(site, change, "a1"), pytest.raises(LockedError, match="'kv' is locked"):
+        site.run(change, on=hosts("c1"), wait=0)
+
+
+def test_two_runs_do_not_interrupt_one_group(site):
+    """Each would count on the host of the other."""
+    with other_run(site, restart, "a1"):
+        assert "The group 'app' is locked" in reasons(site.run(restart, on=hosts("a2"), wait=0))
+        assert "The group 'app' is locked" in reasons(site.run(restart, on=hosts("hv1"), wait=0))
+    assert site.run(restart, on=hosts("a2"), wait=0).ok
+
+
+@pytest.mark.parametrize("background", [False, True])
+def test_a_stage_locks_the_site_when_it_gets_there(site, background):
+    """A chain function can go beyond the hosts that it has declared."""
+
+    @chain(hosts=hosts("a1"))
+    def further(run):
+        run.stage("database", [change], hosts("db1"), background=background)
+
+    with other_run(site, change, "lb1"):
+        assert "This inventory is locked" in reasons(site.run(further(), wait=0))
+    assert [site.run(further(), wait=0).ok for _ in range(2)] == [True, True]
+
+
+def test_a_run_keeps_no_host_while_it_waits_for_another(site, monkeypatch):
+    """Otherwise two runs that each got one host would wait until both fail."""
+    events, answers = [], iter(["bob"])
+
+    def lock(host, *_):
+        events.append(f"lock {host.name}")
+        return next(answers, "") if host.name == "a2" else ""
+
+    monkeypatch.setattr("nornir_stack.execution.locks.lock_host", lock)
+    monkeypatch.setattr("nornir_stack.execution.locks.unlock_host", lambda host, _: events.append(f"unlock {host.name}"))
+    assert Chain("both", Stage("change", [change], hosts("a1", "a2"))).run(site.nr, wait=600).ok
+    assert [event for event in events if "a1" in event] == ["lock a1", "unlock a1", "lock a1", "unlock a1"]
