@@ -1,7 +1,5 @@
 """Install a peer of the benchmarks in an environment of its own below ~/.cache."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
@@ -15,9 +13,9 @@ PEERS = {  # the packages of each program in peers/
     "ssh2": "ssh2-python==1.2.0.post1",
     "paramiko": "paramiko==5.1.0",
     "pssh": "parallel-ssh==2.16.0.post1",
-    "netmiko": "nornir==3.6.0 nornir-netmiko==1.0.1 netmiko==4.8.0",
+    "netmiko": "nornir==3.7.0 nornir-netmiko==1.0.1 netmiko==4.8.0",
     "pyinfra": "pyinfra==3.10.0",
-    "ansible": "ansible-core==2.19.15",
+    "ansible": "ansible-core==2.22.1",
     "clustershell": "ClusterShell==1.10.1",
     "openssh": "",
 }

@@ -8,8 +8,6 @@ each figure, the minimum and the maximum in brackets, and the ratio to the best 
 runs only once. stderr has each run, with the processor time of the client and of the hosts.
 """
 
-from __future__ import annotations
-
 import argparse
 import compileall
 import filecmp

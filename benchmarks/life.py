@@ -9,8 +9,6 @@ Clients write through the load balancer, except while the cluster forms. Their l
 commit. The benchmark ends with an error if such a commit is missing afterwards.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import subprocess

@@ -6,8 +6,6 @@ No command connects to a host. They run in turn, so that other load on this mach
 default of 15 rounds. On a busy machine, only the processor time has a meaning.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import statistics

@@ -1,12 +1,10 @@
 """Follow the tutorial on a fresh Debian, and print the time of each step.
 
-    sudo python3 benchmarks/tutorial.py [bookworm|trixie]
+    scripts/as-root .venv/bin/python -m benchmarks.tutorial [bookworm|trixie]
 
-The Debian is a minimal one without Python, in a container. It shares the network and the certificate authorities of this machine. The
+The Debian is a minimal one in a container, with the Python, the network and the certificate authorities of this machine. The
 time does not include its creation, which needs mmdebstrap. The lab has another name and network, so that a running demo stays.
 """
-
-from __future__ import annotations
 
 import argparse
 import json
@@ -15,6 +13,8 @@ import subprocess
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
+
+from tests.own_python import copy_python
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGE = ROOT / "docs/tutorial/index.md"
@@ -80,6 +80,7 @@ def main() -> int:
         tree = f"{folder}/debian"
         print(f"Creating a Debian {suite}", flush=True)
         subprocess.run(["sh", "-ec", _CREATE, "sh", tree, suite], cwd=ROOT, check=True)
+        copy_python(Path(tree))
         container = ["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", _ENTER, "sh", tree]
         return subprocess.run([*container, script(PAGE.read_text())], check=False).returncode
 

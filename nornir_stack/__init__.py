@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import logging
-import warnings
 from typing import TYPE_CHECKING
 
 import lazy_loader
@@ -32,16 +31,14 @@ def _redact_record(record: logging.LogRecord) -> bool:
     from nornir_stack.redaction import redact  # noqa: PLC0415  imported on first use, as all names
 
     record.msg, record.args = redact(record.getMessage()), None
+    if record.exc_info:
+        record.exc_text, record.exc_info = redact(logging.Formatter().formatException(record.exc_info)), None
     return True
 
 
 # If the user adds a handler (Nornir's own writes nornir.log), the arguments and the traceback of any task can contain a secret.
-logging.getLogger("nornir.core").addFilter(_redact_record)
-logging.getLogger("nornir.core.task").addFilter(_redact_record)
-
-# asyncssh 2.24 imports the DSA classes, for which cryptography 51 warns (pyca/cryptography #15597), whatever keys are used.
-# Users cannot change that.
-warnings.filterwarnings("ignore", "DSA is deprecated", module=r"asyncssh\.")
+for _logger in ("nornir.core", "nornir.core.inventory", "nornir.core.operations", "nornir.core.run", "nornir.core.task"):
+    logging.getLogger(_logger).addFilter(_redact_record)
 
 
 def open(path: str | Path = "inventory") -> Nornir:  # noqa: A001  `nr = nornir_stack.open("inventory")`; not in __all__

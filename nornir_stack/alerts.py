@@ -306,7 +306,7 @@ def _read_state(path: Path) -> dict[str, Incident]:
         fields = _FORMAT.parse_json(path.read_text(encoding="utf-8"), where=str(path))
         incidents = fields["incidents"] if isinstance(fields.get("incidents"), list) else fields.items()
         return {part: _parse_incident(incident) for part, incident in incidents}
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return {}  # the first run. After a damaged file the problems are reported again
 
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import threading
 from functools import lru_cache, wraps
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable
 
-T = TypeVar("T")
 
-
-def shared_cache(*, size: int) -> Callable[[Callable[..., T]], Callable[..., T]]:
+def shared_cache[T](*, size: int) -> Callable[[Callable[..., T]], Callable[..., T]]:
     """Keep the last `size` results of a function, by its arguments. A thread waits while another one computes.
 
     With `lru_cache` alone, all hosts of a stage would miss the cache at the same moment, and each would compute the value.

@@ -7,15 +7,17 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeAlias, overload
-
-from typing_extensions import TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, overload
 
 from nornir_stack.arguments import check_texts
 from nornir_stack.errors import UsageError, as_sentences
 from nornir_stack.node import Node
 from nornir_stack.results import function_name
 from nornir_stack.selection import require_selector
+from nornir_stack.signatures import signature_of
+lazy from nornir_stack.execution.executor import execute
+lazy from nornir_stack.reports.kernel import notebook_shell
+lazy from nornir_stack.reports.notebook import run_in_notebook
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -30,10 +32,7 @@ if TYPE_CHECKING:
     from nornir_stack.results import Report, Result, Survey
     from nornir_stack.selection import Selector
 
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True, default=Any)
-P = ParamSpec("P")
-Serial: TypeAlias = "int | str | Sequence[int | str] | None"
+type Serial = int | str | Sequence[int | str] | None
 
 # Nornir's `run()` has these parameters, so they never reach a task.
 _RESERVED_PARAMETERS = frozenset({"name", "severity_level", "raise_on_error", "on_good", "on_failed"})
@@ -44,7 +43,7 @@ _NAMED = (inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.Parameter.KEYWORD_ONL
 
 
 @dataclass(frozen=True)
-class BoundTask(Generic[T_co]):
+class BoundTask[T = Any]:
     """A task function with its arguments, and a timeout in seconds for each host. The parameter is the type of its result's value."""
 
     function: Callable[..., Any]
@@ -60,13 +59,13 @@ class BoundTask(Generic[T_co]):
         """Explain the mistake if Nornir asks for this."""
         raise AttributeError(f"bind() is for stages and checks. Give Nornir the arguments instead: nr.run({self.name}, ...).")
 
-    def with_timeout(self, timeout: float) -> BoundTask[T_co]:
+    def with_timeout(self, timeout: float) -> BoundTask[T]:
         """Return the same task with a timeout in seconds for each host."""
         return replace(self, timeout=timeout)
 
 
 @overload
-def bind(function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask[T]: ...
+def bind[T](function: Callable[..., Result[T]], /, **arguments: Any) -> BoundTask[T]: ...
 @overload
 def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask: ...
 def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
@@ -75,16 +74,12 @@ def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
     Raises:
         UsageError: The arguments do not fit the function, or text is given for a flag or a list, or is not one of the choices.
     """
-    require_no_chain(function)
+    require_task(function)
     if isinstance(function, partial):
         if function.args:
             raise UsageError(f"{function_name(function.func)}: bind its arguments by name.")
         return bind(function.func, **{**function.keywords, **arguments})
-    if inspect.iscoroutinefunction(function):  # a call would succeed without running the body
-        raise UsageError(f"{function_name(function)}: a task cannot be 'async def'. Write it with 'def'.")
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):  # likewise
-        raise UsageError(f"{function_name(function)}: a task cannot have 'yield'. Return its result.")
-    signature = inspect.signature(function)
+    signature = signature_of(function)
     if taken := _RESERVED_PARAMETERS.intersection(signature.parameters):
         raise UsageError(f"{function_name(function)}: Nornir reserves the parameter name '{min(taken)}'. Choose another name.")
     if "dry_run" in arguments:  # the report would count changes that were not made, or a plugin would write in a dry run
@@ -100,15 +95,19 @@ def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
     return BoundTask(function, arguments)
 
 
-def require_no_chain(function: Callable[..., object] | Chain) -> None:
-    """Raise UsageError if a chain, or the function that creates one, is given as a task."""
+def require_task(function: Callable[..., object] | Chain) -> None:
+    """Raise UsageError for a chain, a function that creates one, a coroutine or a generator."""
     if isinstance(function, Chain):
         raise UsageError(f"{function.name}: {_NOT_A_TASK}")
-    if inspect.signature(function).return_annotation in (Chain, "Chain"):
+    if signature_of(function).return_annotation in (Chain, "Chain"):
         raise UsageError(f"{function_name(function)}: {_NOT_A_TASK}")
+    if inspect.iscoroutinefunction(function):  # its body would run after the call, without the engine's guards
+        raise UsageError(f"{function_name(function)}: a task cannot be 'async def'. Write it with 'def'.")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):  # likewise
+        raise UsageError(f"{function_name(function)}: a task cannot have 'yield'. Return its result.")
 
 
-def interrupts_host(function: Callable[Concatenate[Task, P], T]) -> Callable[Concatenate[Task, P], T]:
+def interrupts_host[**P, T](function: Callable[Concatenate[Task, P], T]) -> Callable[Concatenate[Task, P], T]:
     """Make a task that can cut off or restart its host wait for its turn (`Node.wait_for_turn`) before it begins.
 
     Hosts that share a group then run it one after the other, in a chain, under `nr.run` and as a subtask. Before each host, the guards
@@ -136,7 +135,7 @@ def to_bound_task(task: Callable[..., Any] | BoundTask) -> BoundTask:
 
 
 @dataclass(frozen=True)
-class Check(Generic[T]):
+class Check[T]:
     """A condition on several hosts.
 
     Attributes:
@@ -224,7 +223,7 @@ class Stage:
 
 
 @dataclass(frozen=True)
-class Plan(Generic[T]):
+class Plan[T]:
     """A decision at run time: read the hosts, then choose the next parts. Only the rounds in which Galera starts members use it.
 
     Attributes:
@@ -334,8 +333,6 @@ class Chain:
             LockedError: Another run has a lock. Nothing was changed.
             Interrupted: The run was interrupted. The exception has the report.
         """
-        from nornir_stack.execution.executor import execute  # noqa: PLC0415  it imports this module
-        from nornir_stack.reports.kernel import notebook_shell  # noqa: PLC0415  likewise
 
         def run(*more: Listener) -> Report:
             everyone = (*listeners, *more)
@@ -354,7 +351,6 @@ class Chain:
 
         if not notebook_shell():
             return run()
-        from nornir_stack.reports.notebook import run_in_notebook  # noqa: PLC0415  only notebooks need it
 
         return run_in_notebook(run)
 
@@ -391,7 +387,7 @@ class FunctionChain(Chain):
         return f"Chain({self.name!r})"
 
 
-def chain(
+def chain[**P](
     name: str = "", *, hosts: Selector, needs: Sequence[type[Client[Any]]] = (), locks: bool = True
 ) -> Callable[[Callable[Concatenate[Run, P], None]], Callable[P, Chain]]:
     """Make a chain of a function that reads hosts, refuses and runs stages. Its first parameter is a `Run`.
@@ -413,7 +409,7 @@ def chain(
     def decorate(function: Callable[Concatenate[Run, P], None]) -> Callable[P, Chain]:
         if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):  # a call would not run the body
             raise UsageError(f"{function_name(function)}: a chain function cannot be 'async def' or have 'yield'.")
-        run_parameter, *others = inspect.signature(function).parameters.values()
+        _run, *others = signature_of(function).parameters.values()
         if any(parameter.kind not in _NAMED for parameter in others):
             raise UsageError(
                 f"{function_name(function)}: each parameter of a chain function needs a name, without '/', '*args' or '**'."
@@ -431,8 +427,8 @@ def chain(
 
         # help() and the command line show these.
         create.__dict__["__signature__"] = signature
-        create.__annotations__ = {**function.__annotations__, "return": Chain}
-        create.__annotations__.pop(run_parameter.name, None)
+        annotations = {one.name: one.annotation for one in others if one.annotation is not one.empty}
+        create.__annotations__ = {**annotations, "return": Chain}
         return create
 
     return decorate

@@ -12,7 +12,7 @@ import time
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from threading import Condition, Event
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakKeyDictionary
 
 from nornir.core.state import GlobalState
@@ -29,8 +29,6 @@ if TYPE_CHECKING:
     from nornir_stack.execution.turns import Turns
     from nornir_stack.remote_files.files import FileState
 
-R = TypeVar("R")
-H = TypeVar("H")
 _MIN_SECONDS = 0.01
 _NEVER = Event()
 
@@ -325,7 +323,7 @@ class ChangeGate:
         if self.dry_run or self._deadline.read_only:
             require_watched(self._host, what)
 
-    def checked(self, handle: H, what: str) -> H:
+    def checked[H](self, handle: H, what: str) -> H:
         """Return a connection if `what` may still start. Opening the connection may have taken long."""
         self._deadline.check(what)
         return handle
@@ -334,7 +332,7 @@ class ChangeGate:
         """Sleep between two reads. Raise CancelledError or TimedOutError as soon as `what` may not continue."""
         self._deadline.wait(seconds, what)
 
-    def read(self, what: str, send: Callable[[], R], *, ignore_pending: bool = False) -> R:
+    def read[R](self, what: str, send: Callable[[], R], *, ignore_pending: bool = False) -> R:
         """Read something.
 
         Args:
@@ -351,7 +349,7 @@ class ChangeGate:
         self._deadline.check_finished(what)
         return found
 
-    def recent(
+    def recent[R](
         self, key: Hashable, read: Callable[[], R], *, max_age: float = 3.0, is_usable: Callable[[R], bool] = lambda _: True
     ) -> R:
         """Return a recent answer of this host, or call `read`. A change of any host discards all answers of the run.
@@ -374,7 +372,7 @@ class ChangeGate:
         self._answers.values[key] = answer, read_at
         return cast("R", answer)
 
-    def change(
+    def change[R](
         self,
         what: str,
         send: Callable[[], R],

@@ -6,7 +6,7 @@ It is the logger `nornir_stack.commands` at level DEBUG, so programs and noteboo
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from nornir_stack.commands import Output
 from nornir_stack.redaction import redact, redact_lines
@@ -14,13 +14,12 @@ from nornir_stack.redaction import redact, redact_lines
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-R = TypeVar("R")
 LOGGER = logging.getLogger("nornir_stack.commands")
 _MAX_LINES = 100  # of one answer. A task may read a whole log file
 _VARIABLE = {"Variable_name", "Value"}  # the columns of SHOW STATUS and SHOW VARIABLES
 
 
-def send_logged(host: str, command: str, send: Callable[[], R], describe: Callable[[R], list[str]] | None = None) -> R:
+def send_logged[R](host: str, command: str, send: Callable[[], R], describe: Callable[[R], list[str]] | None = None) -> R:
     """Call `send`, which sends a command to a host, and return its answer. Log both without secrets.
 
     Args:

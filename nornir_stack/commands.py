@@ -1,7 +1,5 @@
 """Commands as values. Arguments are quoted, shell scripts are the marked exception, and secrets go only to stdin."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from dataclasses import dataclass, field

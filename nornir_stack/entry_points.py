@@ -1,7 +1,5 @@
 """The entry points of all installed packages."""
 
-from __future__ import annotations
-
 import os
 import sys
 from functools import lru_cache

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from enum import Enum
+from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from nornir_stack.redaction import redact
@@ -109,7 +109,7 @@ class DryRunUnknownError(NornirStackError):
         self.after = after
 
 
-class ConnectReason(str, Enum):
+class ConnectReason(StrEnum):
     """Why a connection failed. Code decides by this, never by the text of the error."""
 
     OTHER = "other"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, cast, overload
 
 from nornir.core.task import Result as NornirResult
 
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.shell.connection import ShellConnection
 
-T = TypeVar("T")
 READ_SECONDS = 60.0
 CHANGE_SECONDS = 900.0
 _SHOWN_LINES = 10  # in an error
@@ -188,7 +187,7 @@ class Node:
         output = self._change(wanted, timeout, description=description, diff=diff, idempotent=idempotent)
         return PendingOutput(wanted, 0, b"", b"", 0.0) if output is None else _checked(output, exit_codes)
 
-    def wait_until(
+    def wait_until[T](
         self,
         what: str,
         read: Callable[[], T],
@@ -519,7 +518,7 @@ class Node:
 
     # Results and other tasks
 
-    def run_task(self, task: Callable[..., Result[T]], /, **arguments: Any) -> T | None:
+    def run_task[T](self, task: Callable[..., Result[T]], /, **arguments: Any) -> T | None:
         """Run another task as a step of this one, and return its value.
 
         If that task depends on a change that a dry run did not make, the dry run reports the whole task as one change, such as
@@ -543,13 +542,13 @@ class Node:
             return result.value
         if not isinstance(result, NornirResult):
             return result
-        result.name = name  # type: ignore[assignment]  # Nornir declares only None
+        result.name = name
         self.task.results.append(result)
         if result.failed:
             raise NornirStackError(f"{self.name}: {name} failed: {result}")
         return result.result
 
-    def cached(self, key: str, read: Callable[[], T]) -> T:
+    def cached[T](self, key: str, read: Callable[[], T]) -> T:
         """Return a fact that cannot change while the system runs. It is read once for each connection."""
         facts = self._shell().facts
         if key not in facts:
@@ -557,9 +556,9 @@ class Node:
         return cast("T", facts[key])
 
     @overload
-    def result(self, value: Callable[[], T]) -> Result[T]: ...
+    def result[T](self, value: Callable[[], T]) -> Result[T]: ...
     @overload
-    def result(self, value: T) -> Result[T]: ...
+    def result[T](self, value: T) -> Result[T]: ...
     @overload
     def result(self) -> Result[None]: ...
     def result(self, value: Any = None) -> Result[Any]:

@@ -1,7 +1,5 @@
 """Folders that the library uses, on this machine and on hosts."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

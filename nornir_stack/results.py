@@ -10,33 +10,36 @@ import json
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from enum import Enum
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from enum import StrEnum
+from typing import TYPE_CHECKING, Any, cast
 
 from nornir.core.exceptions import NornirExecutionError
 from nornir.core.task import AggregatedResult, MultiResult
 from nornir.core.task import Result as NornirResult
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
+lazy from rich.text import Text
 
 from nornir_stack.errors import ConnectReason, LaterFormatError, NornirStackError, RefusedError, UsageError
 from nornir_stack.redaction import redact, redact_data, redact_fields
 from nornir_stack.stored_formats import StoredFormat
+lazy from nornir_stack.reports.html import render_fragment, render_survey
+lazy from nornir_stack.reports.notebook import is_shown
+lazy from nornir_stack.reports.terminal import report_text
+lazy from nornir_stack.reports.values import short_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from nornir.core.inventory import Host
     from pandas import DataFrame
-    from rich.text import Text
 
 
-T = TypeVar("T")
 REPORT_VERSION = 1
 _FORMAT = StoredFormat("the report", REPORT_VERSION)
 
 
-class Status(str, Enum):
+class Status(StrEnum):
     """The outcome of a task on a host, of a host in a stage, or of a stage."""
 
     OK = "ok"
@@ -48,9 +51,6 @@ class Status(str, Enum):
     CANCELLED = "cancelled"
     NOT_REACHED = "not reached"
     UNKNOWN = "unknown"
-
-    def __str__(self) -> str:
-        return self.value
 
     @property
     def is_failure(self) -> bool:
@@ -78,7 +78,7 @@ def worst_status(statuses: Iterable[Status]) -> Status:
     return next((status for status in _WORST_FIRST if status in found), Status.SKIPPED)
 
 
-class Result(NornirResult, Generic[T]):
+class Result[T](NornirResult):
     """The result of a task on one host: Nornir's Result, with a typed `value`.
 
     Attributes:
@@ -260,8 +260,6 @@ class _PlainText(str):
     __slots__ = ()
 
     def __rich__(self) -> Text:
-        from rich.text import Text  # noqa: PLC0415  slow
-
         return Text(self)
 
 
@@ -335,7 +333,7 @@ class Report(_Printable):
                 return report
         raise UsageError(f"Unknown stage '{name}'. The report has: {', '.join(stage.name for stage in self.stages)}")
 
-    def value(self, task: Callable[..., Result[T]], host: str) -> T:
+    def value[T](self, task: Callable[..., Result[T]], host: str) -> T:
         """Get the last value that a task returned on a host.
 
         Raises:
@@ -419,14 +417,10 @@ class Report(_Printable):
 
     def _repr_html_(self) -> str:
         """Render the report for a notebook."""
-        from nornir_stack.reports.html import render_fragment  # noqa: PLC0415  it imports this module
-
         return render_fragment(self)
 
     def _ipython_display_(self) -> None:
         """Show nothing if the cell already shows this run. Otherwise, the exception makes IPython use the other methods."""
-        from nornir_stack.reports.notebook import is_shown  # noqa: PLC0415  it imports this module
-
         if not is_shown(self.run):
             raise NotImplementedError
 
@@ -508,8 +502,6 @@ class RunFailedError(NornirStackError, NornirExecutionError):
 
 
 def _text_of(report: Report, *, verbose: bool = False) -> str:
-    from nornir_stack.reports.terminal import report_text  # noqa: PLC0415  it imports this module
-
     return report_text(report, verbose=verbose)
 
 
@@ -557,7 +549,7 @@ def function_name(task: Callable[..., Any]) -> str:
 
 
 @dataclass(frozen=True)
-class Survey(Mapping[str, T]):
+class Survey[T](Mapping[str, T]):
     """The answers of hosts to one read: a mapping of host to value, in the order of the inventory.
 
     Attributes:
@@ -607,14 +599,10 @@ class Survey(Mapping[str, T]):
 
     def _repr_html_(self) -> str:
         """Render the survey for a notebook."""
-        from nornir_stack.reports.html import render_survey  # noqa: PLC0415  it imports this module
-
         return render_survey(self)
 
     def _repr_pretty_(self, printer: Any, _cycle: bool) -> None:
         """Show a line for each host in IPython, and in the text version that a notebook file keeps."""
-        from nornir_stack.reports.values import short_text  # noqa: PLC0415  it imports this module
-
         lines = [f"{host}: {short_text(to_plain_data(value))}" for host, value in self.items()]
         printer.text("\n".join([*lines, *self.missing_problems()]))
 

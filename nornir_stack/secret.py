@@ -1,7 +1,5 @@
 """Secrets: references that are resolved when a task needs them, and values that are hidden everywhere."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -81,7 +79,7 @@ class Secret:
 def _from_env(name: str) -> str:
     try:
         return os.environ[name]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise SecretError("the environment variable is not set") from None
 
 
@@ -91,7 +89,7 @@ def _from_file(path: str) -> str:
         return (_read_pipe(file) if file.is_fifo() else file.read_text("utf-8-sig")).rstrip("\n")
     except OSError as error:
         raise SecretError(str(error.strerror)) from None
-    except (ValueError, RuntimeError):
+    except ValueError, RuntimeError:
         raise SecretError("it is not the path of a UTF-8 text file") from None
 
 
@@ -151,7 +149,7 @@ def _run_command(line: str) -> str:
         raise SecretError(
             f"cannot start the program: {error.strerror}. Use its full path, since cron has a short PATH"
         ) from None
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         raise SecretError("it is not a valid command line, or its output is not UTF-8 text") from None
     return done.stdout.rstrip("\n")
 

@@ -30,7 +30,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Protocol, TypeVar, Union
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Protocol
 
 from pydantic import AfterValidator, BeforeValidator, Field, Strict, StringConstraints
 from pydantic_core import core_schema
@@ -51,9 +51,6 @@ class Settings(Protocol):
     """A frozen dataclass with the inventory key of its data."""
 
     key: ClassVar[str]
-
-
-S = TypeVar("S", bound=Settings)
 
 
 def without_zone(text: str) -> str:
@@ -114,8 +111,8 @@ def matching(pattern: str, what: str) -> AfterValidator:
     return _Matching(check, pattern, what)
 
 
-# One error for a wrong address, not one for each family. Union: pydantic evaluates the types, also on Python 3.10.
-Address = Annotated[Union[IPv4Address, IPv6Address], BeforeValidator(_address)]  # noqa: UP007
+# One error for a wrong address, not one for each family.
+Address = Annotated[IPv4Address | IPv6Address, BeforeValidator(_address)]
 PositiveInt = Annotated[int, Strict(), Field(ge=1)]
 NonNegativeInt = Annotated[int, Strict(), Field(ge=0)]
 Port = Annotated[int, Strict(), Field(ge=1, le=65535)]
@@ -176,7 +173,7 @@ class Route:
     is_shared: bool = False  # other hosts with this route lead to the same network, not to one with equal addresses
 
 
-def settings_of(host: Host, cls: type[S]) -> S:
+def settings_of[S: Settings](host: Host, cls: type[S]) -> S:
     """Get the settings of a host: the data of the host over those of its groups over the defaults, merged deeply.
 
     Each call reads the data again (some ten microseconds). So a script may change them.

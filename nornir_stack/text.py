@@ -6,7 +6,7 @@ import difflib
 import hashlib
 import re
 from collections import defaultdict
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import RefusedError, UsageError
@@ -37,7 +37,7 @@ def parse_cutoff(text: str, now: datetime) -> datetime:
         raise UsageError(f"{text!r} is not a date. Write 2016-03-18 or 2016-03-18T19:30:07Z (UTC), or an age such as 90d.")
     year, month, day, hour, minute, second = (int(part or 0) for part in found.groups())
     try:
-        when = datetime(year, month, day, hour, minute, second, tzinfo=timezone.utc)
+        when = datetime(year, month, day, hour, minute, second, tzinfo=UTC)
     except ValueError as why:
         swapped = f". Did you mean {year:04}-{day:02}-{month:02}?" if month > _MONTHS and 1 <= day <= _MONTHS else ""
         raise UsageError(f"{text!r} is not a date ({why}){swapped}") from None

@@ -1,21 +1,19 @@
 """Convert plain data, as YAML has it, to frozen dataclasses. Each problem has a path and a sentence, never a secret."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
-from typing import Any, NamedTuple, TypeVar, Union, cast, get_args, get_type_hints
+from typing import Any, NamedTuple, cast, get_args, get_type_hints
 
 from pydantic import BaseModel, ConfigDict, ValidationError, create_model
 
 from nornir_stack.redaction import MIN_LENGTH
 from nornir_stack.secret import Secret, is_reference
+from nornir_stack.signatures import without_alias
 from nornir_stack.text import did_you_mean
 
-S = TypeVar("S")
-DataPath = tuple[Union[str, int], ...]  # noqa: UP007  evaluated when the module is read, on 3.10 too
+DataPath = tuple[str | int, ...]
 _MAX_LISTED_KEYS = 12
 _REFERENCE_SYNTAX = "Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`."
 PLAIN_SECRET = f"a password in plain text. {_REFERENCE_SYNTAX}"
@@ -60,7 +58,7 @@ class ValidationProblem(NamedTuple):
         return ValidationProblem((*above, *self.path), self.text)
 
 
-def validate(cls: type[S], data: Any) -> tuple[S | None, list[ValidationProblem]]:
+def validate[S](cls: type[S], data: Any) -> tuple[S | None, list[ValidationProblem]]:
     """Convert data to a dataclass, which may contain others. Return None and all problems if the data are wrong.
 
     An unknown key is a problem. So is a ValueError from a `__post_init__`. Text in the place of a secret becomes a secret, and
@@ -87,7 +85,7 @@ def _with_secret(data: Any, path: DataPath) -> Any:
     return copy
 
 
-def _validate(cls: type[S], data: Any) -> tuple[S | None, list[ValidationProblem]]:
+def _validate[S](cls: type[S], data: Any) -> tuple[S | None, list[ValidationProblem]]:
     model = _model(cast("Any", cls))
     try:
         value: S = getattr(model.model_validate({"it": data}), "it")  # noqa: B009  the model is made at run time
@@ -197,6 +195,7 @@ def _step_into(kind: Any, step: str | int) -> Iterator[Any]:
 
 def _dataclasses_in(hint: Any) -> Iterator[Any]:
     """Find the dataclasses in a type hint, also in lists, mappings and unions."""
+    hint = without_alias(hint)
     if dataclasses.is_dataclass(hint):
         yield hint
     for arm in get_args(hint):

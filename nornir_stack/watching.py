@@ -9,15 +9,13 @@ from __future__ import annotations
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import wraps
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from nornir_stack.errors import UnwatchedError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-P = ParamSpec("P")
-R = TypeVar("R")
 # The engine sets this in the thread of each host.
 FORBIDS_CHANGES: ContextVar[bool] = ContextVar("forbids_changes", default=False)
 _IS_WATCHED: ContextVar[bool] = ContextVar("is_watched", default=False)
@@ -42,7 +40,7 @@ def require_watched(host: str, what: str) -> None:
         )
 
 
-def only_reads(task: Callable[P, R]) -> Callable[P, R]:
+def only_reads[**P, R](task: Callable[P, R]) -> Callable[P, R]:
     """State that a task changes nothing, so that a dry run or a survey lets it use any connection.
 
     Tasks of Nornir's plugins need this, as in `task.run(only_reads(netmiko_send_command), command_string="show version")`.

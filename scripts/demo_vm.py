@@ -22,18 +22,22 @@ from nornir_stack.lab import images as trees
 from nornir_stack.lab import lab_of_inventory
 from nornir_stack.lab.keys import create_key_pair
 from nornir_stack.results import Report
+from tests.own_python import copy_python
 from tests.vm import image, qemu
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 ROOT = Path(__file__).resolve().parents[1]
-SUITE, PYTHON = "bookworm", "3.11"
+SUITE = "bookworm"
 CHECKOUT, WHEELS = "opt/nornir-stack", "srv/wheels"
-PACKAGES = (*machine.PACKAGES.values(), "debian-archive-keyring", "openssh-client", "python3-venv")
+PACKAGES = (*machine.PACKAGES.values(), "debian-archive-keyring", "openssh-client")
 FREE_MIB = 6144
 _LEFT_OUT = shutil.ignore_patterns(".git", ".venv", ".*_cache", ".hypothesis", "__pycache__", "*.egg-info", "build", "dist")
-_CLEAN = ("HOME=/root", "PATH=/usr/sbin:/usr/bin:/sbin:/bin")  # pip obeys this machine's PIP_* before its own configuration
+_CLEAN = (
+    "HOME=/root",
+    "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+)  # pip obeys this machine's PIP_* before its own configuration
 _NORMAL = 'echo "$(cat /proc/1/comm) $(stat -f -c %T /sys/fs/cgroup) $(systemd-detect-virt --vm)"'
 _LEFT = (
     "ip -o link show type bridge; ls -d ~/.local/state/nornir-stack/lab/*; grep nornir-stack/lab /proc/mounts; losetup -l -n"
@@ -84,6 +88,7 @@ def build(folder: Path) -> qemu.VmSpec:
             root, "demo", qemu.ADDRESS, authorized=authorized, host_key=(folder / "host_key").read_text(encoding="utf-8")
         )
         shutil.copytree(ROOT, root / CHECKOUT, symlinks=True, ignore=_LEFT_OUT)
+        copy_python(root)
         for cached in lab_images():
             mounted.enter_context(bound(cached, root / "var/cache/nornir-stack" / cached.name))
         with bound(wheels, root / WHEELS):
@@ -111,16 +116,14 @@ def lab_images() -> list[Path]:
 
 
 def fetch_wheels() -> Path:
-    """Download the Python packages of setup.cfg for the VM's Python, once."""
+    """Download the Python packages of setup.cfg, once."""
     config = configparser.ConfigParser()
     config.read(ROOT / "setup.cfg", encoding="utf-8")
-    wanted = ["setuptools >= 68", *config["options"]["install_requires"].strip().splitlines()]
-    platforms = [f"--platform=manylinux{each}_x86_64" for each in ("2014", "_2_28", "_2_34")]
-    with trees.cached_build("wheels", PYTHON, *wanted) as (folder, new):
+    wanted = ["setuptools >= 84", *config["options"]["install_requires"].strip().splitlines()]
+    with trees.cached_build("wheels", platform.python_version(), *wanted) as (folder, new):
         if new is not None:
             tell("downloading Python packages")
-            only = ["--only-binary=:all:", f"--python-version={PYTHON}", "--implementation=cp", *platforms]
-            machine.run(sys.executable, "-m", "pip", "download", "--quiet", f"--dest={new}", *only, *wanted)
+            machine.run(sys.executable, "-m", "pip", "download", "--quiet", f"--dest={new}", *wanted)
     return folder
 
 

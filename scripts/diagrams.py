@@ -3,8 +3,6 @@
 The pictures are in the repository, so that a Git server shows them and only their authors need Graphviz.
 """
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The record of the last pass of each proof, and whether it allows a release."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

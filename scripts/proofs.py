@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -89,7 +89,7 @@ def prove(proof: Proof, commit: str) -> bool:
             print(f"== {proof.name} FAILED. The record is unchanged.", flush=True)
             return False
     seconds = round(time.monotonic() - started)
-    add_pass(proof.name, Pass(commit=commit, date=datetime.now(timezone.utc).date().isoformat(), seconds=seconds))
+    add_pass(proof.name, Pass(commit=commit, date=datetime.now(UTC).date().isoformat(), seconds=seconds))
     print(f"== {proof.name} passed in {seconds / 60:.0f} min.", flush=True)
     return True
 

@@ -10,8 +10,8 @@ import dataclasses
 import inspect
 import re
 import sys
-import types
 import typing
+from annotationlib import Format
 from collections.abc import Mapping
 from enum import Enum
 from functools import cached_property
@@ -33,6 +33,7 @@ from nornir_stack.inventory.hosts_and_groups import ConnectionEntry
 from nornir_stack.inventory.hosts_and_groups import Entry as InventoryEntry
 from nornir_stack.inventory.networks import Network
 from nornir_stack.inventory.roles import EVERYONE, known_roles
+from nornir_stack.signatures import without_alias
 from nornir_stack.tasks.system import support
 from nornir_stack.text import join_words
 
@@ -242,6 +243,7 @@ def _classes(hint: Any) -> Iterator[type[Any]]:
 
 
 def _type(hint: Any) -> str:  # noqa: PLR0911  one for each kind
+    hint = without_alias(hint)
     origin, args = get_origin(hint), get_args(hint)
     known = next((text for kind, text in _TYPES.items() if kind == hint), "")
     if known:
@@ -252,7 +254,7 @@ def _type(hint: Any) -> str:  # noqa: PLR0911  one for each kind
         return _type(args[0])
     if origin is Literal:
         return ", ".join(f"`{str(arg).lower() if isinstance(arg, bool) else arg}`" for arg in args)
-    if origin is Union or origin is types.UnionType:
+    if origin is Union:
         return " or ".join(dict.fromkeys(_type(arg) for arg in args if arg is not type(None)))
     if origin in {tuple, list}:
         return f"list: {_type(args[0])}"
@@ -398,10 +400,9 @@ def _members(value: type[Any]) -> Iterator[str]:
 
 def _signature(name: str, function: Callable[..., Any]) -> str:
     try:
-        text = f"{name}{inspect.signature(function)}"
+        text = name + inspect.signature(function, annotation_format=Format.STRING).format(quote_annotation_strings=False)
     except ValueError:
         return name
-    text = re.sub(r"(: |-> )(['\"])(.*?)\2", r"\1\3", text)  # annotations are texts
     text = re.sub(r"<factory>|<function [^>]*>|<[^>]* object[^>]*>", "...", text)
     return re.sub(r"\((self|cls)(, )?", "(", text)
 

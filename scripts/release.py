@@ -1,6 +1,4 @@
-"""Build a release from the last commit, and install it with each supported Python. See scripts/release."""
-
-from __future__ import annotations
+"""Build a release from the last commit, and install it. See scripts/release."""
 
 import configparser
 import os
@@ -12,11 +10,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 ROOT = Path(__file__).resolve().parents[1]
-PYTHONS = ("3.10", "3.11", "3.12", "3.13", "3.14")
 LOCK, NOTES = "requirements.lock", "notes.md"
 EXTRA_LOCK = "requirements-{}.lock"  # also has the packages of one extra, with the same versions
 _TOOLS = Path(sys.executable).parent  # scripts/release installs build, twine and uv there
-_PYENV = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv"))
 
 
 def main(gate: str) -> int:
@@ -35,14 +31,10 @@ def main(gate: str) -> int:
         target.mkdir(parents=True)
         (target / NOTES).write_text(f"{notes.rstrip()}\n\n{gate}\n")
         build(source, target, read_extras((source / "setup.cfg").read_text()))
-        pythons = {python: find_python(python) for python in PYTHONS}
-        for python, found in pythons.items():
-            if found:
-                install(found, target, Path(name, python))
-            print(f"Python {python}: {'installed and started' if found else 'NOT TESTED. Install it, and run this again.'}")
+        install(target, Path(name, "installed"))
     print(f"dist/{version} has {', '.join(sorted(file.name for file in target.iterdir()))}.")
     print("Nothing is published, and no tag is set.")
-    return 0 if all(pythons.values()) else 1
+    return 0
 
 
 def read_version(setup_cfg: str) -> str:
@@ -69,17 +61,10 @@ def read_notes(changelog: str, version: str) -> tuple[str, str]:
 
 
 def build(source: Path, target: Path, extras: list[str]) -> None:
-    """Build the sdist, the wheel from the sdist, and lock files for all supported Pythons."""
+    """Build the sdist, the wheel from the sdist, and the lock files."""
     run(sys.executable, "-m", "build", "--outdir", str(target), str(source), at=source)
     run(sys.executable, "-m", "twine", "check", "--strict", *map(str, target.glob("nornir_stack-*")), at=source)
-    options = (
-        "--universal",
-        "--python-version",
-        PYTHONS[0],
-        "--generate-hashes",
-        "--custom-compile-command",
-        "scripts/release",
-    )
+    options = ("--universal", "--python", sys.executable, "--generate-hashes", "--custom-compile-command", "scripts/release")
     lock = str(target / LOCK)
     uv("pip", "compile", "setup.cfg", *options, "--output-file", lock, at=source)
     for extra in extras:
@@ -87,19 +72,10 @@ def build(source: Path, target: Path, extras: list[str]) -> None:
         uv("pip", "compile", "setup.cfg", *options, "--extra", extra, "--constraints", lock, "--output-file", file, at=source)
 
 
-def find_python(version: str) -> str:
-    """Find a Python on this machine, or download it. Return an empty text if neither is possible."""
-    find = [str(_TOOLS / "uv"), "python", "find", "--system", version]
-    found = _start(find, ROOT)
-    if found.returncode != 0 and _start([str(_TOOLS / "uv"), "python", "install", "--no-bin", version], ROOT).returncode == 0:
-        found = _start(find, ROOT)
-    return found.stdout.strip() if found.returncode == 0 else ""
-
-
-def install(python: str, target: Path, folder: Path) -> None:
+def install(target: Path, folder: Path) -> None:
     """Install the locked packages and the wheel in a new environment, and start the command."""
     folder.mkdir()
-    uv("venv", "--python", python, "venv", at=folder)
+    uv("venv", "--python", sys.executable, "venv", at=folder)
     into = ("pip", "install", "--python", "venv")
     uv(*into, "--require-hashes", "--requirement", str(target / LOCK), at=folder)
     uv(*into, "--no-deps", *map(str, target.glob("*.whl")), at=folder)
@@ -118,17 +94,11 @@ def uv(*words: str, at: Path) -> str:
 
 def run(*argv: str, at: Path) -> str:
     """Run a program and return its output. End the release with the output if it fails."""
-    done = _start(list(argv), at)
+    environment = {name: value for name, value in os.environ.items() if name not in {"PYTHONPATH", "VIRTUAL_ENV"}}
+    done = subprocess.run(argv, cwd=at, env=environment, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         sys.exit(f"{done.stdout}{done.stderr}\nThis command failed: {' '.join(argv)}")
     return done.stdout
-
-
-def _start(argv: list[str], at: Path) -> subprocess.CompletedProcess[str]:
-    environment = {name: value for name, value in os.environ.items() if name not in {"PYTHONPATH", "VIRTUAL_ENV"}}
-    pyenv = [str(folder) for folder in sorted(_PYENV.glob("versions/*/bin"))]  # its own commands run only the chosen version
-    environment["PATH"] = os.pathsep.join([environment["PATH"], *pyenv])
-    return subprocess.run(argv, cwd=at, env=environment, capture_output=True, text=True, check=False)
 
 
 if __name__ == "__main__":

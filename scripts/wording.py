@@ -48,7 +48,6 @@ def prose(path: Path) -> Iterator[tuple[int, str]]:
         yield from enumerate(text.splitlines(), start=1)
         return
     for token in tokenize.generate_tokens(io.StringIO(text).readline):
-        # Since Python 3.12, the text of an f-string is a separate kind of token.
         if tokenize.tok_name[token.type] in {"STRING", "COMMENT", "FSTRING_MIDDLE"}:
             yield from enumerate(token.string.splitlines(), start=token.start[0])
 

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import ast
-import builtins
 import collections.abc
-import importlib
 import inspect
-import sys
-import types
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin
+
+lazy from pydantic import PydanticSchemaGenerationError, PydanticUserError, TypeAdapter, ValidationError
 
 from nornir_stack.arguments import type_of_default
 from nornir_stack.cli.registry import import_object, search_current_folder
@@ -18,6 +15,7 @@ from nornir_stack.cluster import Cluster
 from nornir_stack.errors import SecretError, UsageError
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Size
+from nornir_stack.signatures import alternatives, signature_of, types_of, without_alias
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
@@ -74,11 +72,14 @@ class Parameter:
 
 def parameters(function: Callable[..., Any]) -> tuple[Parameter, ...]:
     """List the keyword arguments of a chain or task in order, without a task's first argument."""
-    hints = _hints(function)
-    found = list(inspect.signature(function).parameters.values())
+    found = list(signature_of(function).parameters.values())
     if found and found[0].name == "task":
         found = found[1:]
     named = [one for one in found if one.kind in {one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY}]
+    try:
+        hints = types_of(function, [one.name for one in named])
+    except NameError as error:
+        raise UsageError(f"{function.__module__}:{function.__qualname__}: an unknown name in an annotation: {error}") from None
     return tuple(Parameter(one.name, hints.get(one.name, type_of_default(one)), one.default) for one in named)
 
 
@@ -111,6 +112,7 @@ def arguments(function: Callable[..., Any], words: Sequence[str], *, name: str =
 
 def type_name(annotation: Any) -> str:
     """Format a type for people."""
+    annotation = without_alias(annotation)
     origin, args = get_origin(annotation), get_args(annotation)
     if annotation in _NAMES or Size in args:  # a Size also accepts its text
         return _NAMES[Size if Size in args else annotation]
@@ -118,7 +120,7 @@ def type_name(annotation: Any) -> str:
         return type_name(args[0])
     if origin is Literal:
         return "|".join(map(str, args))
-    if _is_union(origin):
+    if origin is Union:
         return "|".join(dict.fromkeys(type_name(arg) for arg in args if arg is not type(None)))
     if _is_many(annotation):
         return f"{type_name(args[0]) if args else 'str'},..."
@@ -126,7 +128,7 @@ def type_name(annotation: Any) -> str:
 
 
 def _choices(annotation: Any) -> tuple[str, ...]:
-    kinds = _alternatives(annotation)
+    kinds = alternatives(annotation)
     if len(kinds) == 1 and _is_many(kinds[0]):
         return _choices((get_args(kinds[0]) or (str,))[0])
     if kinds == [bool]:
@@ -143,7 +145,7 @@ def _choices(annotation: Any) -> tuple[str, ...]:
 
 def _parsed(parameter: Parameter, texts: list[str]) -> Any:
     annotation = parameter.annotation
-    many = next((kind for kind in _alternatives(annotation) if _is_many(kind)), None)
+    many = next((kind for kind in alternatives(annotation) if _is_many(kind)), None)
     if many is None and len(texts) > 1:
         raise UsageError(f"{parameter.name} takes one value, found {len(texts)}")
     if many is None or texts[0].startswith("["):
@@ -156,8 +158,8 @@ def _parsed(parameter: Parameter, texts: list[str]) -> Any:
 
 
 def _one(name: str, annotation: Any, text: str) -> Any:
-    kinds = _alternatives(annotation)
-    if not text and type(None) in get_args(annotation):
+    kinds = alternatives(annotation)
+    if not text and type(None) in get_args(without_alias(annotation)):
         return None
     if Secret in kinds and (kinds == [Secret] or text.partition(":")[0] in {"env", "file", "cmd"}):
         return _secret(name, text)
@@ -167,7 +169,6 @@ def _one(name: str, annotation: Any, text: str) -> Any:
         return _cluster(name, text)
     if Size in kinds and {Size, str}.issuperset(kinds):
         return _size(name, text)
-    from pydantic import PydanticSchemaGenerationError, PydanticUserError, TypeAdapter, ValidationError  # noqa: PLC0415  slow
 
     plain = [kind for kind in kinds if kind is not Secret]
     try:
@@ -178,7 +179,7 @@ def _one(name: str, annotation: Any, text: str) -> Any:
         first = error.errors()[0]
         if first["type"] not in _ONLY_PYTHON:
             raise UsageError(f"{name}={text}: {first['msg'].lower()}. Expected: {type_name(annotation)}") from None
-    except (PydanticSchemaGenerationError, PydanticUserError):
+    except PydanticSchemaGenerationError, PydanticUserError:
         pass  # a type that pydantic does not support
     raise UsageError(f"{name}: only Python code can pass a {type_name(annotation)}")
 
@@ -209,49 +210,9 @@ def _secret(name: str, text: str) -> Secret:
         raise UsageError(f"{name}: {error}") from None
 
 
-def _alternatives(annotation: Any) -> list[Any]:
-    if get_origin(annotation) is Annotated:
-        return _alternatives(get_args(annotation)[0])
-    if _is_union(get_origin(annotation)):
-        return [kind for arg in get_args(annotation) if arg is not type(None) for kind in _alternatives(arg)]
-    return [annotation]
-
-
-def _is_union(origin: Any) -> bool:
-    return origin is Union or origin is types.UnionType
-
-
 def _is_many(annotation: Any) -> bool:
     return annotation in _MANY or get_origin(annotation) in _MANY
 
 
 def _all(name: str, known: Iterable[str]) -> str:
     return f"Parameters of {name}: {', '.join(known)}" if known else f"{name} has no parameters"
-
-
-# Annotations
-
-
-def _hints(function: Callable[..., Any]) -> dict[str, Any]:
-    """Resolve the annotations. Import names that the module imports only under `if TYPE_CHECKING:`."""
-    function = inspect.unwrap(function)
-    texts = [text for text in getattr(function, "__annotations__", {}).values() if isinstance(text, str)]
-    wanted = {node.id for text in texts for node in ast.walk(ast.parse(text, mode="eval")) if isinstance(node, ast.Name)}
-    present = vars(sys.modules[function.__module__])
-    lacking = {name for name in wanted if name not in present and not hasattr(builtins, name)}
-    try:
-        return get_type_hints(function, localns=_imported_for_types(function.__module__, lacking), include_extras=True)
-    except NameError as error:
-        raise UsageError(f"{function.__module__}:{function.__qualname__}: an unknown name in an annotation: {error}") from None
-
-
-def _imported_for_types(module: str, names: set[str]) -> dict[str, Any]:
-    if not names:
-        return {}
-    found: dict[str, Any] = {}
-    for node in ast.walk(ast.parse(inspect.getsource(sys.modules[module]))):
-        if isinstance(node, ast.ImportFrom) and node.module:
-            for alias in node.names:
-                if (alias.asname or alias.name) in names:
-                    found[alias.asname or alias.name] = getattr(importlib.import_module(node.module), alias.name)
-    return found

@@ -1,7 +1,5 @@
 """`init --cloud`: where the backups go."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -6,9 +6,13 @@ import sys
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
+lazy import logging
 
 from nornir_stack.cli.output import print_error
 from nornir_stack.errors import UsageError
+lazy from nornir_stack.command_log import LOGGER
+lazy from nornir_stack.inventory import load
+lazy from nornir_stack.reports.progress import PlainProgress, show_progress
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -42,7 +46,6 @@ def open_inventory(path: str, forks: int | None = None, *, quiet: bool = False) 
         InventoryError: The files have errors.
     """
     require_inventory(path)
-    from nornir_stack.inventory import load  # noqa: PLC0415  slow
 
     loaded = load(path)
     if not quiet:
@@ -59,8 +62,6 @@ def open_inventory(path: str, forks: int | None = None, *, quiet: bool = False) 
 @contextmanager
 def show_run(verbose: int) -> Iterator[Listener]:
     """Show the progress of a run on stderr. With `-vv`, also show each command that is sent to a host, and its answer."""
-    from nornir_stack.reports.progress import PlainProgress, show_progress  # noqa: PLC0415  slow
-
     if verbose < SHOW_COMMANDS:
         with show_progress(verbose=bool(verbose)) as listener:
             yield listener
@@ -72,10 +73,6 @@ def show_run(verbose: int) -> Iterator[Listener]:
 @contextmanager
 def show_commands() -> Iterator[None]:
     """Print the log of commands to stderr, in the format of the progress."""
-    import logging  # noqa: PLC0415
-
-    from nornir_stack.command_log import LOGGER  # noqa: PLC0415
-
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(logging.Formatter("%(asctime)s %(message)s", "%H:%M:%S"))
     LOGGER.addHandler(handler)

@@ -8,6 +8,16 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+lazy from argcomplete.shell_integration import shellcode
+
+lazy from nornir_stack.cli.arguments import parameters
+lazy from nornir_stack.cli.output import print_line
+lazy from nornir_stack.cli.registry import entries, find
+lazy from nornir_stack.errors import NornirStackError
+lazy from nornir_stack.execution.history import list_runs
+lazy from nornir_stack.inventory import load
+lazy from nornir_stack.scheduler.jobs import JOBS
+
 if TYPE_CHECKING:
     from argparse import Namespace
 
@@ -19,26 +29,16 @@ HOST_PARAMETERS = frozenset({"keep_data_of", "lost", "member", "members", "new",
 
 def command(args: Namespace) -> int:
     """Print the completion script for a shell."""
-    from argcomplete.shell_integration import shellcode  # noqa: PLC0415  slow
-
-    from nornir_stack.cli.output import print_line  # noqa: PLC0415
-
     print_line(shellcode(["nornir-stack"], shell=args.shell))
     return 0
 
 
 def complete_names(**_: object) -> list[str]:
-    from nornir_stack.cli.registry import entries  # noqa: PLC0415
-
     return [entry.name for entry in entries()]
 
 
 def complete_parameters(prefix: str, parsed_args: Namespace, **_: object) -> list[str]:
     """Complete the name of a parameter, and after `=` its value: choices, or the hosts of the inventory."""
-    from nornir_stack.cli.arguments import parameters  # noqa: PLC0415
-    from nornir_stack.cli.registry import find  # noqa: PLC0415
-    from nornir_stack.errors import NornirStackError  # noqa: PLC0415
-
     if not parsed_args.name:  # argcomplete also asks while the user types the name
         return []
     try:
@@ -84,18 +84,12 @@ def _roles(args: Namespace) -> list[str]:
 
 def _inventory(args: Namespace) -> Inventory:
     """Load the inventory, even if it has errors."""
-    from nornir_stack.inventory import load  # noqa: PLC0415
-
     return load(args.inventory).inventory
 
 
 def complete_runs(**_: object) -> list[str]:
-    from nornir_stack.execution.history import list_runs  # noqa: PLC0415
-
     return list_runs()
 
 
 def complete_jobs(**_: object) -> list[str]:
-    from nornir_stack.scheduler.jobs import JOBS  # noqa: PLC0415
-
     return [job.name for job in JOBS]

@@ -8,6 +8,9 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 from xml.etree import ElementTree as ET
 
+lazy from ruamel.yaml import YAML
+lazy from ruamel.yaml.scalarstring import walk_tree
+
 from nornir_stack.results import Status
 
 if TYPE_CHECKING:
@@ -23,9 +26,6 @@ def format_report(report: Report, kind: str) -> str:
 
 def to_yaml(report: Report) -> str:
     """Format a report as YAML. Diffs are blocks of lines."""
-    from ruamel.yaml import YAML  # noqa: PLC0415  slow
-    from ruamel.yaml.scalarstring import walk_tree  # noqa: PLC0415
-
     data = json.loads(report.to_json())
     walk_tree(data)
     stream = io.StringIO()

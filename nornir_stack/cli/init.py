@@ -24,6 +24,10 @@ from nornir_stack.lab.keys import create_password
 from nornir_stack.scheduler.files import crontab_files
 from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.secret import Secret
+lazy from nornir_stack.importers.ansible import read_ansible
+lazy from nornir_stack.importers.galera import read_cluster
+lazy from nornir_stack.importers.libvirt import read_hypervisor
+lazy from nornir_stack.importers.openstack import read_cloud
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -129,20 +133,12 @@ def _write_folder(folder: Path, inventory: Mapping[str, str]) -> LoadedInventory
 def _read_source(args: Namespace) -> InventoryData | None:
     """Read the hosts that exist. None: the template is wanted."""
     if args.from_ansible:
-        from nornir_stack.importers.ansible import read_ansible  # noqa: PLC0415  only if it is needed
-
         return read_ansible(args.from_ansible)
     if args.from_libvirt:
-        from nornir_stack.importers.libvirt import read_hypervisor  # noqa: PLC0415  likewise
-
         return read_hypervisor(args.from_libvirt)
     if args.from_galera:
-        from nornir_stack.importers.galera import read_cluster  # noqa: PLC0415  likewise
-
         return read_cluster(args.from_galera)
     if args.from_openstack:
-        from nornir_stack.importers.openstack import read_cloud  # noqa: PLC0415  likewise
-
         return read_cloud(args.from_openstack)
     return None
 

@@ -6,6 +6,11 @@ import io
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+lazy from rich.console import Console
+lazy from rich.table import Table
+lazy from rich.text import Text
+lazy from ruamel.yaml import YAML
+
 from nornir_stack.cli import registry
 from nornir_stack.cli.address_plan import format_differences, format_plans
 from nornir_stack.cli.common import open_inventory
@@ -19,6 +24,8 @@ from nornir_stack.inventory.diagram import mermaid
 from nornir_stack.inventory.show import address_owners, own_data
 from nornir_stack.selection import Selector
 from nornir_stack.text import did_you_mean
+lazy from nornir_stack.execution.threads import survey
+lazy from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -56,8 +63,6 @@ def command(args: Namespace) -> int:
 
 
 def _write_schema(folder: Path) -> int:
-    from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text  # noqa: PLC0415  slow
-
     if not folder.is_dir():
         raise UsageError(f"'{folder}' is not a folder. Name the folder with hosts.yaml: -i DIR.")
     (folder / SCHEMA_FILE).write_text(schema_text(), encoding="utf-8")
@@ -93,8 +98,6 @@ def _observe(
     folder: str, plans: list[NetworkPlan], owners: list[AddressOwner], rows: list[HostRow]
 ) -> tuple[list[AddressProblem], dict[str, str]]:
     """Read the addresses of all hosts. Return differences from the plan, and hosts without an answer."""
-    from nornir_stack.execution.threads import survey  # noqa: PLC0415  slow
-
     linux = Selector("Linux hosts", lambda host: host.get("connection") not in {"netmiko", "openstack", "libvirt"})
     with open_inventory(folder) as nr:
         seen = survey(nr, registry.find("networking.status").load(), linux)
@@ -111,10 +114,6 @@ def _summary(loaded: LoadedInventory, rows: list[HostRow]) -> str:
 
 
 def _table(rows: list[HostRow]) -> str:
-    from rich.console import Console  # noqa: PLC0415  slow
-    from rich.table import Table  # noqa: PLC0415  slow
-    from rich.text import Text  # noqa: PLC0415  slow
-
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold dim")
     for title in ("host", "roles", "connection", "skipped"):
         table.add_column(title, overflow="fold")
@@ -129,8 +128,6 @@ def _table(rows: list[HostRow]) -> str:
 
 
 def _host(name: str, rows: list[HostRow], loaded: LoadedInventory) -> str:
-    from ruamel.yaml import YAML  # noqa: PLC0415  slow
-
     known = {row.host: row for row in rows}
     if name not in known:
         raise UsageError(f"Unknown host '{name}'{did_you_mean(name, known)}")

@@ -10,6 +10,7 @@ from nornir_stack.cli.output import print_line
 from nornir_stack.cli.registry import entries, summary
 from nornir_stack.errors import UsageError
 from nornir_stack.text import did_you_mean
+lazy from nornir_stack.cli.arguments import parameters
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -113,8 +114,6 @@ def _words() -> list[str]:
 
 def describe(entry: Entry) -> dict[str, Any]:
     """Describe a chain or task as plain data."""
-    from nornir_stack.cli.arguments import parameters  # noqa: PLC0415  it imports the engine
-
     about: dict[str, Any] = {"name": entry.name, "kind": entry.declared_kind or "chain", "target": entry.target}
     try:
         function = entry.load()

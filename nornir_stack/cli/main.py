@@ -14,6 +14,9 @@ from argparse import _SubParsersAction
 from itertools import takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING
+lazy import importlib.metadata
+
+lazy import argcomplete
 
 from nornir_stack.cli.output import (
     escape_unencodable,
@@ -59,8 +62,6 @@ def main(argv: Sequence[str] | None = None) -> int:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if the parent ignores it, every program seems to end with 0
     parser = build()
     if "_ARGCOMPLETE" in os.environ:
-        import argcomplete  # noqa: PLC0415  only while completing
-
         argcomplete.autocomplete(parser)
     words = list(sys.argv[1:] if argv is None else argv)
     if words[:1] == ["exec"] and "-h" in words[2:] and not words[1].startswith("-"):  # `exec df -h /` does not ask for help
@@ -155,8 +156,6 @@ def report_bug(error: BaseException) -> None:
 
 def version() -> str:
     """Get the installed version."""
-    import importlib.metadata  # noqa: PLC0415  slow
-
     return importlib.metadata.version("nornir-stack")
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import LockedError, UsageError
+lazy from nornir_stack.redaction import redact
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -17,8 +18,6 @@ if TYPE_CHECKING:
 
 def print_error(message: str) -> None:
     """Print a message to stderr, without secrets."""
-    from nornir_stack.redaction import redact  # noqa: PLC0415  not needed for --help
-
     with suppress(OSError):  # the terminal is closed
         sys.stderr.write(f"nornir-stack: {redact(message)}\n")
 
@@ -30,8 +29,6 @@ def exit_code(error: BaseException) -> int:
 
 def print_line(text: str) -> None:
     """Print a line to stdout, without secrets."""
-    from nornir_stack.redaction import redact  # noqa: PLC0415  not needed for --help
-
     sys.stdout.write(f"{redact(text)}\n")
 
 

@@ -21,6 +21,7 @@ from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.reports.headline import find_failures
 from nornir_stack.results import Status
 from nornir_stack.text import advised_chain
+lazy from nornir_stack.inventory import load
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -56,8 +57,6 @@ def run_quietly(args: Namespace) -> int:
 
 
 def _settings(folder: str) -> ScheduleData:
-    from nornir_stack.inventory import load  # noqa: PLC0415  slow
-
     return schedule_settings(load(folder).inventory)
 
 

@@ -15,7 +15,9 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack import tasks
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
+from nornir_stack.signatures import signature_of
 from nornir_stack.text import did_you_mean
+lazy from nornir_stack.cli.arguments import parameters
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -127,8 +129,6 @@ def summary(function: Callable[..., Any]) -> str:
 
 def python_lines(entry: Entry) -> tuple[str, str]:
     """Return the import and the call that run a chain or task from Python. Required parameters have the value `...`."""
-    from nornir_stack.cli.arguments import parameters  # noqa: PLC0415  the completion of names does not need it
-
     if entry.domain:
         module, function = tasks.__name__, entry.name
     else:
@@ -169,5 +169,5 @@ def _imported(target: str) -> Callable[..., Any]:
 
 
 def _kind_of(function: Callable[..., Any]) -> str:
-    parameters = list(inspect.signature(function).parameters.values())
+    parameters = list(signature_of(function).parameters.values())
     return "task" if parameters and parameters[0].name == "task" else "chain"

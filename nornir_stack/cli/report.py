@@ -4,12 +4,20 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import TYPE_CHECKING
+lazy import sys
 
 from nornir_stack.cli.output import create_folder, print_line, write_changed_file, write_file
 from nornir_stack.errors import UsageError
 from nornir_stack.execution import history
 from nornir_stack.paths import state_folder
 from nornir_stack.text import did_you_mean
+lazy from nornir_stack.cli.formats import format_report
+lazy from nornir_stack.execution.events import Event
+lazy from nornir_stack.reports.html import render_page
+lazy from nornir_stack.reports.progress import PlainProgress
+lazy from nornir_stack.reports.site import build_pages
+lazy from nornir_stack.reports.summary import summary_line
+lazy from nornir_stack.reports.terminal import format_start_time, print_report
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -32,18 +40,12 @@ def command(args: Namespace) -> int:
     report = history.read_report(run)
     kind = "json" if args.json else args.output
     if kind != "table":
-        from nornir_stack.cli.formats import format_report  # noqa: PLC0415  slow
-
         print_line(format_report(report, kind).rstrip())
     if args.html:
-        from nornir_stack.reports.html import render_page  # noqa: PLC0415  slow
-
         write_file(args.html, render_page(report))
         if kind == "table":  # otherwise stdout has the data
             print_line(f"Wrote {args.html}.")
     if kind == "table" and not args.html:
-        from nornir_stack.reports.terminal import format_start_time, print_report  # noqa: PLC0415  slow
-
         print_line(f"{run}, started {format_start_time(report)}\n")
         print_report(report, verbose=args.verbose)
     return 0
@@ -58,8 +60,6 @@ def list_known_runs(inventory: str, name: str | None) -> list[str]:
 
 def _write_site(folder: str, known: list[str]) -> int:
     """Write the history as pages. Files that are up to date are not written."""
-    from nornir_stack.reports.site import build_pages  # noqa: PLC0415  slow
-
     reported = [run for run in known if _has_report(run)]
     create_folder(folder)
     for path, text in build_pages(map(history.read_report, reported), [run for run in known if run not in reported]):
@@ -90,7 +90,7 @@ def resolve_run(name: str | None, known: list[str]) -> str:
 def _has_report(run: str) -> bool:
     try:
         return (state_folder() / "runs" / run / "report.json").stat().st_size > 0  # empty after a power cut
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     except PermissionError:  # the run of another user: loading the report explains it
         return True
@@ -103,17 +103,11 @@ def _line(run: str) -> str:
         report = history.read_report(run)
     except UsageError as error:
         return f"{run}  {error}"
-    from nornir_stack.reports.summary import summary_line  # noqa: PLC0415  slow
 
     return f"{run}  {summary_line(report).plain}"
 
 
 def _show_events(run: str, args: Namespace) -> int:
-    import sys  # noqa: PLC0415
-
-    from nornir_stack.execution.events import Event  # noqa: PLC0415
-    from nornir_stack.reports.progress import PlainProgress  # noqa: PLC0415  slow
-
     if args.json or args.html or args.output != "table":
         raise UsageError(f"Run {run} has no report: it is still running, or was killed. Its events are in {state_folder()}.")
     print_line(f"{run} has no report: it is still running, or was killed. Its events:\n")

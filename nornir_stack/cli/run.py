@@ -8,6 +8,10 @@ import sys
 from contextlib import nullcontext, redirect_stdout
 from textwrap import fill
 from typing import TYPE_CHECKING
+lazy import inspect
+
+lazy from docstring_parser import DocstringStyle, parse
+lazy from rich.console import Console
 
 from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.common import open_inventory, show_run
@@ -16,6 +20,12 @@ from nornir_stack.cli.output import check_writable, print_error, print_line, pri
 from nornir_stack.cli.registry import find, python_lines
 from nornir_stack.errors import Interrupted, UsageError
 from nornir_stack.execution.consent import Answer, Consent
+lazy from nornir_stack.chain import Chain, Stage, bind
+lazy from nornir_stack.cli.quiet import run_quietly
+lazy from nornir_stack.execution.executor import execute, selected_hosts
+lazy from nornir_stack.reports.terminal import print_report
+lazy from nornir_stack.results import Status
+lazy from nornir_stack.selection import all_hosts, parse_selection
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -23,7 +33,6 @@ if TYPE_CHECKING:
 
     from nornir.core import Nornir
 
-    from nornir_stack.chain import Chain
     from nornir_stack.changes import Change
     from nornir_stack.cli.registry import Entry
     from nornir_stack.results import Report
@@ -41,8 +50,6 @@ def command(args: Namespace) -> int:
         print_line(help_text(entry))
         return 0
     if args.quiet:
-        from nornir_stack.cli.quiet import run_quietly  # noqa: PLC0415  it imports this module
-
         return run_quietly(args)
     # before the inventory is read, so that a wrong parameter is reported immediately
     given = arguments(entry.load(), args.words, name=entry.name)
@@ -66,10 +73,6 @@ def command(args: Namespace) -> int:
 
 def help_text(entry: Entry) -> str:
     """Format the docstring and the parameters of a chain or task."""
-    import inspect  # noqa: PLC0415
-
-    from docstring_parser import DocstringStyle, parse  # noqa: PLC0415  only for help
-
     function = entry.load()
     about = parse(inspect.getdoc(function) or "", style=DocstringStyle.GOOGLE)
     texts = {one.arg_name: one.description or "" for one in about.params}
@@ -98,9 +101,6 @@ def _general_help(args: Namespace) -> int:
 
 def build_chain(entry: Entry, given: dict[str, object], limit: str | None, nr: Nornir) -> Chain:
     """Call the function of a chain, or make a chain of one task on the hosts of `limit`."""
-    from nornir_stack.chain import Chain, Stage, bind  # noqa: PLC0415
-    from nornir_stack.selection import all_hosts, parse_selection  # noqa: PLC0415
-
     if entry.kind == "task":
         chosen = parse_selection(limit, nr.inventory) if limit else all_hosts
         return Chain(entry.name, Stage(entry.name.rpartition(":")[2], [bind(entry.load(), **given)], chosen))
@@ -111,8 +111,6 @@ def build_chain(entry: Entry, given: dict[str, object], limit: str | None, nr: N
 
 
 def _run(chain: Chain, args: Namespace, nr: Nornir, consent: Consent | None, *, dry_run: bool) -> Report:
-    from nornir_stack.execution.executor import execute  # noqa: PLC0415
-
     has_data = args.json == "-" or args.output != "table"  # then a `print` in a task would spoil the report
     with redirect_stdout(sys.stderr) if has_data else nullcontext(), show_run(args.verbose) as listener:
         return execute(
@@ -131,9 +129,6 @@ def _run(chain: Chain, args: Namespace, nr: Nornir, consent: Consent | None, *, 
 
 def check_limit(chain: Chain, limit: str | None, nr: Nornir) -> None:
     """Raise UsageError if `--limit` excludes all hosts of the chain. A chain that decides can still choose others."""
-    from nornir_stack.execution.executor import selected_hosts  # noqa: PLC0415
-    from nornir_stack.selection import parse_selection  # noqa: PLC0415
-
     if limit and not chain.decides:
         wanted = selected_hosts(chain, nr)
         if not set(wanted) & set(parse_selection(limit, nr.inventory).resolve(nr.inventory)):
@@ -189,11 +184,6 @@ def _check_can_ask(args: Namespace) -> None:
 
 def _ask(chain: Chain, args: Namespace, nr: Nornir, consent: Consent) -> int | None:
     """Show a dry run and ask. Return None to continue, or the exit code. Stdout stays free for the report of the real run."""
-    from rich.console import Console  # noqa: PLC0415  slow
-
-    from nornir_stack.reports.terminal import print_report  # noqa: PLC0415
-    from nornir_stack.results import Status  # noqa: PLC0415
-
     report = _run(chain, args, nr, consent, dry_run=True)
     print_report(report, Console(stderr=True, highlight=False), verbose=bool(args.verbose))
     if not report.ok:
@@ -210,8 +200,6 @@ def _ask(chain: Chain, args: Namespace, nr: Nornir, consent: Consent) -> int | N
 
 def _print_report(report: Report, args: Namespace) -> int:
     """Write and print the report. Return its exit code, or 1 instead of 0 if the report could not be written."""
-    from nornir_stack.reports.terminal import print_report  # noqa: PLC0415
-
     failed = False
     if args.json and args.json != "-":
         try:

@@ -49,6 +49,7 @@ from nornir_stack.scheduler.files import (
 )
 from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.text import did_you_mean
+lazy from nornir_stack.cli.parser import build
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -308,8 +309,6 @@ def _run_steps(site: Site, job: Job, history: str) -> tuple[dict[str, Problems],
 
 
 def _options(site: Site, step: Step) -> Namespace:
-    from nornir_stack.cli.parser import build  # noqa: PLC0415  the parser imports no commands
-
     wait = ["--wait", str(_WAIT_SECONDS)] if step.command == "run" and not step.optional else []
     return build().parse_args([step.command, step.chain, *step.words, "--inventory", str(site.inventory), *wait])
 

@@ -6,6 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
+lazy from nornir_stack.execution.threads import survey
+lazy from nornir_stack.inventory.writer import format_yaml
+lazy from nornir_stack.tasks.openstack.cloud import CLOUD
+lazy from nornir_stack.tasks.openstack.nova.declared import declared_instances
+lazy from nornir_stack.tasks.openstack.nova.undeclared import compare_instances
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -22,11 +27,6 @@ def show_drift(folder: str) -> int:
         UsageError: The inventory does not have exactly one cloud.
         RefusedError: The cloud does not answer.
     """
-    from nornir_stack.execution.threads import survey  # noqa: PLC0415  slow
-    from nornir_stack.tasks.openstack.cloud import CLOUD  # noqa: PLC0415  slow
-    from nornir_stack.tasks.openstack.nova.declared import declared_instances  # noqa: PLC0415  slow
-    from nornir_stack.tasks.openstack.nova.undeclared import compare_instances  # noqa: PLC0415  slow
-
     with open_inventory(folder) as nr:
         declared = len(declared_instances(nr.inventory))
         found = survey(nr, compare_instances, CLOUD)
@@ -38,8 +38,6 @@ def show_drift(folder: str) -> int:
 
 def format_drift(drift: InstanceDrift) -> Iterator[str]:
     """Describe the differences. Instances that are not declared are shown as entries for hosts.yaml."""
-    from nornir_stack.inventory.writer import format_yaml  # noqa: PLC0415  slow
-
     if drift.missing:
         yield f"Declared, but not in the cloud: {', '.join(drift.missing)}"
         yield "  Create them: nornir-stack run nova.deploy_instances"

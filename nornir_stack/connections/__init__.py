@@ -94,8 +94,7 @@ def _reopen(host: Host, name: str, config: Config, extras: Mapping[str, Any]) ->
             raise state.error
         state.error = None
         started = time.monotonic()
-        with suppress(ConnectionNotOpen):
-            host.close_connection(name)
+        _close(host, name)
         try:
             connection = _connect(host, name, config, extras, state.lock)
         except ConnectError as error:
@@ -137,8 +136,7 @@ def try_new_login(host: Host, config: Config) -> None:
     except TimedOutError as error:
         raise ConnectError(str(error)) from None
     finally:
-        with suppress(ConnectionNotOpen):
-            host.close_connection(_TRIAL)
+        _close(host, _TRIAL)
 
 
 def open_jump_shell(address: str | None, host: Host, config: Config) -> Jump | None:
@@ -204,8 +202,8 @@ def acquire_lock(host: Host, config: Config, path: str, owner: str) -> None:
     except LockedError:
         raise
     except Exception:  # noqa: BLE001  the next use of the connection raises it again
-        with state.turn, suppress(ConnectionNotOpen):
-            host.close_connection(name)
+        with state.turn:
+            _close(host, name)
     state.lock = path, owner
 
 
@@ -290,6 +288,12 @@ def _open_connection(host: Host, name: str) -> Any:
     with watched():  # the callers pass the gate, or send nothing
         plugin = host.connections.get(name)
     return None if plugin is None else plugin.connection
+
+
+def _close(host: Host, name: str) -> None:
+    """Close the connection if one was opened. This is also allowed in a dry run."""
+    with watched(), suppress(ConnectionNotOpen):
+        host.close_connection(name)
 
 
 def _is_alive(connection: Any) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar, Generic, TypeVar
+from typing import TYPE_CHECKING, ClassVar
 
 from nornir_stack.command_log import send_logged
 
@@ -14,11 +14,8 @@ if TYPE_CHECKING:
 
     from nornir_stack.node import Node
 
-C = TypeVar("C")
-T = TypeVar("T")
 
-
-class Client(Generic[C]):
+class Client[C]:
     """Reads and changes through one kind of connection, by the rules of a task's `Node`: dry run, time limit, change log.
 
     Args:
@@ -55,7 +52,7 @@ class Client(Generic[C]):
         """Return the connection, unless the time limit passed while it was opened."""
         return self._gate.checked(self.connection, description)
 
-    def _read(self, description: str, read: Callable[[C, float | None], T], *, ignore_pending: bool = False) -> T:
+    def _read[T](self, description: str, read: Callable[[C, float | None], T], *, ignore_pending: bool = False) -> T:
         """Call `read` with the connection and the seconds that are left."""
         return self._gate.read(
             description,
@@ -63,7 +60,7 @@ class Client(Generic[C]):
             ignore_pending=ignore_pending,
         )
 
-    def _change(
+    def _change[T](
         self, description: str, change: Callable[[C, float | None], T], *, diff: str = "", idempotent: bool = False
     ) -> T | None:
         """Call `change` with the connection and the seconds that are left. In a dry run, only record it and return None."""
@@ -75,6 +72,6 @@ class Client(Generic[C]):
             idempotent=idempotent,
         )
 
-    def _send(self, description: str, call: Callable[[C, float | None], T]) -> T:
+    def _send[T](self, description: str, call: Callable[[C, float | None], T]) -> T:
         connection = self._checked_connection(description)
         return send_logged(self._host.name, description, lambda: call(connection, self._gate.remaining(None)))

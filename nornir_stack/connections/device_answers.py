@@ -1,7 +1,5 @@
 """Find the error in the answer of a network device. A device has no exit codes."""
 
-from __future__ import annotations
-
 import re
 
 # The device does not know the command, or the user may not run it.

@@ -9,12 +9,11 @@ import resource
 import threading
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-T = TypeVar("T")
 _lock = threading.Lock()
 _loops: dict[int, tuple[asyncio.AbstractEventLoop, threading.Thread]] = {}  # by PID: a forked child does not have the thread
 _STOP_SECONDS = 5.0
@@ -58,7 +57,7 @@ def _stop_loop() -> None:
         thread.join(_STOP_SECONDS)
 
 
-def run_in_loop(coroutine: Coroutine[Any, Any, T], timeout: float | None = None) -> T:
+def run_in_loop[T](coroutine: Coroutine[Any, Any, T], timeout: float | None = None) -> T:
     """Run a coroutine in the loop and return its result. After `timeout` seconds, cancel it and raise TimeoutError."""
     future = asyncio.run_coroutine_threadsafe(coroutine, get_loop())
     try:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
 from tempfile import mkstemp
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote, urlencode
 
 from nornir_stack.commands import read_script
@@ -29,10 +29,9 @@ if TYPE_CHECKING:
     from nornir.core.configuration import Config
     from nornir.core.inventory import Host
 
-T = TypeVar("T")
 _EXTRA = (
     "Hypervisors need more packages. Run scripts/install libvirt in the checkout. Or install libvirt's library (Debian: libvirt-dev"
-    " pkg-config gcc python3-dev; Red Hat: libvirt-devel gcc python3-devel), then run pip install 'nornir-stack[libvirt]' in a virtual"
+    " pkg-config gcc; Red Hat: libvirt-devel gcc), then run pip install 'nornir-stack[libvirt]' in a virtual"
     " environment."
 )
 
@@ -153,11 +152,11 @@ class LibvirtConnection:
             return all(link.isAlive() for link in self._links.values())
         return False
 
-    def read(self, function: Callable[[virConnect], T]) -> T:
+    def read[T](self, function: Callable[[virConnect], T]) -> T:
         """Return what `function` returns. Raise LibvirtError if it tries to change something."""
         return self._call(function, self._open(writable=False))
 
-    def change(self, function: Callable[[virConnect], T]) -> T:
+    def change[T](self, function: Callable[[virConnect], T]) -> T:
         """Return what `function` returns. After ConnectionLostError, libvirt may have made the change."""
         return self._call(function, self._open(writable=True))
 
@@ -175,7 +174,7 @@ class LibvirtConnection:
                 self._links[writable] = _connect(self.uri, writable=writable)
             return self._links[writable]
 
-    def _call(self, function: Callable[[virConnect], T], link: virConnect) -> T:
+    def _call[T](self, function: Callable[[virConnect], T], link: virConnect) -> T:
         import libvirt  # noqa: PLC0415  an extra
 
         try:
@@ -245,11 +244,11 @@ class LibvirtClient(Client["LibvirtConnection"]):
     def _connect(self, host: Host, config: Config) -> LibvirtConnection:
         return get_libvirt(host, config)
 
-    def read(self, description: str, read: Callable[[virConnect], T], *, ignore_pending: bool = False) -> T:
+    def read[T](self, description: str, read: Callable[[virConnect], T], *, ignore_pending: bool = False) -> T:
         """Return what `read` returns. Its connection is read-only."""
         return self._read(description, lambda link, _: link.read(read), ignore_pending=ignore_pending)
 
-    def change(
+    def change[T](
         self, description: str, change: Callable[[virConnect], T], *, diff: str = "", idempotent: bool = False
     ) -> T | None:
         """Call `change` and return its result. In a dry run, only record the change and return None."""

@@ -8,7 +8,7 @@ import threading
 import time
 from contextlib import contextmanager, suppress
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import pymysql
 from pymysql.cursors import DictCursor
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 
     Args = Sequence[object] | Mapping[str, object] | None
 
-T = TypeVar("T")
 SOCKETS = ("/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock")  # Debian's and Red Hat's
 _CONNECT_SECONDS, _ANSWER_SECONDS = 10, 60
 _LOGIN_SECONDS = 15  # The kernel accepts connections for a server that hangs. A task must have time left to report that.
@@ -139,7 +138,7 @@ class MySqlConnection:
             cursor.execute(sql, args)
             return [dict(row) for row in cursor.fetchall()]
 
-    def _retry_once(self, run: Callable[[], T]) -> T:
+    def _retry_once[T](self, run: Callable[[], T]) -> T:
         """Call `run`. If the old connection turns out to be lost, call it again with a new one."""
         is_new = self._link is None
         try:

@@ -11,7 +11,7 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from nornir_stack.connections import get_connection, open_jump_shell
 from nornir_stack.connections.client import Client
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.routes import Jump
 
-T = TypeVar("T")
 _ANSWER_SECONDS = 60
 _READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 # Nova's actions are POST requests. This one only reads (Nova's API reference, "Show Console Output").
@@ -80,7 +79,7 @@ class OpenStackConnection:
         self._route = partial(use_routes, open_shell=open_shell, names=names or {})
         self._link = _connect(*self._arguments, self._route, self._check_request)
 
-    def read(self, function: Callable[[Any], T], *, timeout: float | None = None) -> T:
+    def read[T](self, function: Callable[[Any], T], *, timeout: float | None = None) -> T:
         """Return what `function` returns. Raise RefusedError before it sends a request that changes something.
 
         If the connection breaks, call `function` once more, because a service may have been restarted. Do the same after HTTP 500,
@@ -102,7 +101,7 @@ class OpenStackConnection:
                     raise
                 return self._call(function)
 
-    def change(self, function: Callable[[Any], T], *, timeout: float | None = None) -> T:
+    def change[T](self, function: Callable[[Any], T], *, timeout: float | None = None) -> T:
         """Return what `function` returns. It may change something. For the arguments see `read`.
 
         After ConnectionLostError and TimedOutError, the cloud may have made the change.
@@ -148,7 +147,7 @@ class OpenStackConnection:
         finally:
             self._thread.can_change, self._thread.deadline = before
 
-    def _call(self, function: Callable[[Any], T]) -> T:
+    def _call[T](self, function: Callable[[Any], T]) -> T:
         from keystoneauth1 import exceptions as auth  # noqa: PLC0415  an extra
         from openstack.exceptions import HttpException, SDKException  # noqa: PLC0415  an extra
 
@@ -313,11 +312,11 @@ class OpenStackClient(Client["OpenStackConnection"]):
     def _connect(self, host: Host, config: Config) -> OpenStackConnection:
         return get_openstack(host, config)
 
-    def read(self, description: str, read: Callable[[Any], T], *, ignore_pending: bool = False) -> T:
+    def read[T](self, description: str, read: Callable[[Any], T], *, ignore_pending: bool = False) -> T:
         """Return what `read` returns. Its session sends only GET requests."""
         return self._read(description, lambda cloud, timeout: cloud.read(read, timeout=timeout), ignore_pending=ignore_pending)
 
-    def change(self, description: str, change: Callable[[Any], T], *, diff: str = "", idempotent: bool = False) -> T | None:
+    def change[T](self, description: str, change: Callable[[Any], T], *, diff: str = "", idempotent: bool = False) -> T | None:
         """Call `change` and return its result. In a dry run, only record the change and return None."""
         return self._change(
             description, lambda cloud, timeout: cloud.change(change, timeout=timeout), diff=diff, idempotent=idempotent

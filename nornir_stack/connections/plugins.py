@@ -10,14 +10,14 @@ To add a connection type, such as `openstack`:
 
 from __future__ import annotations
 
-import inspect
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from nornir.core.plugins.connections import CONNECTIONS_PLUGIN_PATH, ConnectionPlugin, ConnectionPluginRegister
 
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
+from nornir_stack.signatures import signature_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from nornir.core.configuration import Config
 
     from nornir_stack.secret import Secret
-
-C = TypeVar("C")
 
 
 @dataclass(frozen=True)
@@ -40,7 +38,7 @@ class Login:
     port: int | None
 
 
-class Plugin(Generic[C]):
+class Plugin[C]:
     """A connection plugin for Nornir.
 
     A subclass has a method `connect(login, *, ...)`. Its keyword arguments are the `extras` of the connection options.
@@ -63,7 +61,7 @@ class Plugin(Generic[C]):
         """Open the connection. Raise UsageError if it does not have one of the options."""
         del platform
         extras = {**self.default_extras(configuration), **(extras or {})}
-        options = list(inspect.signature(self.connect).parameters)[1:]
+        options = list(signature_of(self.connect).parameters)[1:]
         if unknown := sorted(set(extras) - set(options)):
             raise UsageError(
                 f"Unknown option '{unknown[0]}' of the connection '{self.name}'. Valid options: {', '.join(options)}."

@@ -1,7 +1,5 @@
 """Why a socket did not connect. This module does not import asyncssh, which a local connection does not need."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import socket

@@ -94,7 +94,7 @@ class SshPlugin(Plugin[ShellConnection]):
                 more["known_hosts"] = _read_known_hosts([*_known_hosts_files(options), str(learned_keys)])
             opening = asyncssh.connect(login.hostname, options.port, options=options, config=config or (), sock=near, **more)
             connection = run_in_loop(asyncio.wait_for(opening, timeout - (time.monotonic() - started)))
-        except (OSError, asyncssh.Error, asyncio.TimeoutError, TimeoutError, ValueError) as error:
+        except (OSError, asyncssh.Error, TimeoutError, ValueError) as error:
             if near:
                 near.close()
             port = login.port or 22

@@ -1,7 +1,5 @@
 """Turns the errors of an SSH login into ours, which say what to do."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os
@@ -122,7 +120,7 @@ def _lines_of_host(path: Path, host: str, port: int) -> list[int]:
     for number, line in enumerate(lines, 1):
         try:
             keys, *_ = asyncssh.match_known_hosts(asyncssh.import_known_hosts(line), host, "", port)
-        except (ValueError, asyncssh.Error):
+        except ValueError, asyncssh.Error:
             continue
         if keys:
             found.append(number)

@@ -1,7 +1,5 @@
 """Events of a run, for the history, the terminal and other listeners."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import suppress

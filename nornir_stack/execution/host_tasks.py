@@ -190,7 +190,7 @@ def call_with_changes(task: Task, call: Callable[[], object]) -> NornirResult:
     except BaseException:  # Nornir makes the result of the error, without changes
         if change_log_of(task).changes:
             before = Result(task.host, None)
-            before.name = "changes before the error"  # type: ignore[assignment]  # Nornir declares only None
+            before.name = "changes before the error"
             count_changes(task, before)
             task.results.append(before)
         raise

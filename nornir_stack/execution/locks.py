@@ -9,7 +9,7 @@ import os
 import socket
 import time
 from contextlib import contextmanager, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, TextIO
 
 from nornir_stack.connections import acquire_lock, release_lock
@@ -31,10 +31,10 @@ HOST_LOCK = "/run/lock/nornir-stack"
 
 def lock_owner(run: str, chain: str) -> str:
     """Describe a run in one line, for others who wait for its lock."""
-    since = datetime.now(timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
+    since = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):  # containers often run with an ID that has no name
+    except KeyError, OSError:  # containers often run with an ID that has no name
         user = str(os.getuid())
     return f"{user}@{socket.gethostname()} pid {os.getpid()} since {since} for run {run} ({chain})"
 

@@ -1,7 +1,5 @@
 """Refuse a run within a run. It would know nothing of the outer one: its dry run, its locks, its turns and its report."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 
 from nornir_stack.errors import UsageError

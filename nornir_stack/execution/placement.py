@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from nornir.core.exceptions import PluginNotRegistered
 
@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host
     from nornir.core.task import Task
 
-T = TypeVar("T")
-
 
 class Placement:
     """This machine. `DaskRunner` is the subclass for other machines."""
@@ -27,7 +25,7 @@ class Placement:
         """Call a task function once."""
         return function(task, **arguments)
 
-    def call(self, function: Callable[[Host, Config], T], host: Host, config: Config) -> T:
+    def call[T](self, function: Callable[[Host, Config], T], host: Host, config: Config) -> T:
         """Call a function that needs the connections of a host."""
         return function(host, config)
 

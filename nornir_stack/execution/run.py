@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from nornir_stack.chain import Chain, Stage, to_bound_task
 from nornir_stack.errors import RefusedError, StoppedError, UsageError, as_sentences, refuse
@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from nornir_stack.execution.chain_run import ChainRun, Decision, Steps
     from nornir_stack.results import Result, Survey
     from nornir_stack.selection import Selector
-
-T = TypeVar("T")
 
 
 class _Silence(NamedTuple):
@@ -64,7 +62,7 @@ class Run:
         """Whether this is a dry run. Stages need no test for that, because the engine sends none of their changes."""
         return self._engine.state.dry_run
 
-    def read(
+    def read[T](
         self, task: Callable[..., Result[T]] | BoundTask[T], hosts: Selector, *, name: str = "", allow_missing: bool = False
     ) -> Survey[T]:
         """Run a read-only task on hosts, even on those outside of the run's limit.

@@ -11,7 +11,7 @@ from nornir.core.exceptions import NornirSubTaskError
 from nornir.plugins.runners import ThreadedRunner
 
 from nornir_stack.arguments import check_texts
-from nornir_stack.chain import require_no_chain
+from nornir_stack.chain import require_task
 from nornir_stack.changes import Change, Deadline, RunState, deadline_of
 from nornir_stack.errors import CancelledError, DryRunUnknownError, Interrupted, LockedError
 from nornir_stack.execution import locks
@@ -65,7 +65,7 @@ class StackRunner:
         state = RunState(dry_run=task.global_dry_run or bool(arguments.get("dry_run")))
         if not accepts_dry_run(task.task):
             arguments.pop("dry_run", None)
-        require_no_chain(task.task)
+        require_task(task.task)
         check_texts(task.task, arguments)
         state.failed_hosts = set(whole.data.failed_hosts)
         engine = ChainRun(HostRunner(whole, state), Emitter(()), None, locks.lock_owner("nr.run", task.name))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from typing import TYPE_CHECKING, Any
 
 from nornir.core.processor import Processors
@@ -10,6 +9,7 @@ from nornir.core.processor import Processors
 from nornir_stack.changes import deadline_of, overlay_of, start_change_log
 from nornir_stack.errors import DryRunUnknownError
 from nornir_stack.execution.host_tasks import count_changes, innermost_error, list_results, mark_as_unknown
+from nornir_stack.signatures import signature_of
 from nornir_stack.watching import FORBIDS_CHANGES
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ class DrySubtasks(Processors):
 
 def accepts_dry_run(function: Callable[..., Any]) -> bool:
     """Return whether a task function can take the argument `dry_run`."""
-    parameters = inspect.signature(function).parameters.values()
+    parameters = signature_of(function).parameters.values()
     return any(one.name == "dry_run" or one.kind is one.VAR_KEYWORD for one in parameters)
 
 

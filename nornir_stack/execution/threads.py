@@ -9,7 +9,7 @@ import time
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from nornir.core import Nornir
 from nornir.core.processor import Processors
@@ -44,7 +44,6 @@ if TYPE_CHECKING:
     from nornir_stack.selection import Selector
 
 
-T = TypeVar("T")
 MAX_WORKERS = 50  # unless Nornir's configuration has `num_workers`
 OBSERVE_TIMEOUT = 60.0
 # A read that times out has met a busy host. The connection to a dead one fails sooner, at the login or by its keepalive.
@@ -74,7 +73,7 @@ class HostRunner:
         runner = DeadlineRunner(workers, start_deadline, self.state.aborted, wanted, self.state.turns)
         return Nornir(self.nr.inventory, self.nr.config, self.state, processors, runner).run(task=task, raise_on_error=False)
 
-    def map(self, hosts: Iterable[str], function: Callable[[Host], T]) -> dict[str, T]:
+    def map[T](self, hosts: Iterable[str], function: Callable[[Host], T]) -> dict[str, T]:
         """Call a function for all hosts in parallel. The result does not have hosts for which it raised.
 
         This also works for a while after the run was aborted, since locks are released then.
@@ -91,7 +90,7 @@ class HostRunner:
             self.run(one, wanted, Deadline)
         return {name: answers[name] for name in wanted if name in answers}
 
-    def observe(
+    def observe[T](
         self, observe: Callable[..., Result[T]] | BoundTask[T], selector: Selector
     ) -> tuple[Survey[T], tuple[HostReport, ...]]:
         """Run a read-only task on hosts, except on those that the inventory skips."""
@@ -152,7 +151,7 @@ def _why_no_answer(report: HostReport) -> str:
     return report.error or report.reason or of_task or "no answer"
 
 
-def survey(nr: Nornir, observe: Callable[..., Result[T]] | BoundTask[T], selector: Selector) -> Survey[T]:
+def survey[T](nr: Nornir, observe: Callable[..., Result[T]] | BoundTask[T], selector: Selector) -> Survey[T]:
     """Run a read-only task on hosts and return the answers. For notebooks and scripts.
 
     A survey takes no lock and writes no history. Ctrl-C stops it on all hosts. With a filtered `nr`, it reads only its hosts.

@@ -1,7 +1,5 @@
 """Write an inventory of a hypervisor and its VMs."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import urlsplit
 

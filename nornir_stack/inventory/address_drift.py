@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.inventory.address_plan import AddressOwner, NetworkPlan
 
-    Interfaces: TypeAlias = Mapping[str, Sequence[IPv4Interface | IPv6Interface]]  # by the name of the device
+    type Interfaces = Mapping[str, Sequence[IPv4Interface | IPv6Interface]]  # by the name of the device
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 from nornir.core.inventory import ConnectionOptions, Group, Groups, Hosts, Inventory, ParentGroups
 from pydantic import AfterValidator, BeforeValidator
@@ -20,7 +20,6 @@ from nornir_stack.selection import DeclaredGroups
 from nornir_stack.settings import Port, Text, join_path
 from nornir_stack.text import did_you_mean, near_miss
 
-E = TypeVar("E", bound="DefaultsEntry")
 # Lists the keys under `data:` that the library reads. The first call is slow, and few inventories need the answer.
 DataKeys = Callable[[], Collection[str]]
 FILE_NAMES = ("hosts.yaml", "groups.yaml", "defaults.yaml")
@@ -109,7 +108,7 @@ def read_entries(source: Source, data_keys: DataKeys) -> dict[str, Entry]:
     return {name: read_entry(source, (name,), Entry, raw, data_keys) for name, raw in source.data.items()}
 
 
-def read_entry(source: Source, path: schema.DataPath, cls: type[E], raw: Any, data_keys: DataKeys) -> E:
+def read_entry[E: "DefaultsEntry"](source: Source, path: schema.DataPath, cls: type[E], raw: Any, data_keys: DataKeys) -> E:
     """Read one entry. `path` is its place in the file."""
     if raw is not None and not isinstance(raw, Mapping):
         source.add_problem(path, "expected a mapping", _name(path))

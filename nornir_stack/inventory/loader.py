@@ -37,6 +37,8 @@ from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import ExtraSettings, InstalledRoles, Roles, add_hostnames
 from nornir_stack.inventory.routes import add_routes
 from nornir_stack.inventory.yaml_source import Problem
+lazy from nornir_stack.execution.dask.runner import DaskRunner
+lazy from nornir_stack.execution.runner import StackRunner
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -191,14 +193,10 @@ class LoadedInventory:
         return Nornir(self.inventory, config, GlobalState(), runner=self._runner(config.runner))
 
     def _runner(self, runner: RunnerConfig) -> RunnerPlugin:
-        from nornir_stack.execution.runner import StackRunner  # noqa: PLC0415  `inventory check` does not need the engine
-
         if self.config_file and runner.plugin != "threaded":
             return self.config_file.create_runner(runner.options)
         workers = runner.options["num_workers"]
         if dask := self.inventory.defaults.data.get("dask"):
-            from nornir_stack.execution.dask.runner import DaskRunner  # noqa: PLC0415  few inventories need it
-
             return DaskRunner(**dask, num_workers=workers)
         return StackRunner(workers)
 

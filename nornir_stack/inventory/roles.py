@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import TYPE_CHECKING, Union
+from typing import TYPE_CHECKING
 
 from nornir.core.inventory import ConnectionOptions
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Host, Inventory
 
 EVERYONE = "everyone"
-ExtraSettings = Mapping[str, Union[type[Settings], Sequence[type[Settings]]]]  # noqa: UP007  evaluated, on Python 3.10 too
+ExtraSettings = Mapping[str, type[Settings] | Sequence[type[Settings]]]
 Roles = Mapping[str, tuple[type[Settings], ...]]
 _OWN_MODULES = "nornir_stack.tasks."
 

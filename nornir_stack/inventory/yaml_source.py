@@ -228,7 +228,7 @@ class _Reader:
     def _scalar(self, node: Node) -> Any:
         try:
             return self.constructor.construct_object(node, deep=True)
-        except (ValueError, YAMLError):
+        except ValueError, YAMLError:
             self.add_problem(node, f"{node.value!r} is not a valid {str(node.tag).removeprefix(_CORE)}")
             return None
 

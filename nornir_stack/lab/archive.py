@@ -1,7 +1,5 @@
 """Pack the folder of a lab into one file, and unpack it. Holes and reserved space take neither room nor time."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess
@@ -51,6 +49,6 @@ def _count_reserved(path: Path) -> int:
                 end = file.seek(start, os.SEEK_HOLE)
                 reserved -= end - start
         except OSError as error:
-            if error.errno != errno.ENXIO:  # no more data
+            if error.errno != errno.ENXIO:  # the rest is a hole
                 raise
     return reserved

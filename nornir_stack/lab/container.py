@@ -68,7 +68,7 @@ class Container:
         """The PID of systemd-nspawn, or 0."""
         try:
             pid, started = (self.folder / "pid").read_text().split()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return 0
         return int(pid) if host_system.start_time(int(pid)) == started else 0
 

@@ -47,7 +47,7 @@ def create_key_pair(path: Path) -> str:
     """
     try:
         key = asyncssh.read_private_key(path)
-    except (FileNotFoundError, asyncssh.KeyImportError):
+    except FileNotFoundError, asyncssh.KeyImportError:
         key = asyncssh.generate_private_key("ssh-ed25519", comment="nornir-stack")
         path.touch(mode=0o600)
         key.write_private_key(path)

@@ -136,7 +136,7 @@ class Save:
         file = self.folder / "manifest.json"
         try:
             return Manifest.model_validate(_FORMAT.parse_json(file.read_text(), where=str(file)))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise self._damaged("its manifest.json is unreadable") from None
 
     def _check_host(self, name: str, saved: SavedHost) -> None:

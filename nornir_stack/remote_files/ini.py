@@ -17,21 +17,21 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import TYPE_CHECKING, Literal
 
 from nornir_stack.errors import UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-Dialect: TypeAlias = Literal["oslo", "paste"]
+type Dialect = Literal["oslo", "paste"]
 
 _LINE = re.compile(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+")
 _KEY = re.compile(r"[^\s=:\[#;](?:[^=:\r\n]*[^\s=:])?")
 _SECTION = re.compile(r"[^\s\[\]](?:[^\[\]\r\n]*[^\s\[\]])?")
 _PASTE_HEADER = re.compile(r"\[(.+)\]")  # ConfigParser's SECTCRE. It ignores spaces before, and everything after.
 _INDENT = "    "
-_Values: TypeAlias = "dict[str, dict[str, tuple[str, ...]]]"
+type _Values = dict[str, dict[str, tuple[str, ...]]]
 
 
 @dataclass(frozen=True)

@@ -1,9 +1,9 @@
 """Whether this process is the kernel of a notebook. Importing this module costs nothing, since every run asks."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
+
+lazy from nornir_stack.reports.html import render_inventory
 
 
 def notebook_shell() -> Any:
@@ -16,6 +16,4 @@ def notebook_shell() -> Any:
 def display_inventories() -> None:
     """Let a notebook show the hosts of any Nornir object. A subclass would not do: `nr.filter` returns a plain one."""
     if shell := notebook_shell():
-        from nornir_stack.reports.html import render_inventory  # noqa: PLC0415  only notebooks need it
-
         shell.display_formatter.formatters["text/html"].for_type_by_name("nornir.core", "Nornir", render_inventory)

@@ -6,8 +6,6 @@
 It shows how to put chains of the library together. With Percona, remove `galera.test_restore`: it supports only MariaDB.
 """
 
-from __future__ import annotations
-
 import sys
 
 import nornir_stack

@@ -6,8 +6,6 @@
 It shows how to use a task of the library, and the settings of the inventory.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import defaultdict
 

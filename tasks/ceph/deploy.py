@@ -1,7 +1,5 @@
 """`ceph.deploy`: create the Ceph cluster, complete it, or give it more space."""
 
-from __future__ import annotations
-
 from nornir_stack import Check, MemberState, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.ceph.parts.health import (
     answering_state,

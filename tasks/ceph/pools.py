@@ -1,7 +1,5 @@
 """Pools for block devices, and the number of their copies."""
 
-from __future__ import annotations
-
 import re
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """`ceph.replace_disk` and `ceph.replace_host`: give up a part of the cluster, and let `ceph.deploy` create its successor."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

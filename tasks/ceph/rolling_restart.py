@@ -1,7 +1,5 @@
 """`ceph.rolling_restart`: restart the daemons of one host after the other."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, Result, Run, Survey, chain, hosts

@@ -59,7 +59,7 @@ class Ceph:
         yield AddressClaim("address", self.address, self.network)
 
     @staticmethod
-    def check(mine: Mapping[str, "Ceph"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, Ceph], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Check that all hosts have the same secret, and that their number is odd."""
         del inventory
         names = list(mine)

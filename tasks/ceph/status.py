@@ -1,7 +1,5 @@
 """`ceph.status`: check the health and the space of Ceph, for people and the schedule."""
 
-from __future__ import annotations
-
 from nornir_stack import Run, chain
 from nornir_stack.tasks.ceph.parts.health import (
     all_problems,

@@ -1,7 +1,5 @@
 """`ceph.unfreeze`: let a full Ceph use a part of its reserve."""
 
-from __future__ import annotations
-
 import math
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Add a member, or return a crashed one: `galera.add_member` and `galera.replace_member`."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from nornir_stack import Check, Run, Survey, bind, chain, hosts

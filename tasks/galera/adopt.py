@@ -1,7 +1,5 @@
 """`galera.adopt`: propose an inventory for a running cluster that nornir_stack did not deploy."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """`galera.deploy_arbitrator`: a vote without data (garbd), for a cluster with an even number of members."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from nornir.core.inventory import Inventory

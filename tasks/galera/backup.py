@@ -1,7 +1,5 @@
 """`galera.backup`: take a full or incremental backup of one member while the cluster serves clients."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

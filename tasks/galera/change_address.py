@@ -1,7 +1,5 @@
 """`galera.change_address`: give a member another address or another name while the others serve clients."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from nornir.core.task import Task

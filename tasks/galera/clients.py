@@ -1,7 +1,5 @@
 """Judge the cluster as its clients see it. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

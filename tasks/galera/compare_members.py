@@ -1,7 +1,5 @@
 """`galera.compare_members`: find a member with another schema, other accounts or other rows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir_stack import Run, Survey, bind, chain, hosts

@@ -1,7 +1,5 @@
 """`galera.deploy`: create a cluster on prepared or empty hosts, or complete an existing one."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

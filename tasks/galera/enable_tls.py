@@ -1,7 +1,5 @@
 """`galera.enable_tls`: encrypt the replication traffic of a running cluster while clients write."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

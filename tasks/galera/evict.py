@@ -1,7 +1,5 @@
 """`galera.evict`: stop a member that holds up the others."""
 
-from __future__ import annotations
-
 from nornir_stack import Run, chain, hosts
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.inspection import inspect_member

@@ -1,7 +1,5 @@
 """The health endpoint: load balancers ask each member on a port whether it can have clients. A flag drains the member."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address

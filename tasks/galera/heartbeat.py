@@ -1,7 +1,5 @@
 """Commit a row as a client would: through the virtual IP, with a login of the library that can change only this row's table."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """`galera.list_backups`: list the backups and check their age."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Connect through a load balancer's listener, and find out which members answer."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`galera.recover`: restart a cluster after a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

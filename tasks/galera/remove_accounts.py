@@ -1,7 +1,5 @@
 """`galera.remove_accounts`: drop the users and revoke the grants that are no longer in the inventory."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, bind, chain, refuse

@@ -1,7 +1,5 @@
 """Remove a member: `galera.remove_member`."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from nornir.core.task import Task

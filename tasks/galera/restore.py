@@ -1,7 +1,5 @@
 """`galera.restore`: restore a backup to the cluster, also up to a point in time."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`galera.restore_database`: restore one database or table next to the present one."""
 
-from __future__ import annotations
-
 import re
 import time
 

@@ -1,7 +1,5 @@
 """`galera.test_restore`: restore the newest backup and its binary logs to a private server, and compare its tables."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

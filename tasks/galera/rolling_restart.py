@@ -1,7 +1,5 @@
 """`galera.rolling_restart`: restart members one at a time, also with newer packages of the same release."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """`galera.rotate_password`: change the password of a database user while clients still use the old one."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """`galera.check_schema`: find tables, events and settings that Galera does not replicate reliably."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -183,7 +183,7 @@ class Galera:
         yield AddressClaim("address", self.address, self.network)
 
     @staticmethod
-    def check(mine: Mapping[str, "Galera"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, Galera], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Check that members have the same settings, and that the cluster has an odd number of votes."""
         for name, galera in mine.items():
             yield from _option_problems(name, galera)

@@ -1,7 +1,5 @@
 """`galera.status`: check the health of the cluster, for people, cron and Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """`galera.check_tls`: find certificates that prevent a member from joining. Other commands use this as a preflight."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

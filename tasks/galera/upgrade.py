@@ -1,7 +1,5 @@
 """`galera.upgrade`: upgrade the cluster to a new MariaDB release, one member at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """`loadbalancer.deploy`: HAProxy with a virtual IP, on one or more load balancers."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from nornir.core.inventory import Inventory

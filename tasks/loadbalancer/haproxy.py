@@ -1,7 +1,5 @@
 """Install HAProxy, write its configuration, and reload it. Server states and balanced connections survive a reload."""
 
-from __future__ import annotations
-
 import re
 import time
 

@@ -1,7 +1,5 @@
 """Render HAProxy's configuration from the inventory. No host is contacted."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping

@@ -1,13 +1,11 @@
 """Control a running HAProxy through its statistics socket: read the state of backends, and drain them."""
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import ClassVar, Literal, TypeAlias
+from typing import ClassVar, Literal
 
 from nornir.core.task import Task
 
@@ -17,7 +15,7 @@ from nornir_stack.tasks.loadbalancer.server_states import parse_states, save_for
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.text import parse_pairs
 
-AdminState: TypeAlias = Literal["ready", "drain", "maint"]
+type AdminState = Literal["ready", "drain", "maint"]
 _ANSWER_SECONDS = 10.0
 _SHOW_BACKENDS = "show stat; show servers state"
 # A health check takes at most 5 seconds (`timeout check`), and the next one starts a second later (`downinter`).

@@ -1,7 +1,5 @@
 """Share a virtual IP between load balancers. keepalived moves it to one whose HAProxy answers."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Sequence

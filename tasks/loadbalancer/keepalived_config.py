@@ -1,7 +1,5 @@
 """Render keepalived.conf, and decide whether a load balancer may take the virtual IP. No host is contacted."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Between reloads the file has only the servers that are drained or in maintenance. The health of the others would be outdated.
 """
 
-from __future__ import annotations
-
 from nornir_stack import Node
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.loadbalancer.haproxy_config import STATE_FILE

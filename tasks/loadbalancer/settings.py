@@ -142,7 +142,7 @@ class LoadBalancer:
         return names
 
     @staticmethod
-    def check(mine: Mapping[str, "LoadBalancer"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, LoadBalancer], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Check the backends of each listener, and that load balancers with a common virtual IP have equal settings."""
         for name, balancer in mine.items():
             yield from _backend_problems(name, balancer, inventory)

@@ -1,7 +1,5 @@
 """Set up a virtual IP that only one load balancer has. keepalived handles shared ones."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 

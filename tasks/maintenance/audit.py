@@ -1,7 +1,5 @@
 """`maintenance.audit`: test whether the hosts are as closed as SECURITY.md promises."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from nornir.core.inventory import Inventory

@@ -1,7 +1,5 @@
 """`maintenance.backup`: archive the configuration and keys of each host, every night."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from nornir.core.inventory import Inventory

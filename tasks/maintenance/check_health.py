@@ -1,7 +1,5 @@
 """`maintenance.check_health`: check all hosts, and list their problems. For people, cron and Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 

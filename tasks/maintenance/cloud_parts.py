@@ -1,7 +1,5 @@
 """What the state of its parts means for a cloud. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 

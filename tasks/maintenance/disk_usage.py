@@ -1,7 +1,5 @@
 """`maintenance.disk_usage`: find what fills a file system."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """What updates leave to the operator: services that still run old code, and configuration files that were not installed."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from nornir.core.task import Task

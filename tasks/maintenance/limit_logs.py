@@ -1,7 +1,5 @@
 """`maintenance.limit_logs`: limit the journal and the log files, so that logs never fill a disk."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from nornir.core.task import Task

@@ -1,10 +1,7 @@
 """`maintenance.patch`: install updates on one host after the other, out of service where that is needed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from nornir_stack import (
     Chain,
@@ -55,8 +52,6 @@ from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
 from nornir_stack.tasks.vm.deploy import VMS
 from nornir_stack.text import did_you_mean, shorten_list
-
-T = TypeVar("T")
 
 
 @chain("maintenance.patch", hosts=shell_hosts, needs=[OpenStackClient])
@@ -149,7 +144,7 @@ def _patch_all(
         run.conclude(f"Patched {shorten_list(patched)}.")
 
 
-def _read_patched(run: Run, task: Callable[..., Result[T]], names: Sequence[str], *, name: str) -> dict[str, T]:
+def _read_patched[T](run: Run, task: Callable[..., Result[T]], names: Sequence[str], *, name: str) -> dict[str, T]:
     """Ask hosts what the patch has left to do. Warn about those that do not tell."""
     if not names:
         return {}

@@ -1,7 +1,5 @@
 """Which hosts `maintenance.patch` patches, in which order, and what forbids it. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The stages in which `maintenance.patch` takes one host out of service, upgrades it, and returns it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Read what `maintenance.patch` must know of a host: its updates, a required reboot, its role and its services."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 

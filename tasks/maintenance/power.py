@@ -1,7 +1,5 @@
 """`maintenance.shutdown` and `maintenance.startup`: stop and start all hosts in a safe order, for example for a power cut."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """`maintenance.purge`: delete rows that OpenStack's services only marked as deleted."""
 
-from __future__ import annotations
-
 from collections.abc import (
     Iterable,
     Mapping,

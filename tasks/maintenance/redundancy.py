@@ -1,7 +1,5 @@
 """Ask the hosts of a cloud which of its parts work, and wait until it would survive the loss of a machine."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """`maintenance.resume`: start what `maintenance.patch` or `maintenance.stop_machine` stopped with a machine."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 

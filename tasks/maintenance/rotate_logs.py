@@ -4,8 +4,6 @@ A broken service can fill a disk with its log in hours, but logrotate's own time
 configuration, state and hourly timer. A second rule for the same log in /etc/logrotate.d would be an error.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,10 +1,8 @@
 """The services of a host that `maintenance.shutdown` stops, and those that it stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from nornir.core.task import Task
 
@@ -15,7 +13,7 @@ from nornir_stack.tasks.openstack.services.registry import all_units
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import list_running
 
-Group: TypeAlias = Literal["services", "web", "messages", "balancer"]
+type Group = Literal["services", "web", "messages", "balancer"]
 GROUPS: tuple[Group, ...] = ("services", "web", "messages", "balancer")
 STATE_FILE = "/var/lib/nornir-stack/at-rest.json"
 _FORMAT = StoredFormat("the list of stopped services")
@@ -73,7 +71,7 @@ def parse_stopped_services(text: str | None) -> dict[str, tuple[str, ...]]:
         return {}
     try:
         return {group: tuple(those) for group, those in _FORMAT.parse_json(text, where=STATE_FILE).items()}
-    except (ValueError, AttributeError, TypeError):
+    except ValueError, AttributeError, TypeError:
         raise RefusedError(f"{STATE_FILE} is damaged. Start the services of this host by hand, then delete the file.") from None
 
 

@@ -152,7 +152,7 @@ class Care:
     logs: Logs = field(default_factory=Logs)
 
     @staticmethod
-    def check(mine: Mapping[str, "Care"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, Care], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Check that all storage hosts are hosts of the inventory."""
         for host, care in mine.items():
             if care.archive and care.archive.storage_host and care.archive.storage_host not in inventory.hosts:

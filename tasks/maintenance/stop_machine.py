@@ -1,7 +1,5 @@
 """`maintenance.stop_machine`: switch off one of three machines, while the cloud goes on."""
 
-from __future__ import annotations
-
 from nornir_stack import Chain, OpenStackClient, Run, Survey, UsageError, chain, hosts, shell_hosts
 from nornir_stack.tasks.maintenance.outage.in_turn import describe_interruption, leave_service, plan_turn
 from nornir_stack.tasks.maintenance.outage.note import read_note

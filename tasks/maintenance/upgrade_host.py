@@ -1,7 +1,5 @@
 """The steps of `maintenance.patch` on one host."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from typing import Any

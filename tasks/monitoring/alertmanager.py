@@ -1,7 +1,5 @@
 """Install Alertmanager, which sends alerts to people."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

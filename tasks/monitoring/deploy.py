@@ -1,7 +1,5 @@
 """`monitoring.deploy`: exporters on all hosts, and Prometheus with alert rules."""
 
-from __future__ import annotations
-
 from nornir_stack import Check, Run, chain, shell_hosts
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status

@@ -1,7 +1,5 @@
 """Install the exporters, which show metrics of a host and of its MariaDB server to Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

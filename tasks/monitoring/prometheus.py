@@ -1,7 +1,5 @@
 """Install Prometheus with alert rules, and let it read the exporters of all hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path

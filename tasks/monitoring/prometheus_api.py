@@ -1,7 +1,5 @@
 """Ask a program of Prometheus for its state by HTTP, through the connection of its host."""
 
-from __future__ import annotations
-
 import re
 from http.client import HTTPConnection, HTTPException
 
@@ -41,5 +39,5 @@ def _get(node: Node, port: int, path: str) -> str | None:
             connection.request("GET", path, headers={"Connection": "close"})
             with connection.getresponse() as response:
                 return response.read().decode("utf-8", "replace") if response.status == _OK else None
-        except (HTTPException, OSError):
+        except HTTPException, OSError:
             return None

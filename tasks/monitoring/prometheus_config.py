@@ -1,7 +1,5 @@
 """Edit prometheus.yml, and list the targets of the inventory. No host is contacted."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Check that Prometheus gets metrics from each exporter."""
 
-from __future__ import annotations
-
 import json
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """The settings that `networking.links` applied last on a host. Later runs delete what is not declared any more."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -56,7 +54,7 @@ def parse_applied_state(text: str | None) -> AppliedState:
     try:
         fields = _FORMAT.parse_json(text, where=APPLIED_STATE_FILE)
         return AppliedState(tuple(fields["files"]), load(fields["settings"]), load(fields.get("inherited", {})))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise RefusedError(
             f"{APPLIED_STATE_FILE} is damaged. Put back a copy. Or delete it, and remove by hand the links that you no longer declare."
         ) from None

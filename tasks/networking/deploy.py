@@ -1,7 +1,5 @@
 """Configure the network of all hosts."""
 
-from __future__ import annotations
-
 from nornir_stack import Chain, Selector, Stage, bind
 from nornir_stack.tasks.networking.links import TIMEOUT, links
 from nornir_stack.tasks.system.hostnames import hosts_file

@@ -1,7 +1,5 @@
 """Compare the declared network of a host with its current state."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from nornir_stack import RefusedError

@@ -4,8 +4,6 @@ Without a declaration they follow the link's address, for example from a NIC to 
 DHCP are not included. Netplan's other files keep theirs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The inventory decides about everything that it declares. The rest is inherited: 
 inventory cannot express (a firewall zone, hooks). It follows the address, for example from a NIC to the bridge above it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Relations between declared links, routes and rules: ports and their masters, and the order in which to create them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Interface
 

@@ -1,7 +1,5 @@
 """Configure the links, routes and rules of a host as declared, now and at each boot. Roll back if the host is unreachable."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

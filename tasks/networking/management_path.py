@@ -4,8 +4,6 @@ If a change cuts the connection immediately, the host rolls it back (`apply_with
 cases: a device that is deleted for good, files that are missing at the next boot, a service that nothing replaces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from nornir_stack.tasks.networking.applied_state import AppliedState

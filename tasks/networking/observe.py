@@ -1,7 +1,5 @@
 """Read the network of a host: links, addresses, routes, rules, Open vSwitch, and its network managers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Name what the declared network takes from a host. The dry run shows it, and any other loss is rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_address
 

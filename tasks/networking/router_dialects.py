@@ -3,8 +3,6 @@
 Sources: Cisco IOS Command Reference (ip route, show ip route), VyOS user guide (protocols static), FRR user guide (STATIC).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Switch NetworkManager, firewalld and the distribution's networking service on or off."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Literal
 

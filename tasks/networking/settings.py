@@ -13,7 +13,7 @@ from ipaddress import (
     ip_interface,
     ip_network,
 )
-from typing import Annotated, Any, ClassVar, Literal, TypeAlias, Union
+from typing import Annotated, Any, ClassVar, Literal
 
 from nornir.core.inventory import Host, Inventory
 from pydantic import BeforeValidator, Field, Strict
@@ -34,12 +34,12 @@ def _target(value: Any) -> Any:
     return ip_network(without_zone(value)) if isinstance(value, str) and value != "default" else value
 
 
-AnyNetwork: TypeAlias = Union[IPv4Network, IPv6Network]  # noqa: UP007  evaluated, on Python 3.10 too
-AnyInterface: TypeAlias = Union[IPv4Interface, IPv6Interface]  # noqa: UP007
-AnyAddress: TypeAlias = Union[IPv4Address, IPv6Address]  # noqa: UP007
+AnyNetwork = IPv4Network | IPv6Network
+AnyInterface = IPv4Interface | IPv6Interface
+AnyAddress = IPv4Address | IPv6Address
 
 Interface = Annotated[AnyInterface, BeforeValidator(_interface)]
-Target = Annotated[Union[AnyNetwork, Literal["default"]], BeforeValidator(_target)]  # noqa: UP007
+Target = Annotated[AnyNetwork | Literal["default"], BeforeValidator(_target)]
 Vlan = Annotated[int, Strict(), Field(ge=1, le=4094)]
 Mtu = Annotated[int, Strict(), Field(ge=576, le=65535)]
 Mac = Annotated[str, matching(r"([0-9a-f]{2}:){5}[0-9a-f]{2}", "a MAC address, such as 52:54:00:0a:0b:0c")]
@@ -49,10 +49,10 @@ Priority = Annotated[int, Strict(), Field(ge=1, le=32765)]
 
 # Hosts of these roles may have the gateway's address of a network. So does the check of all other addresses.
 _GATEWAYS = role("router") | role("network") | role("hypervisor")
-Kind: TypeAlias = Literal["ethernet", "bridge", "bond", "vlan", "ovs-bridge", "ovs-bond", "ovs-patch"]
-BackendName: TypeAlias = Literal["networkd", "ifupdown", "netplan", "networkmanager", "ifcfg"]
+Kind = Literal["ethernet", "bridge", "bond", "vlan", "ovs-bridge", "ovs-bond", "ovs-patch"]
+BackendName = Literal["networkd", "ifupdown", "netplan", "networkmanager", "ifcfg"]
 # The kernel's bonding.txt has the first four. balance-tcp and balance-slb are Open vSwitch's (ovs-vswitchd.conf.db(5), Port).
-BondMode: TypeAlias = Literal["active-backup", "balance-rr", "balance-xor", "802.3ad", "balance-slb", "balance-tcp"]
+BondMode = Literal["active-backup", "balance-rr", "balance-xor", "802.3ad", "balance-slb", "balance-tcp"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -132,7 +132,7 @@ class NetworkSettings:
                 yield AddressClaim(join_path("links", name), address.ip)
 
     @staticmethod
-    def check(mine: Mapping[str, "NetworkSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, NetworkSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Yield contradictions in the settings, and conflicts with the address plan."""
         networks, _ = read_networks(inventory.defaults.data)
         yield from _unlike_others(mine, inventory)

@@ -1,7 +1,5 @@
 """Configure the static routes to public networks on the upstream router."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass

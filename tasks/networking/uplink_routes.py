@@ -1,7 +1,5 @@
 """Find the static routes that the upstream router needs, from the uplinks of all hosts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Network
 
@@ -26,7 +24,7 @@ def upstream_routes(inventory: Inventory) -> tuple[list[StaticRoute], list[IPv4N
     for host in (inventory.hosts[name] for name in all_hosts.resolve(inventory)):
         for name, uplink in settings_of(host, UplinkSettings).networks.items():
             network = networks_of(host.defaults).get(name)
-            if network is None or network.cidr.version != 4:  # noqa: PLR2004
+            if network is None or not isinstance(network.cidr, IPv4Network):
                 continue
             managed.append(network.cidr)
             if uplink.mode == "routed":

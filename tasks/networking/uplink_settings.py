@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_address, ip_interface
-from typing import ClassVar, Literal, TypeAlias
+from typing import ClassVar, Literal
 
 from nornir.core.inventory import Host, Inventory
 
@@ -16,7 +16,7 @@ from nornir_stack.tasks.system.firewall_backends.rules import IPV4, IPV6
 from nornir_stack.text import did_you_mean
 
 _LINK_LOCAL = IPv6Network("fe80::/64")  # the kernel gives each link this route
-UplinkMode: TypeAlias = Literal["bridged", "routed", "proxy_arp", "nat"]
+UplinkMode = Literal["bridged", "routed", "proxy_arp", "nat"]
 _BRIDGE_PORT_KINDS = ("", "bond", "vlan", "veth")  # '' is a NIC
 _LIST_WIRELESS = "cd /sys/class/net && ls -d -- */wireless 2>/dev/null | cut -d / -f 1"
 
@@ -58,7 +58,7 @@ class UplinkSettings:
         return any(uplink.mode == "bridged" for uplink in self.networks.values())
 
     @staticmethod
-    def check(mine: Mapping[str, "UplinkSettings"], inventory: "Inventory") -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, UplinkSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Yield errors in the uplinks of all hosts."""
         networks, _ = read_networks(inventory.defaults.data)
         for host, settings in mine.items():
@@ -127,7 +127,7 @@ def public_ranges(network: Network, uplink: Uplink) -> tuple[str, ...]:
     return (*ranges, *map(str, outside))
 
 
-def with_uplink_bridges(host: "Host", now: "NetworkState", created: Mapping[str, str]) -> NetworkSettings:
+def with_uplink_bridges(host: Host, now: NetworkState, created: Mapping[str, str]) -> NetworkSettings:
     """Return the declared network of a host with the bridges of its uplinks.
 
     A bridge of others, such as libvirt's, stays as it is.
@@ -159,7 +159,7 @@ def _with_gateway(settings: NetworkSettings, uplink: Uplink, network: Network) -
     return replace(settings, links={**settings.links, uplink.bridge: replace(bridge, addresses=addresses)})
 
 
-def _with_bridged_uplink(host: str, settings: NetworkSettings, uplink: Uplink, now: "NetworkState") -> NetworkSettings:
+def _with_bridged_uplink(host: str, settings: NetworkSettings, uplink: Uplink, now: NetworkState) -> NetworkSettings:
     """Make the interface a port of the bridge, and move its addresses and routes to the bridge.
 
     Declared addresses come first. For an IP version without them, the bridge gets the addresses that the interface has now.
@@ -190,18 +190,18 @@ def _with_bridged_uplink(host: str, settings: NetworkSettings, uplink: Uplink, n
     return replace(settings, links=links, routes=tuple(moved))
 
 
-def dhcp_addresses(link: "LinkState") -> list["AnyInterface"]:
+def dhcp_addresses(link: LinkState) -> list[AnyInterface]:
     """Return the IPv4 addresses that a link has from DHCP."""
     return [one for one in link.dynamic if one.version == 4]  # noqa: PLR2004
 
 
-def _own_addresses(link: "LinkState", version: int) -> tuple["AnyInterface", ...]:
+def _own_addresses(link: LinkState, version: int) -> tuple[AnyInterface, ...]:
     """Return the static addresses of a link without its virtual IPs. Single addresses count if it has no others."""
     addresses = tuple(address for address in link.addresses if address.version == version)
     return tuple(address for address in addresses if not is_virtual_ip(address)) or addresses
 
 
-def _current_routes(now: "NetworkState", link: "LinkState", bridge: str, version: int) -> list[Route]:
+def _current_routes(now: NetworkState, link: LinkState, bridge: str, version: int) -> list[Route]:
     """Return the routes of a link in the main table, for the bridge. A declared route to its own network would replace the kernel's."""
     connected = [address.network for address in link.addresses]
     return [
@@ -216,7 +216,7 @@ def _current_routes(now: "NetworkState", link: "LinkState", bridge: str, version
     ]
 
 
-def next_hop(host: "Host", uplink: Uplink) -> IPv4Address | None:
+def next_hop(host: Host, uplink: Uplink) -> IPv4Address | None:
     """Return the address to which the upstream router sends a routed network; None if the inventory does not have it."""
     try:
         found = uplink.next_hop or ip_address(host.hostname or "")

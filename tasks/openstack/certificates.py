@@ -1,7 +1,5 @@
 """The CA of a cloud, and the certificates by which its hosts prove their names to each other."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from nornir.core.inventory import Inventory

@@ -1,9 +1,7 @@
 """The cloud's API: its host in the inventory, and reads that a dry run cannot answer."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 from nornir.core.inventory import Inventory
 
@@ -14,11 +12,9 @@ from nornir_stack.text import join_words
 CLOUD = role("cloud")
 INSTANCES = role("instance")  # hosts that run in this cloud, so its own services cannot need them
 CLOUD_DB, CLOUD_BALANCERS = role("db") - INSTANCES, role("loadbalancer") - INSTANCES
-S = TypeVar("S", bound=Settings)
-T = TypeVar("T")
 
 
-def cloud_settings(inventory: Inventory, settings: type[S]) -> S:
+def cloud_settings[S: Settings](inventory: Inventory, settings: type[S]) -> S:
     """Return settings of the host of the role cloud.
 
     Raises:
@@ -44,7 +40,7 @@ def skipped_cloud_blockers(inventory: Inventory) -> list[str]:
     return [f"{name}: the inventory skips this host, but the chain needs its API. Remove 'skip'." for name in skipped]
 
 
-def read_cloud(node: Node, description: str, read: Callable[[Any], T]) -> T:
+def read_cloud[T](node: Node, description: str, read: Callable[[Any], T]) -> T:
     """Read from the cloud's API. A dry run cannot know the answer of a Keystone that is not deployed yet.
 
     Raises:

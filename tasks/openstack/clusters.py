@@ -1,7 +1,5 @@
 """The clusters that the controllers of a cloud form, apart from Galera."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Cluster

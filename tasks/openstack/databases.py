@@ -1,7 +1,5 @@
 """The services' databases: create them with their users, and migrate them to the installed release."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Iterable
@@ -204,7 +202,7 @@ def query_as_service(node: Node, topology: Topology, database: str, sql: str) ->
         ) from None
     except TimedOutError:  # it is an OSError, too
         raise
-    except (ConnectError, OSError):
+    except ConnectError, OSError:
         if node.dry_run and node.connection.alive:
             return []
         raise RefusedError(f"{node.name}: cannot connect to the database at {address}. Check that it is running.") from None

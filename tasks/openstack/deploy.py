@@ -1,7 +1,5 @@
 """`openstack.deploy`: install a cloud from Debian's packages, for labs and small clouds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Check that the machines can carry the declared cloud, before anything is installed."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Find out which service answers at a URL, with HTTP requests through a host's connection. The host needs no HTTP client."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Mapping

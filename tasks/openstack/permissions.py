@@ -1,7 +1,5 @@
 """The owners and modes of the files of services. Debian's packages leave some readable for all, and let services replace them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

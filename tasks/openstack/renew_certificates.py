@@ -1,7 +1,5 @@
 """`openstack.renew_certificates`: replace the certificates of the cloud long before they expire."""
 
-from __future__ import annotations
-
 from cryptography import x509
 from nornir.core.task import Task
 

@@ -1,7 +1,5 @@
 """The controller remembers its secret. A run with another one would change all passwords, and lose what depends on the old one."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Secret

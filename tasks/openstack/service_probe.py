@@ -1,7 +1,5 @@
 """Find out which services of the cloud listen on a host, and which URLs answer from there."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_interface

@@ -107,7 +107,7 @@ class OpenStackSettings:
             yield AddressClaim("address", self.address, self.network)
 
     @staticmethod
-    def check(mine: Mapping[str, "OpenStackSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, OpenStackSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Name the addresses that two hosts have. Hostnames, and addresses with a network, are compared elsewhere."""
         for name, own in mine.items():
             if own.address is None or own.network or str(own.address) == inventory.hosts[name].hostname:

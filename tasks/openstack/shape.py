@@ -1,7 +1,5 @@
 """The shape of a cloud: its network driver, its storage and its virtual IPs. The first deployment fixes them."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result

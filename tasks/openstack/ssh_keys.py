@@ -1,7 +1,5 @@
 """SSH keys that are derived from a secret, so that no key is copied between hosts."""
 
-from __future__ import annotations
-
 import hashlib
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -43,6 +41,6 @@ def _public_key_of(private_key: Secret) -> str:
     """Return the public key, or '' for a damaged file."""
     try:
         key = load_ssh_private_key(private_key.reveal().encode(), None)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return ""
     return key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()

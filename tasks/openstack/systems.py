@@ -3,8 +3,6 @@
 Commands that repair or maintain a cloud do not use these checks, because they also support older releases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir.core.inventory import Host

@@ -1,7 +1,5 @@
 """The cloud that the inventory declares: which host has which service, the databases' address and all passwords."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 

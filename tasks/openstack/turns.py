@@ -1,7 +1,5 @@
 """Restart the copies of a service in turn. If all restarted at the same time, none would serve, and a cluster would lose its quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any

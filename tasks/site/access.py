@@ -1,7 +1,5 @@
 """What the operator has after `site.deploy_cloud`."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """`site.backup`: save all that is needed to rebuild the cloud."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """`site.change_secret`: give a cloud a new secret, and with it new passwords and certificates."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`site.deploy_cloud`: from the hypervisors to an instance, in one run with one report."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from nornir.core.inventory import Inventory

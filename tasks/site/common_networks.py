@@ -1,7 +1,5 @@
 """Test that the machines of a cloud reach each other on the networks between which its addresses move."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 

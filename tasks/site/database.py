@@ -1,7 +1,5 @@
 """`site.deploy_database`: a cluster, its load balancers and a test page, in one run with one report."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Whether the machines of an inventory can replace each other. No host is contacted."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from nornir.core.inventory import Inventory

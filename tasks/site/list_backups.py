@@ -1,7 +1,5 @@
 """`site.list_backups` and `site.verify_backups`: read the store."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, chain, hosts

@@ -1,7 +1,5 @@
 """Notice that a cloud has lost its controllers. A deployment would start an empty cloud on top of the old disks."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, bind

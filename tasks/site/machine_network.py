@@ -1,7 +1,5 @@
 """Compare the network of a machine with the uplinks and the virtual networks that the inventory gives it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Compare the free space of a machine with the disks of its new VMs and the file of Ceph, which may share a file system."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,9 +1,6 @@
 """The first check of `site.deploy_cloud`: do the machines suit the inventory? One refusal names all problems."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 from nornir.core.task import Task
 
@@ -14,8 +11,6 @@ from nornir_stack.tasks.site.machine_network import network_blockers, read_machi
 from nornir_stack.tasks.site.machine_space import read_space, space_blockers, space_warnings
 from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
 from nornir_stack.tasks.vm.install import libvirt
-
-T = TypeVar("T")
 
 
 def check_machines(run: Run) -> list[str]:
@@ -39,7 +34,7 @@ def check_machines(run: Run) -> list[str]:
     return [name for name, machine in hardware.items() if machine.kvm == "untried"]
 
 
-def _read_all(run: Run, task: Callable[..., Result[T]], machines: Selector, *, name: str) -> Survey[T]:
+def _read_all[T](run: Run, task: Callable[..., Result[T]], machines: Selector, *, name: str) -> Survey[T]:
     """Read machines, and refuse if one has no answer. It would pass every check."""
     answers = run.read(task, machines, name=name)
     run.refuse(answers.unreachable_problems())

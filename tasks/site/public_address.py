@@ -1,7 +1,5 @@
 """Whether users in the LAN reach the public virtual IP. The library itself uses only the internal one, and would not notice."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from nornir.core.inventory import Host, Inventory

@@ -1,7 +1,5 @@
 """`site.replace_machine`: let an empty machine take the place of one that is lost for good."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from nornir.core.inventory import Inventory

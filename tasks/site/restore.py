@@ -1,7 +1,5 @@
 """`site.restore`: rebuild a lost control VM, or the whole cloud on empty machines."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from nornir.core.task import Task

@@ -31,7 +31,7 @@ class BackupSettings:
             raise ValueError("the backups have one store. Set either 'bucket', or 'host' and 'folder'")
 
     @staticmethod
-    def check(mine: Mapping[str, "BackupSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, BackupSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Check that the host for backups exists, and is not lost with the cloud that it protects."""
         for name, settings in mine.items():
             host = settings.host

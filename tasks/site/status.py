@@ -1,7 +1,5 @@
 """`site.status`: does the cloud work, and would it survive the loss of a machine?"""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass

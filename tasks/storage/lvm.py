@@ -1,7 +1,5 @@
 """Volume groups and logical volumes, such as `cinder-volumes`. Existing data are as safe as with a data disk."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

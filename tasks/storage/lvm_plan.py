@@ -1,7 +1,5 @@
 """Plan the changes of volume groups and logical volumes, or explain why they are not safe."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

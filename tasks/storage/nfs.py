@@ -1,7 +1,5 @@
 """Directories that a host exports by NFS."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir.core.task import Task

@@ -1,10 +1,8 @@
 """Certificate authorities (CA) of this library, and certificates that they sign. This machine signs."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address, ip_network
 from typing import cast
 
@@ -107,7 +105,7 @@ def _signed(
         pem = authority.reveal().encode()
         issuer = x509.load_pem_x509_certificate(pem).subject
         signer = cast("ec.EllipticCurvePrivateKey", load_pem_private_key(pem, None))
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     builder = (
         x509.CertificateBuilder()
         .subject_name(subject)
@@ -146,7 +144,7 @@ def is_valid(present: Secret, authority: Secret, *addresses: str) -> bool:
     try:
         certificate = x509.load_pem_x509_certificate(present.reveal().encode())
         certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.reveal().encode()))
-    except (ValueError, InvalidSignature):
+    except ValueError, InvalidSignature:
         return False
     return {*addresses} <= certificate_names(certificate) and not expires_soon(certificate)
 
@@ -154,7 +152,7 @@ def is_valid(present: Secret, authority: Secret, *addresses: str) -> bool:
 def expires_soon(certificate: x509.Certificate) -> bool:
     """Tell whether a certificate is in the last quarter of its life, or in its last days."""
     life = certificate.not_valid_after_utc - certificate.not_valid_before_utc
-    return certificate.not_valid_after_utc - datetime.now(timezone.utc) <= max(RENEWAL, life / 4)
+    return certificate.not_valid_after_utc - datetime.now(UTC) <= max(RENEWAL, life / 4)
 
 
 def choose_authority_text(present: str | None, authority: Secret) -> str:

@@ -1,7 +1,5 @@
 """SSH keys that can log in."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import nullcontext

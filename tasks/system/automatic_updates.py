@@ -1,7 +1,5 @@
 """Exclude packages from automatic updates, and services from automatic restarts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

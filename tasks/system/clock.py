@@ -1,7 +1,5 @@
 """The clock of a host."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 

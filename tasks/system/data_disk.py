@@ -1,7 +1,5 @@
 """A disk for the data of a server: partition, file system, label, /etc/fstab, mount and owner."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from uuid import uuid4

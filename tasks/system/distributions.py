@@ -1,16 +1,12 @@
 """The names that differ between the distribution families of Debian and Red Hat."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Literal, TypeVar
+from typing import Literal
 
 from nornir_stack import RefusedError
 from nornir_stack.text import did_you_mean
-
-_V = TypeVar("_V")
 
 
 @dataclass(frozen=True)
@@ -36,7 +32,7 @@ class Family:
         return _lookup(self.paths, name)
 
 
-def _lookup(table: Mapping[str, _V], name: str) -> _V:
+def _lookup[V](table: Mapping[str, V], name: str) -> V:
     try:
         return table[name]
     except KeyError:

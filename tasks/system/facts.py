@@ -1,7 +1,5 @@
 """Facts about a host, read in one round trip. The host does not need Python."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Open ports for sources in the firewall of a host: firewalld, ufw, nftables or iptables."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The name of a host, and the names in its /etc/hosts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """SSH host keys of new VMs. We generate them, so the first login already checks the key."""
 
-from __future__ import annotations
-
 import fcntl
 import hmac
 import os

@@ -4,8 +4,6 @@ After `site.change_secret` it has two parts: `NEW+first=FIRST`. Passwords and ce
 stored data depend follow the first secret for good.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets

@@ -1,7 +1,5 @@
 """Who may read the metrics of a host: the hosts with the role `monitoring`."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Inventory
 
 from nornir_stack.inventory import addresses_of

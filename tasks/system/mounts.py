@@ -1,7 +1,5 @@
 """Services that need a mounted disk."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result

@@ -1,7 +1,5 @@
 """Tables of nftables that belong to this library alone. They only deny, so they work next to any other firewall."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from nornir_stack import Node, RefusedError, read_script, sh

@@ -1,7 +1,5 @@
 """Install, remove and hold packages with apt or dnf."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Give installed packages the versions that a pin of apt forces."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Package repositories with their keys, priorities, mirrors and proxies."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase

@@ -1,9 +1,7 @@
 """Restart a unit that started before one of its configuration files changed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from nornir.core.task import Task
 
@@ -78,4 +76,4 @@ def _parse_timestamp(text: str) -> float | None:
     if len(words) != 4:  # noqa: PLR2004  day, date, time, zone
         return None
     form = "%Y-%m-%d %H:%M:%S.%f" if "." in words[2] else "%Y-%m-%d %H:%M:%S"
-    return datetime.strptime(f"{words[1]} {words[2]}", form).replace(tzinfo=timezone.utc).timestamp()
+    return datetime.strptime(f"{words[1]} {words[2]}", form).replace(tzinfo=UTC).timestamp()

@@ -1,7 +1,5 @@
 """SELinux: its mode, and the types of files."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from nornir.core.task import Task

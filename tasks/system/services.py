@@ -1,7 +1,5 @@
 """Services: the state of systemd units, and changes to it."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Check that hosts answer by SSH."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, Result, Selector, Survey

@@ -4,8 +4,6 @@ The page "Supported systems", a line of the README and the notes of a run come f
 schedules of the projects. Look at them again before each release.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """A swap file: complete, private, active, and in /etc/fstab."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Kernel settings, now and after a reboot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

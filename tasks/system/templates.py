@@ -1,7 +1,5 @@
 """Files from Jinja2 templates."""
 
-from __future__ import annotations
-
 import json
 import re
 import traceback

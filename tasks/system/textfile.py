@@ -1,7 +1,5 @@
 """Hand metrics to Prometheus, through the textfile collector of node_exporter."""
 
-from __future__ import annotations
-
 from nornir_stack import Node, RefusedError
 
 

@@ -4,9 +4,7 @@ Both hosts get the same new key and certificate, and accept no others. So a tran
 other certificate can take part. Both hosts delete the key after the transfer.
 """
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from ipaddress import IPv6Address, ip_address
 
 from cryptography import x509
@@ -41,7 +39,7 @@ def new_tls_identity(address: str = "", *, days: int = _VALIDITY_DAYS) -> Secret
     """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, COMMON_NAME)])
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     builder = (
         x509.CertificateBuilder()
         .subject_name(name)

@@ -3,8 +3,6 @@
 The unit can outlive a run that was killed. The next run holds the lock of the host, so it may stop a unit that it finds.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The addresses, the gateway and the name servers of a VM. seed_disk.py passes them to a new VM."""
 
-from __future__ import annotations
-
 from ipaddress import ip_interface
 
 from nornir.core.inventory import Host

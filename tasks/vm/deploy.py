@@ -1,7 +1,5 @@
 """Create all declared VMs on their hypervisors, and prepare the disks and bridges inside them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Write a small FAT12 file system, as cloud-init expects it on a seed disk."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Configure, inside a VM, the NICs that were attached after its first boot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from nornir.core.task import Task

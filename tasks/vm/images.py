@@ -1,7 +1,5 @@
 """Disk images that VMs start from: built from Debian packages, or finished cloud images."""
 
-from __future__ import annotations
-
 import hashlib
 
 from nornir.core.task import Task

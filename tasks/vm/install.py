@@ -1,7 +1,5 @@
 """Install libvirt and QEMU on a hypervisor."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, sh

@@ -1,13 +1,11 @@
 """Find out whether KVM works on a machine, before it has a VM."""
 
-from __future__ import annotations
-
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from nornir_stack import Node, read_script, sh
 
 # `untried`: the machine has /dev/kvm, but QEMU or a kernel for the trial is missing.
-KvmState: TypeAlias = Literal["works", "untried", "broken", "missing"]
+type KvmState = Literal["works", "untried", "broken", "missing"]
 _FIND = read_script("find_kvm.sh")
 KVM_PROBE = read_script("kvm_probe.sh")
 _TIMEOUT = 90.0  # seconds. The probe ends itself after 20 s.

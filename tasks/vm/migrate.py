@@ -1,7 +1,5 @@
 """Move a VM to the hypervisor that the inventory declares. The old VM is kept until the operator confirms its deletion."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Names and MAC addresses that follow from the name of a VM."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 

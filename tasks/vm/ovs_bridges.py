@@ -1,7 +1,5 @@
 """Connect the NICs of a network node to Open vSwitch, one bridge for each provider network."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir.core.inventory import Host

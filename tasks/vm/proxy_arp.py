@@ -5,8 +5,6 @@ another interface. nftables cannot tell the two apart, because its family `arp` 
 that are not for a public network, and two policy rules let a marked request find nothing but the host's own addresses.
 """
 
-from __future__ import annotations
-
 import re
 
 from nornir_stack import Command, sh

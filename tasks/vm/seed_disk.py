@@ -4,8 +4,6 @@ Cloud images read it with cloud-init (data source NoCloud: a FAT file system wit
 from Debian packages has no cloud-init. Its script first_boot.sh unpacks files.tar from the same disk.
 """
 
-from __future__ import annotations
-
 import io
 import tarfile
 from collections.abc import Mapping, Sequence

@@ -127,7 +127,7 @@ class HypervisorSettings:
     open_to_instances: tuple[IPv4Network, ...] = ()
 
     @staticmethod
-    def jump_routes(mine: Mapping[str, "HypervisorSettings"], inventory: Inventory) -> Iterator[Route]:
+    def jump_routes(mine: Mapping[str, HypervisorSettings], inventory: Inventory) -> Iterator[Route]:
         """Yield the networks that only hypervisors reach."""
         for name in mine:
             for cidr in hidden_networks(inventory.hosts[name]).values():
@@ -186,7 +186,7 @@ class VmSettings:
                 yield AddressClaim(f"networks.{name}", address, name)
 
     @staticmethod
-    def jump_routes(mine: Mapping[str, "VmSettings"], inventory: Inventory) -> Iterator[Route]:
+    def jump_routes(mine: Mapping[str, VmSettings], inventory: Inventory) -> Iterator[Route]:
         """Yield the addresses that only the VM's own hypervisor reaches. Another one may have a network with the same addresses."""
         for vm in mine.values():
             hidden = hidden_networks(inventory.hosts[vm.hypervisor]) if vm.hypervisor in inventory.hosts else {}
@@ -195,7 +195,7 @@ class VmSettings:
                     yield Route(ip_network(address), vm.hypervisor)
 
     @staticmethod
-    def check(mine: Mapping[str, "VmSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, VmSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Find VMs with an unknown hypervisor, with a name of Nova's, or with a disk or a MAC address of another VM."""
         hypervisors = [name for name, host in inventory.hosts.items() if host.has_parent_group("hypervisor")]
         yield from _collision_problems(mine)

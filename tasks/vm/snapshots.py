@@ -1,7 +1,5 @@
 """Snapshots of VMs, stored inside their qcow2 disks."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """What the inventory declares for a VM: its sizes, and its disks as volumes."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import settings_of

@@ -5,8 +5,6 @@ foreign source address. Guests of others stay reachable. Neither instances nor t
 of its VMs, and instances do not reach other private networks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

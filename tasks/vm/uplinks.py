@@ -1,7 +1,5 @@
 """Connect public networks to the instances behind a hypervisor: bridged, routed, by proxy ARP, or by NAT."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
 from nornir_stack import LibvirtClient, Node, RefusedError
@@ -16,7 +16,6 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths, read_domain_xml
 if TYPE_CHECKING:
     from libvirt import virConnect, virStoragePool, virStorageVol
 
-T = TypeVar("T")
 _SECTOR = 512
 
 
@@ -84,12 +83,12 @@ def list_volumes(link: virConnect) -> dict[str, dict[str, Volume]]:
     }
 
 
-def map_volumes(link: virConnect, query: Callable[[virStorageVol], T]) -> list[T]:
+def map_volumes[T](link: virConnect, query: Callable[[virStorageVol], T]) -> list[T]:
     """Call `query` with each volume of the active pools, and return the answers."""
     return [answer for pool in _active_pools(link) for answer in _query_volumes(pool, query)]
 
 
-def _query_volumes(pool: virStoragePool, query: Callable[[virStorageVol], T]) -> list[T]:
+def _query_volumes[T](pool: virStoragePool, query: Callable[[virStorageVol], T]) -> list[T]:
     """Skip volumes that disappear meanwhile. Other programs create temporary files in the folder of a pool."""
     import libvirt  # noqa: PLC0415  an extra
 

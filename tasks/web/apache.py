@@ -1,7 +1,5 @@
 """Install Apache with PHP and the test page."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any

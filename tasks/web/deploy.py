@@ -1,7 +1,5 @@
 """`web.deploy`: a test page behind the load balancer."""
 
-from __future__ import annotations
-
 from nornir_stack import Chain, Check, Stage, bind, role
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.web.apache import apache

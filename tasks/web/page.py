@@ -1,7 +1,5 @@
 """Load the test page as a visitor does, and check which members answer."""
 
-from __future__ import annotations
-
 import html
 import re
 from dataclasses import dataclass

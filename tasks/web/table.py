@@ -1,7 +1,5 @@
 """Create the table that the test page shows."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 

@@ -13,8 +13,6 @@ Each YAML file of this folder lists the modules of one domain:
       tasks/web/table.py: Only creates a table that is missing.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path

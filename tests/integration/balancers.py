@@ -11,7 +11,7 @@ import time
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Self
 
 from nornir_stack.lab.host_system import LabError, wait_for
 from tests.integration.bank import TABLES
@@ -106,7 +106,7 @@ class Holding:
         self._monitors: dict[str, subprocess.Popen[str]] = {}
         self._threads = [threading.Thread(target=self._follow, args=(name,), daemon=True) for name in LB]
 
-    def __enter__(self) -> Holding:  # noqa: PYI034  Self is not in Python 3.10
+    def __enter__(self) -> Self:
         for thread in self._threads:
             thread.start()
         alive = [name for name in LB if self._twins.lab.container(name).init]

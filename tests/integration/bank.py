@@ -7,7 +7,7 @@ import random
 import threading
 import time
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Self
 
 import pymysql
 
@@ -45,7 +45,7 @@ class Client:
                 try:
                     for transfer in self._session(door, draw):
                         self.acked[transfer] = time.monotonic()
-                except (pymysql.MySQLError, OSError):
+                except pymysql.MySQLError, OSError:
                     self.refused += 1
                 if self.end.wait(0.05):
                     return
@@ -88,7 +88,7 @@ class Bank:
         self.clients = [Client(doors, number + 1, pause) for number in range(clients)]
         self._threads = [threading.Thread(target=client.live, daemon=True) for client in self.clients]
 
-    def __enter__(self) -> Bank:  # noqa: PYI034  Self is not in Python 3.10
+    def __enter__(self) -> Self:
         self._began = time.monotonic()
         for thread in self._threads:
             thread.start()

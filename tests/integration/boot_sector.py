@@ -3,8 +3,6 @@
 A complete Linux in a nested emulated VM needs an hour.
 """
 
-from __future__ import annotations
-
 SENTENCE = "booted from a volume of Cinder"
 SIZE = 1 << 20
 SECTOR = 512

@@ -4,8 +4,6 @@ To store new outputs, set NORNIR_STACK_TEST_OUTPUT to a folder, run the test, an
 output if only figures, times and IDs differ.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

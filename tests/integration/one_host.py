@@ -25,6 +25,7 @@ from nornir_stack.vm_image import apt_sources
 from tests import ROOT
 from tests.integration.cloud_lab import address, enter
 from tests.integration.test_site_deploy_cloud_real_instance import CLOUD_INIT, TAPS
+from tests.own_python import copy_python
 from tests.vm.image import write_disk
 from tests.vm.qemu import EMULATION_PARAMETERS, KERNEL_PARAMETERS
 
@@ -46,7 +47,7 @@ NO_OFFLOAD = "virtio_net.csum=0 virtio_net.gso=0"
 _INSTALL = f"""
 set -e
 PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels /root/checkout/scripts/install libvirt openstack tempest
-systemd-run --quiet python3 -m http.server --bind 127.0.0.1 --directory {IMAGE}
+systemd-run --quiet python3.15 -m http.server --bind 127.0.0.1 --directory {IMAGE}
 """
 _MIRROR = MIRROR_URL.removeprefix("http://")
 # Arguments: the line for /etc/hosts, and apt's sources. In a container, QEMU can use neither control groups nor namespaces.
@@ -207,10 +208,10 @@ def prepare_machine(lab: Lab) -> None:
     root = lab.container("host1").root
     shutil.copytree(instance_image(), root / IMAGE[1:])
     shutil.copytree(ROOT, root / "root/checkout", symlinks=True, ignore=shutil.ignore_patterns(".*", "__pycache__", "tests"))
+    copy_python(root)
     download = (sys.executable, "-m", "pip", "download", "--quiet", "--dest", str(root / "root/wheels"))
     run(
         *download,
-        "--python-version=3.13",
         "--only-binary=:all:",
         f"{root}/root/checkout[openstack,tempest]",
         "setuptools",

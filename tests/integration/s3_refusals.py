@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import uuid
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 import boto3
@@ -59,7 +59,7 @@ def assert_refused(call: Any, **arguments: Any) -> None:
 
 
 def _check_object(client: Any, target: dict[str, str]) -> None:
-    tomorrow = datetime.now(timezone.utc) + timedelta(days=1)
+    tomorrow = datetime.now(UTC) + timedelta(days=1)
     client.put_object(**target, Body=CONTENT, Metadata={"my_note": "kept"})
     assert_refused(client.put_object_retention, **target, Retention={"Mode": "GOVERNANCE", "RetainUntilDate": tomorrow})
     assert_refused(client.put_object_legal_hold, **target, LegalHold={"Status": "ON"})

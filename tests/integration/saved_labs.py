@@ -3,8 +3,6 @@
 After a load, run the deployment again. That brings the hosts to the present code.
 """
 
-from __future__ import annotations
-
 import shutil
 
 from nornir_stack import LaterFormatError, UsageError

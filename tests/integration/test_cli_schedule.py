@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 import sysconfig
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests import ROOT
+from tests.own_python import PYTHON, copy_python
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -21,7 +21,7 @@ HOST = "ctl"
 UNIT = "nornir-stack-site-health"
 FILES = "find /etc/systemd/system ! -type d"
 # The same interpreter and packages as here. Hosts of the lab have no Python.
-_PROGRAM = f"""#!{sys.base_prefix}/bin/python3
+_PROGRAM = f"""#!{PYTHON}
 import sys
 sys.path[:0] = ["/opt/nornir-stack", "/opt/packages"]
 from nornir_stack.cli.main import main
@@ -42,8 +42,7 @@ def lab(boot: Callable[..., Lab]) -> Lab:
     """Boot a host that checks itself, with this library and an inventory."""
     lab = boot(HOST, offered=("libffi8",))
     root = lab.container(HOST).root
-    base = Path(sys.base_prefix)
-    copy(base, root / base.relative_to("/"), "./lib/python*/test", "./lib/python*/site-packages", "./share", "*.a")
+    copy_python(root)
     copy(
         sysconfig.get_path("purelib"),
         root / "opt/packages",

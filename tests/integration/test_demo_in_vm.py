@@ -1,7 +1,5 @@
 """The demo in a VM where systemd is PID 1 and cgroups are v2."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

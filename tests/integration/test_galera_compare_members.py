@@ -1,7 +1,5 @@
 """Members never differ in silence, and a cluster is safe by default. The tests share one cluster, and run in this order."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pymysql

@@ -1,7 +1,5 @@
 """`lab save` and `lab load`: all files come back, and a save that cannot be loaded leaves the lab as it is."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from dataclasses import replace

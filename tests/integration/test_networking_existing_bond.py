@@ -1,7 +1,5 @@
 """A bond that an operator defined for ifupdown and ifenslave, in a VM with its own kernel."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.lab.host_system import wait_for

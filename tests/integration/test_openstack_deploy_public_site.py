@@ -1,7 +1,5 @@
 """What users reach through Apache, on a cloud with Keystone, Swift and the dashboard."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.tasks.openstack.deploy import deploy

@@ -1,7 +1,5 @@
 """packstack 26 from PyPI reads our answer files as they are written. It installs nothing."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

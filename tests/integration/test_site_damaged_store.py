@@ -3,8 +3,6 @@
 One host plays all roles. Its backups have a folder of random bytes in place of the databases, and nothing is deployed.
 """
 
-from __future__ import annotations
-
 import random
 import shutil
 from importlib import import_module

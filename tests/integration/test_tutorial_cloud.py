@@ -1,7 +1,5 @@
 """The tutorial of the cloud, as a new user types it."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from functools import partial

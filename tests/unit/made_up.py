@@ -6,14 +6,14 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 from nornir_stack import Run, chain
 from nornir_stack.chain import Chain, Check, Plan, Stage, bind
 from nornir_stack.changes import ChangeGate
 from nornir_stack.errors import ConnectError, RefusedError
 from nornir_stack.results import Result
-from nornir_stack.secret import Secret  # noqa: TC001  parameters are inspected
+from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts, hosts, role
 
 if TYPE_CHECKING:

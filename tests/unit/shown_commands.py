@@ -1,7 +1,5 @@
 """Read the commands that the pages show."""
 
-from __future__ import annotations
-
 import re
 
 from tests import CASES_DIR

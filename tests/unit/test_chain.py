@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 from nornir.plugins.runners import SerialRunner
 
 from nornir_stack.chain import Chain, Check, Plan, Stage, batches, bind, interrupts_host

@@ -7,7 +7,7 @@ import math
 from typing import TYPE_CHECKING
 
 import pytest
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, Result, Stage, all_hosts, hosts, survey
 from nornir_stack.chain import Plan

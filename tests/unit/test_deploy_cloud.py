@@ -1,7 +1,5 @@
 """The decisions of `site.deploy_cloud`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

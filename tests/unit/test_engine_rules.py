@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from nornir.core.plugins.connections import ConnectionPluginRegister
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 import nornir_stack
 from nornir_stack.chain import Chain, Stage, bind

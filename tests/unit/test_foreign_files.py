@@ -7,14 +7,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 from rich.console import Console
 
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.node import Node
 from nornir_stack.reports.html import render_page
 from nornir_stack.reports.terminal import print_report
-from nornir_stack.results import Result  # noqa: TC001  as above
+from nornir_stack.results import Result
 from nornir_stack.selection import all_hosts
 
 if TYPE_CHECKING:

@@ -50,6 +50,7 @@ ENGINE = (
         "entry_points",
         "paths",
         "caching",
+        "signatures",
         "stored_formats",
         "text",
         "secret",
@@ -150,11 +151,11 @@ def is_for_type_checkers(statement: ast.stmt) -> bool:
 
 def statements(name: str) -> list[tuple[ast.Import | ast.ImportFrom, bool]]:
     """Return the imports of a module without those for type checkers, and whether each runs when the module is loaded."""
-    return [(node, node is top) for node, top in import_statements(name) if not is_for_type_checkers(top)]
+    return [(node, node is top and not node.is_lazy) for node, top in import_statements(name) if not is_for_type_checkers(top)]
 
 
 def imports(name: str, *, late: bool = True) -> set[str]:
-    """Return the project's modules that a module imports. With `late`, include the imports inside functions."""
+    """Return the project's modules that a module imports. With `late`, include lazy imports and those inside functions."""
     found: set[str] = set()
     for node, is_early in statements(name):
         if not (is_early or late):
@@ -223,6 +224,13 @@ def test_tasks_import_plainly() -> None:
             if ".tasks." in name and is_for_type_checkers(top) and isinstance(node, ast.ImportFrom):
                 hidden.add(node.module)
     assert hidden == ONLY_FOR_TYPES
+
+
+def test_annotations_can_be_read():
+    """Jupyter's help and Dask evaluate annotations. A name that only type checkers import needs them to be text."""
+    sources = {name: path.read_text() for name, path in FILES.items()}
+    hidden = [name for name, source in sources.items() if "\nif TYPE_CHECKING:" in source]
+    assert [name for name in hidden if "from __future__ import annotations" not in sources[name]] == []
 
 
 @pytest.mark.parametrize("module", ["asyncssh", "socket", "threading", "rich"])

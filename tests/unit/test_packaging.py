@@ -1,7 +1,5 @@
 """The wheel has the same packages, files and commands as the checkout."""
 
-from __future__ import annotations
-
 import configparser
 import json
 import os

@@ -1,7 +1,5 @@
 """No release is built unless the gate has passed on its code."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Diffs of configuration files with redacted secrets."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.redaction import MASK, redact_data, redact_line, redact_lines, redacted_diff

@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-import configparser
 import importlib
-from typing import TYPE_CHECKING
 
 import pytest
-from packaging.specifiers import SpecifierSet
 
 from tests import ROOT
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 release = importlib.import_module("scripts.release")  # mypy checks it as a program, not as a module
 
@@ -62,29 +56,3 @@ def test_each_extra_has_a_lock_file() -> None:
         "libvirt",
         "openstack",
     ]
-
-
-def test_the_lowest_python_is_tested() -> None:
-    """It is the lowest that setup.cfg allows."""
-    config = configparser.ConfigParser()
-    config.read(ROOT / "setup.cfg")
-    allowed = SpecifierSet(config["options"]["python_requires"])
-    lowest = release.PYTHONS[0]
-    assert [lowest in allowed, f"3.{int(lowest.partition('.')[2]) - 1}" in allowed] == [True, False]
-
-
-@pytest.mark.parametrize(
-    ("uv", "found"),
-    [
-        ("echo /usr/bin/python3.14", "/usr/bin/python3.14"),
-        ('if [ "$2" = install ]; then touch "$0.done"; else cat "$0.done" && echo /new/python; fi', "/new/python"),
-        ("echo no such Python; exit 2", ""),
-    ],
-    ids=["present", "downloaded", "missing"],
-)
-def test_a_python_is_found_or_downloaded(uv: str, found: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An empty answer makes the script name the version as not tested."""
-    (tmp_path / "uv").write_text(f"#!/bin/sh\n{uv}\n")
-    (tmp_path / "uv").chmod(0o755)
-    monkeypatch.setattr(release, "_TOOLS", tmp_path)
-    assert release.find_python("3.14") == found

@@ -1,14 +1,12 @@
 """Reports: statuses, exit codes, values and the JSON form."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import pickle
 import sys
 
 import pytest
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 import nornir_stack
 from nornir_stack.errors import ApiError, InventoryError, LockedError, TimedOutError, UsageError

@@ -1,7 +1,5 @@
 """How outputs in the pages are compared with what a run printed."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.integration.shown_output import unprinted_lines

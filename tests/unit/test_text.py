@@ -1,7 +1,5 @@
 """Texts for people, and the tokens that confirm a change."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import RefusedError

@@ -99,7 +99,7 @@ class Cluster:
         try:
             client = await self._connect()
             known = (await asyncio.wait_for(client.scheduler.identity(n_workers=-1), ANSWER_SECONDS))["workers"]
-        except (OSError, RuntimeError, asyncio.TimeoutError) as error:
+        except (TimeoutError, OSError, RuntimeError) as error:
             raise ConnectError(
                 f"Cannot connect to the Dask scheduler {self._address}: {error}. Check that it runs, and the files under 'dask:'."
             ) from None

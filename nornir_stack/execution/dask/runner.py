@@ -6,7 +6,7 @@ import threading
 from contextlib import suppress
 from functools import partial
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 from uuid import uuid4
 from weakref import WeakKeyDictionary
 
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
 
     from nornir_stack.execution.dask.cluster import Cluster
 
-T = TypeVar("T")
 _NOT_REPEATED = "It is not repeated, and its last command may still run. Run the command again."
 _AFTER_LOSS = {
     tokens.REVOKED: "The task did not begin to change the host. Run the command again.",
@@ -97,7 +96,9 @@ class DaskRunner(Placement):
                 change_log_of(task).changes.append(Change("unknown changes by a lost Dask worker"))
             raise WorkerLostError(f"{task.host.name}: {error} {_AFTER_LOSS[word]}") from None
 
-    def call(self, function: Callable[[Host, Config], T], host: Host, config: Config, lock: tokens.RunLock | None = None) -> T:
+    def call[T](
+        self, function: Callable[[Host, Config], T], host: Host, config: Config, lock: tokens.RunLock | None = None
+    ) -> T:
         if not _site_of(host):
             return super().call(function, host, config)
         task = Task(_call_with_host, Nornir(Inventory(Hosts()), config), False, Processors())
@@ -112,7 +113,7 @@ class DaskRunner(Placement):
             self.call(partial(tokens.create_folder, folder=lock.folder), host, config, lock)
         except LockedError as locked:
             return locked.holder
-        except (ConnectError, UsageError):
+        except ConnectError, UsageError:
             pass  # the next call takes the lock first, or reports the error
         self._locks[host.name] = lock
         return ""
@@ -167,5 +168,5 @@ def _site_of(host: Host) -> str:
     return "" if host.get("connection") == "local" else str(host.get("site") or "")
 
 
-def _call_with_host(task: Task, *, function: Callable[[Host, Config], T]) -> T:
+def _call_with_host[T](task: Task, *, function: Callable[[Host, Config], T]) -> T:
     return function(task.host, task.nornir.config)

@@ -1,7 +1,5 @@
 """The users of Ceph, and the files with which a host reaches it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """What the state of Ceph means for its users. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The ID of the cluster and the keys of its users. All are derived from one secret, so no key is copied between hosts."""
 
-from __future__ import annotations
-
 import struct
 from base64 import b64encode
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The monitors and OSDs that the cluster knows, and whether it can do without some of them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The monitor and the manager of each host. The monitors form a cluster: the first bootstraps, and the others join."""
 
-from __future__ import annotations
-
 import json
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """The options of the cluster, which the monitors store, and its limits of space."""
 
-from __future__ import annotations
-
 import json
 
 from nornir.core.inventory import Inventory

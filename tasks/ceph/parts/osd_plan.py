@@ -1,7 +1,5 @@
 """Decide which OSDs a host gets, or explain why that is not safe."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Create, enlarge and start the OSDs of a host. They are prepared by hand, because ceph-volume cannot use a file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

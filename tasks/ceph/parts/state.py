@@ -1,7 +1,5 @@
 """Read the state of the cluster on one of its hosts."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

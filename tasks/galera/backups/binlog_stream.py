@@ -4,8 +4,6 @@ The logs are in the folder of the backup that they continue, so both expire toge
 member copies its own logs, because one member may be lost, or may not have logged a commit. `history` explains how these fit.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

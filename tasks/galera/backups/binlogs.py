@@ -1,7 +1,5 @@
 """Find the binary logs that may continue a backup: in backups, in streams, and on the members. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ The bucket has the same folders as a backup store. The manifest of a copy is upl
 is complete. Each password has its own folder, because rclone reads no file of another password.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

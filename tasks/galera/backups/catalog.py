@@ -4,8 +4,6 @@ A backup is a folder with a `manifest.json`. It gets this file after its verific
 begins with a dot.
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import json
@@ -242,7 +240,7 @@ def parse_manifest(text: str, label: str) -> Backup:
         for attribute in fields(Backup):
             value = data[attribute.name]
             values[attribute.name] = tuple(value) if isinstance(value, list) else value
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         is_intact = False
     if not is_intact or values["label"] != label:
         raise ValueError(f"{name} is damaged")

@@ -3,8 +3,6 @@
 The manifest, the checksums and the position of a backup stay readable. So a list of the backups needs no password.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import cache
 

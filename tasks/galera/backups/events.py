@@ -4,8 +4,6 @@ Galera marks an event as SLAVESIDE_DISABLED on all members but the one on which 
 So the backup records which events are enabled on any member. Their names are `DATABASE.EVENT`, both in hexadecimal UTF-8.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Bring backups and binary logs into the staging folder, which is next to the data directory of a member."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 

@@ -7,8 +7,6 @@ Galera also gives positions to what no log has: a transaction that lost a confli
 leaves. Only one member can have left out a commit. So a position is proved to be empty if the logs of two members pass over it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Compare the files in a store with their checksums, so that a list of the backups promises only what is there."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from nornir_stack import Node, read_script

@@ -3,8 +3,6 @@
 Each restore gives a cluster a new UUID. The backups with one UUID are a timeline, as in PostgreSQL and pgBackRest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -4,12 +4,10 @@ The Xid of a commit is its Galera seqno on every member (sql/handler.cc). Other 
 are called statements here. Each log begins with the GTIDs of all logs before it, which proves that one follows another.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from nornir_stack.tasks.galera.backups.binlogs import NO_END, LogSource, binlog_number, next_binlog
 
@@ -74,12 +72,12 @@ class Track:
 
 def parse_stamp(text: str) -> int:
     """Parse a time of the index into seconds since 1970."""
-    return int(datetime.strptime(text, STAMP).replace(tzinfo=timezone.utc).timestamp())
+    return int(datetime.strptime(text, STAMP).replace(tzinfo=UTC).timestamp())
 
 
 def format_stamp(time: int) -> str:
     """Format seconds since 1970 as the index does."""
-    return datetime.fromtimestamp(time, timezone.utc).strftime(STAMP)
+    return datetime.fromtimestamp(time, UTC).strftime(STAMP)
 
 
 def parse_track(text: str, source: LogSource, folder: str) -> Track:

@@ -1,7 +1,5 @@
 """The files on a member that tell how far a restore is."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 
 from nornir_stack import RefusedError, Survey
@@ -65,7 +63,7 @@ def parse_marker(text: str | None, path: str) -> RestoreMarker | None:
         for name in ("former_uuids", "log_ends", "events", "warnings"):
             data[name] = tuple(data.get(name, ()))
         return RestoreMarker(**data)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise RefusedError(f"{path} is damaged. Delete it, and the next restore starts from the beginning.") from None
 
 

@@ -1,7 +1,5 @@
 """Read what a backup needs to know about a host."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from nornir.core.inventory import Inventory

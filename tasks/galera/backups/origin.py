@@ -3,8 +3,6 @@
 A cluster that is deployed again on the same hosts gets another one. PostgreSQL calls this the system identifier.
 """
 
-from __future__ import annotations
-
 from nornir_stack import MySqlClient
 from nornir_stack.tasks.galera.setup.accounts import PROBE_SCHEMA, read_first_value
 

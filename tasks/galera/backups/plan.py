@@ -1,7 +1,5 @@
 """Plan a backup: choose its source, find what prevents it, and find the backups that expire. No host is contacted."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Restore a backup next to the data of a member, for a private server. The cluster continues to serve."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from nornir_stack import RefusedError, Survey

@@ -1,7 +1,5 @@
 """Choose the backup and the binary logs that lead to a target. All commands that restore use this. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Only the release of MariaDB that made a backup can verify and restore it (MariaDB manual, "mariadb-backup and older versions")."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

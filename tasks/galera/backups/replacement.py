@@ -1,7 +1,5 @@
 """The part of a restore in which the cluster is down: stop the members, replay their last commits, and replace the data."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Turn the files in the staging folder into a data directory: verify them, apply the increments, and replay the binary logs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field

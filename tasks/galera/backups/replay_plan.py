@@ -1,7 +1,5 @@
 """Decide which transactions of a history a restore replays, and refuse if they do not reach its end. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

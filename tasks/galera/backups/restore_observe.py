@@ -1,7 +1,5 @@
 """Read what a restore needs to know about a host."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Plan a restore: the backup, the member that gets it, the binary logs, and what is lost. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from shlex import quote

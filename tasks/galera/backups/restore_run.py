@@ -1,7 +1,5 @@
 """Run a restore on the members: prepare the data next to the data directory, then replace that."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """The end of a restore: let clients reach the members, run the events on one of them, and prove that a client can commit."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir_stack import Check, Run, Survey, bind, chain, hosts

@@ -1,7 +1,5 @@
 """Run the backup tool on a member, and send the backup to the host that stores it."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 

@@ -1,7 +1,5 @@
 """Read how far the members have copied their binary logs to a store. stream_binlogs.sh writes these marks."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass

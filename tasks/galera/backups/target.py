@@ -1,10 +1,8 @@
 """The point in a cluster's history at which a restore ends."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from nornir_stack import UsageError
 
@@ -57,7 +55,7 @@ def parse_time(text: str) -> int:
         raise UsageError(
             f"{text!r} is not a time, a position or '{LATEST}'. Use UTC, such as 2026-11-24 18:00:00, or add an offset (+01:00)."
         ) from None
-    return int((when if when.tzinfo else when.replace(tzinfo=timezone.utc)).timestamp())
+    return int((when if when.tzinfo else when.replace(tzinfo=UTC)).timestamp())
 
 
 def format_time(when: int) -> str:
@@ -66,7 +64,7 @@ def format_time(when: int) -> str:
     >>> format_time(0)
     '1970-01-01 00:00:00'
     """
-    return datetime.fromtimestamp(when, timezone.utc).strftime("%Y-%m-%d %H:%M:%S")
+    return datetime.fromtimestamp(when, UTC).strftime("%Y-%m-%d %H:%M:%S")
 
 
 def future_problems(target: Target, *, now: int) -> list[str]:

@@ -1,7 +1,5 @@
 """Verify backups on the host that stores them, and delete them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Find the times to which a cluster can be restored if all its members are lost. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from nornir_stack import Survey

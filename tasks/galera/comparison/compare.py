@@ -1,7 +1,5 @@
 """Compare schema, accounts and rows between members, and say which members differ."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 

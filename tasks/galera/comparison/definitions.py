@@ -3,8 +3,6 @@
 The queries leave out what each member has for itself: statistics, counters, times of creation, and the status of an event.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial

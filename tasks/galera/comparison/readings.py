@@ -4,16 +4,13 @@ Each read waits for all earlier commits of the cluster (wsrep_sync_wait). So if 
 read, db2 must have it too. This needs no lock and no pause. A row that changes meanwhile is equal, because Galera sends whole rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from nornir_stack import DatabaseError, MySqlClient, Node
 
-Key = TypeVar("Key", bound=Hashable)
-Groups: TypeAlias = tuple[tuple[str, ...], ...]
+type Groups = tuple[tuple[str, ...], ...]
 """The members, grouped by equal values. The largest group is first."""
 
 # A value that changes and changes back between two readings looks constant, but not so many times in a row.
@@ -54,7 +51,7 @@ class Servers:
                 raise DatabaseError(name, error.code, error.message) from None
         return rows
 
-    def find_differences(self, read: Callable[[], Mapping[str, Mapping[Key, Hashable]]]) -> dict[Key, Groups]:
+    def find_differences[Key: Hashable](self, read: Callable[[], Mapping[str, Mapping[Key, Hashable]]]) -> dict[Key, Groups]:
         """Return the keys whose values differ between the members and do not change. `read` returns the values by member."""
         reading = read()
         keys = dict.fromkeys(key for values in reading.values() for key in values)
@@ -75,5 +72,5 @@ class Servers:
         return tuple(sorted(map(tuple, groups.values()), key=len, reverse=True))
 
 
-def _values_of(key: Key, reading: Mapping[str, Mapping[Key, Hashable]]) -> tuple[Hashable, ...]:
+def _values_of[Key: Hashable](key: Key, reading: Mapping[str, Mapping[Key, Hashable]]) -> tuple[Hashable, ...]:
     return tuple(values.get(key) for values in reading.values())

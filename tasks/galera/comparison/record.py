@@ -1,7 +1,5 @@
 """Remember what differed at the last `galera.compare_members`. The status names it, and a backup compares it again."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Compare the rows of a table between members, in chunks that follow its primary key."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Tasks that start, stop and change a member. Each reads its state first. `planning.bootstrap` decides who is bootstrapped."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, command, read_script, refuse, sh

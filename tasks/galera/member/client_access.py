@@ -1,7 +1,5 @@
 """What stops clients of a Synced member. The health endpoint, `galera.status` and all checks use the same condition."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 # With any other value than OFF, 0, NONE or DISABLED the server refuses clients, or their writes. Not every release has each.

@@ -1,7 +1,5 @@
 """Tasks that save, archive and discard the files of a member's data directory."""
 
-from __future__ import annotations
-
 import re
 
 from nornir.core.task import Task

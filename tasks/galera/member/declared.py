@@ -1,7 +1,5 @@
 """The members of a cluster, as the inventory declares them."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import role, settings_of

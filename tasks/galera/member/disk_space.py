@@ -1,7 +1,5 @@
 """Check that a member can start and join: the other members are healthy, an SST has room, and the SST port is free."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from nornir.core.task import Task

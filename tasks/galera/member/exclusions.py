@@ -4,8 +4,6 @@ Galera's own `wsrep_allowlist` checks only incoming connections, and garbd does 
 survive the reload of one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import asdict
@@ -50,7 +48,7 @@ def parse_exclusions(text: str) -> tuple[Exclusion, ...]:
             Exclusion(entry["name"], str(IPv4Address(entry["address"])), entry["time"], int(entry["seqno"]), entry["has_ended"])
             for entry in _FORMAT.parse_json(text, where=RECORD)["exclusions"]
         )
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise RefusedError(f"{RECORD} is damaged. Copy it from another member.") from None
 
 

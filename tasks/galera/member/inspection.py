@@ -1,7 +1,5 @@
 """Look closer at a running member: does it apply writes, and with whom is it connected? Galera's status shows neither."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

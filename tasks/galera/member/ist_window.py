@@ -1,7 +1,5 @@
 """Estimate how long a member may be away and still catch up by IST."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from nornir_stack.settings import Size

@@ -1,7 +1,5 @@
 """Measure a member over a short time, and compare the metrics with thresholds."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping, Sequence

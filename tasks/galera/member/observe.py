@@ -1,7 +1,5 @@
 """Read the state of a member: one round trip for everything except SQL, and SQL if a server runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Read a member's position from its data (`--wsrep-recover`), and roll back prepared XA transactions."""
 
-from __future__ import annotations
-
 import re
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Read everything about a member except SQL in one round trip, and turn it into a `Member`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Start and stop a member's server, and wait as long as it makes progress."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

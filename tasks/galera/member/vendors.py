@@ -4,8 +4,6 @@ Other modules read these facts, and do not ask which product they have. No PXC s
 tested with MySQL 8.4, from which it is built. The rest is from Percona's manual, and from the folder `build-ps/debian` of its source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

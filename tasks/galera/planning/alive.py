@@ -1,7 +1,5 @@
 """Find servers that are alive, although the members that answered do not show them. Every bootstrap depends on this."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ Members are compared in their declared order, which is the order of `seen.hosts`
 component, recovery.py chooses one of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

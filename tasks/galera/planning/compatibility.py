@@ -5,8 +5,6 @@ with each name that only the older release has. The rest is from MariaDB's manua
 "... 11.4 to 11.8", and for Galera "Upgrading Between Major Versions".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Find the Primary components of a cluster by comparing memberships. Equal cluster UUIDs alone prove nothing (galera #115)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from nornir_stack import ConnectReason, Survey

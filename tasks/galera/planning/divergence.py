@@ -1,9 +1,7 @@
 """Compare cluster UUIDs, positions and databases: would a member lose data if it joined?"""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.member import Member
@@ -54,7 +52,7 @@ def diverged_message(seen: Survey[Member], groups: dict[str, list[str]]) -> str:
 
 def _format_seqno(member: Member) -> str:
     written = member.grastate.written if member.grastate else None
-    when = f", grastate.dat of {datetime.fromtimestamp(written, timezone.utc):%Y-%m-%d %H:%M} UTC" if written else ""
+    when = f", grastate.dat of {datetime.fromtimestamp(written, UTC):%Y-%m-%d %H:%M} UTC" if written else ""
     return f"{member.position.seqno}{when}"
 
 

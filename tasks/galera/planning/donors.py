@@ -1,7 +1,5 @@
 """Choose which members send state transfers (`wsrep_sst_donor`)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 

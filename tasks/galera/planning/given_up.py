@@ -4,8 +4,6 @@ A bootstrap keeps the cluster UUID, and gives new commits the seqnos that a lost
 UUID and seqno, so it would accept that member with its old rows. The other members therefore exclude it until its data is set aside.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ They compare the running members with the members that each of them lists, never
 also hold when an interrupted command runs again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

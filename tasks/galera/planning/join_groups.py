@@ -1,7 +1,5 @@
 """Decide which members may join at the same time, and how they get their data."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The observed state of one Galera member. Comparisons between members are in the other modules."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,9 +1,6 @@
 """The results of planning: what to do to a cluster, in which order, why, and what is lost."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from nornir_stack.tasks.galera.planning.member import UNDEFINED, Position
 
@@ -126,4 +123,4 @@ class StartPlan:
     losses: tuple[str, ...] = ()
 
 
-Decision: TypeAlias = "Blocked | NoChange | Wait | RecoverPositions | Stop | Evict | Resync | Readmit | Promote | StartPlan"
+type Decision = Blocked | NoChange | Wait | RecoverPositions | Stop | Evict | Resync | Readmit | Promote | StartPlan

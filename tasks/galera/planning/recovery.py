@@ -1,7 +1,5 @@
 """Plan `galera.recover`: restart a cluster that is down, split, or without a Primary component."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Plan `galera.rolling_restart`: which members restart, in which order, and what forbids it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Find what keeps a cluster from committing, or would end it when a member stops. The members are from `inspect_member`."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Plan `galera.upgrade`: which members get the new release, in which order, and what forbids it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

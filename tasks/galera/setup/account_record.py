@@ -3,8 +3,6 @@
 MariaDB has no comments on accounts. A table is replicated with the accounts, and a backup contains both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 Galera replicates CREATE USER and GRANT (total order isolation), but not writes to the mysql tables.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 

@@ -4,8 +4,6 @@ Each member has the CA with its key, and one file with its own certificate and k
 encrypts: a cluster that started without encryption has no such files until `galera.enable_tls`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """Write into the configuration of a member what depends on the other members: their addresses, and its donors."""
 
-from __future__ import annotations
-
 import re
 
 from nornir.core.inventory import Inventory

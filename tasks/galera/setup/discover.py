@@ -1,7 +1,5 @@
 """Find the members of a running Galera cluster that the inventory does not have."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from ipaddress import IPv4Interface
 

@@ -1,7 +1,5 @@
 """Give an account its declared grants, in which `_` is a letter. The server reads it as a wildcard in the name of a database."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

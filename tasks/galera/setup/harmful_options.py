@@ -4,8 +4,6 @@ The tables follow MariaDB's pages "Known Limitations", "Configuring MariaDB Gale
 the options for binary logs and replication in `mariadbd --help --verbose`. Galera's appliers obey those of a replica.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

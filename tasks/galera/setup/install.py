@@ -1,7 +1,5 @@
 """Prepare a member before its server starts for the first time: packages, ports, configuration and data directory."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import PurePosixPath
 

@@ -5,8 +5,6 @@ LONE_BOOTSTRAP counts as the leftover of a bootstrap, and every plan removes tho
 ours: it bootstraps only with `safe_to_bootstrap: 1` in grastate.dat, and a member loses this mark when another one joins.
 """
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result

@@ -1,7 +1,5 @@
 """Find the clients of a running server that its next start would lock out, because an option has another value."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath

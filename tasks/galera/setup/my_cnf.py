@@ -1,7 +1,5 @@
 """Compute the values for a member's configuration file. The options are in `templates/my.cnf.j2`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from importlib.resources import files

@@ -1,7 +1,5 @@
 """The tables of this library in the database. The comment of each has the version of its format, and 0.1.0 wrote none."""
 
-from __future__ import annotations
-
 import re
 
 from nornir_stack import DatabaseError, MySqlClient

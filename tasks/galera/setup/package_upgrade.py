@@ -1,7 +1,5 @@
 """Upgrade the database packages of a member while its server is stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

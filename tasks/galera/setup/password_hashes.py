@@ -1,7 +1,5 @@
 """Compute what a server stores instead of a password. So the password itself is never sent or logged."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import secrets

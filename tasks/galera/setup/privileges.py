@@ -1,7 +1,5 @@
 """Compare grants of the inventory with those of a server."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

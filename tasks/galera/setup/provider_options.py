@@ -3,8 +3,6 @@
 The names are those that Galera 26.4 lists in `wsrep_provider_options`. A server does not start with an unknown one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir_stack.text import did_you_mean

@@ -3,8 +3,6 @@
 Tested with MariaDB 10.11.19: it ignores options that were removed, and warns. MySQL 8 and Percona XtraDB Cluster 8 do not start.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

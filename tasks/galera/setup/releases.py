@@ -1,7 +1,5 @@
 """Find out before the first change which release of the server a member has, or would get."""
 
-from __future__ import annotations
-
 import re
 
 from nornir.core.task import Task

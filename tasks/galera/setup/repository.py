@@ -1,7 +1,5 @@
 """Configure the package repository of the server, and install packages next to a running server."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Keep a member that ran last, and may have been given up since, from making itself Primary at boot."""
 
-from __future__ import annotations
-
 from shlex import quote
 
 from nornir_stack import Node, read_script

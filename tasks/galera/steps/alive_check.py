@@ -1,7 +1,5 @@
 """Before a bootstrap: check that no other server is alive. All commands that bootstrap a member use this module."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Checks on the whole cluster, and small steps that several commands share."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Any

@@ -1,9 +1,7 @@
 """Tell members, arbitrators and load balancers which members are given up, and which may return."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from nornir_stack import Chain, Run, Survey, bind, chain, hosts, role, settings_of
 from nornir_stack.tasks.galera.member.declared import DB
@@ -31,7 +29,7 @@ def share_exclusions(
 
     @chain("given-up members", hosts=DB)
     def share(run: Run) -> None:
-        now = datetime.now(timezone.utc).isoformat()
+        now = datetime.now(UTC).isoformat()
         exclusions = list(known)
         for name in give_up:
             address = settings_of(run.inventory.hosts[name], Galera).address

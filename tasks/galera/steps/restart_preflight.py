@@ -1,7 +1,5 @@
 """Read what a rolling change needs to know about members and load balancers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Change one member while the others serve clients: drain it, restart it, and return it to service."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any

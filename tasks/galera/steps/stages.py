@@ -1,7 +1,5 @@
 """Turn the plans of `galera.planning` into stages. All commands that start or recover members use this module."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

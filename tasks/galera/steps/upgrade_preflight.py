@@ -1,7 +1,5 @@
 """Check a member before an upgrade to a new release: packages, options, users and tables."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """The steps of `maintenance.backup`: pack an archive, send it to its storage host, verify, confirm and delete."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

@@ -4,13 +4,11 @@ An archive is named HOST-TIME-DIGEST.tar.gz. The digest is that of the packed co
 only confirmed, by the time of its file. Each run reads all stored archives, so that a damaged one does not count.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
@@ -166,7 +164,7 @@ def archive_name(host: str, status: ArchiveStatus, stored: Iterable[StoredArchiv
     time = status.time
     latest = max((archive.time for archive in stored if archive.host == host), default="")
     if latest >= time:
-        after = datetime.strptime(latest, _TIME).replace(tzinfo=timezone.utc) + timedelta(seconds=1)
+        after = datetime.strptime(latest, _TIME).replace(tzinfo=UTC) + timedelta(seconds=1)
         time = after.strftime(_TIME)
     return f"{host}-{time}-{status.digest}.tar.gz"
 

@@ -1,16 +1,13 @@
 """What a health check consists of. Each module of `checks` defines one or more."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast
+from typing import Any, Literal, cast
 
 from nornir_stack.tasks.maintenance.health.trends import Sample
 from nornir_stack.tasks.maintenance.settings import Care
 
-T = TypeVar("T")
-Severity: TypeAlias = Literal["severe", "warning"]
+type Severity = Literal["severe", "warning"]
 
 
 class Sections(dict[str, str]):
@@ -40,7 +37,7 @@ class Gauge:
 
 
 @dataclass(frozen=True, kw_only=True)
-class HealthCheck(Generic[T]):
+class HealthCheck[T]:
     """One health check.
 
     Attributes:
@@ -77,7 +74,7 @@ class Readings:
     timed_out: tuple[str, ...] = ()
     unanswered: tuple[str, ...] = ()
 
-    def get(self, check: HealthCheck[T]) -> T:
+    def get[T](self, check: HealthCheck[T]) -> T:
         """Return the result of a check."""
         return cast("T", self.values[check.name])
 

@@ -1,7 +1,5 @@
 """Run all health checks on a host, in one round trip."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Sequence
 

@@ -1,7 +1,5 @@
 """The history of a host's measurements, and forecasts from it. A host has a file of JSON lines on this machine."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re
@@ -96,7 +94,7 @@ def parse_samples(text: str) -> tuple[Sample, ...]:
     for line in text.splitlines():
         try:
             found.append(Sample(**_FORMAT.parse_json(line, where=str(history_folder()))))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             continue
     return tuple(sorted(found, key=lambda sample: sample.when))
 

@@ -1,7 +1,5 @@
 """Ceph's flag `noout`. Without it, the monitors give up an OSD that needs more than ten minutes to return, and move its data."""
 
-from __future__ import annotations
-
 import json
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Take one machine of a redundant cloud out of service, while the others keep it working."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Stop instances before a reboot, and start them again. Both go through Nova, so that it shows their true status."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """The note of an outage on its machine, and the unit that continues the work if the command itself ends with the reboot."""
 
-from __future__ import annotations
-
 import getpass
 import posixpath
 import shlex
@@ -48,7 +46,7 @@ def read_note(task: Task) -> Result[Outage | None]:
     text = node.read_file(NOTE_FILE)
     try:
         return node.result(Outage(**_FORMAT.parse_json(text, where=NOTE_FILE)) if text is not None else None)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise RefusedError(f"{NOTE_FILE} is damaged. Delete it, run maintenance.startup, and start the instances.") from None
 
 

@@ -1,7 +1,5 @@
 """What the reboot of a machine without a substitute interrupts, and what forbids it. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Reboot a machine that has no substitute: say what that interrupts, ask, stop everything in order, and start it again."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from nornir_stack import Chain, Cluster, RefusedError, Run, Selector, Survey, bind, chain, hosts

@@ -1,7 +1,5 @@
 """The steps that each reboot of a machine with VMs or instances has."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Shut down the VMs of a machine before its reboot, and start them again. Like the rest of patching, this needs only a shell."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

@@ -3,8 +3,6 @@
 Three checks never apply: Identity-04 is obsolete, Block-07 is about NAS, and Dashboard-11 about a proxy that ends TLS.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace

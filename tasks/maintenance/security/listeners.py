@@ -1,7 +1,5 @@
 """The ports at which a host listens, compared with the declared ones."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Connect to the listening ports from where a wrong client would, and judge what answers."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Files with secrets that any user of a host can read."""
 
-from __future__ import annotations
-
 import shlex
 
 from nornir.core.task import Task

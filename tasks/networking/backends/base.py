@@ -3,8 +3,6 @@
 For a new option of a link, add a field in `networking/settings.py`, and write it in the `render` function of each backend.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

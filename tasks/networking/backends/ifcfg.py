@@ -4,8 +4,6 @@ Routes have the form of `ip route`. The form ADDRESS0=, GATEWAY0= has no direct 
 whose route comes later in the file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType

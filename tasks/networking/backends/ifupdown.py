@@ -3,8 +3,6 @@
 iproute2 creates bridges, bonds and VLANs in `pre-up`, so bridge-utils and ifenslave are not needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from types import MappingProxyType
 

@@ -4,8 +4,6 @@ Only these options create such a device at boot, through the hooks of the packag
 runs the stanzas of a link in their order, so the options move to stanzas at the top of our file. Later runs read them there.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 

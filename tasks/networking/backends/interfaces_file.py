@@ -4,8 +4,6 @@ ifupdown adds the stanzas of all files together. So a stanza of others would be 
 and other options that ours do not replace move to a file of their own, which ifupdown reads after ours.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Collection, Iterator, Sequence

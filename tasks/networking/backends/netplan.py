@@ -7,8 +7,6 @@ in Open vSwitch's own database, which survives a reboot. If two files configure 
 lists are added up (netplan-generate(8), HANDLING MULTIPLE FILES).
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Collection, Iterator, Mapping
 from fnmatch import fnmatchcase

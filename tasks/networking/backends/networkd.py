@@ -1,7 +1,5 @@
 """systemd-networkd: a .netdev file for each device that it creates, and a .network file for each link (systemd.network(5))."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType

@@ -4,12 +4,9 @@ Every release reads the keys `master` and `slave-type`. `controller` and `port-t
 A port of Open vSwitch needs three connections: the bridge, the port on the bridge, and the interface in the port.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import TypeAlias
 from uuid import NAMESPACE_DNS, uuid5
 
 from nornir_stack import Command, read_script, sh
@@ -29,8 +26,8 @@ from nornir_stack.tasks.networking.observe import NetworkState
 from nornir_stack.tasks.networking.settings import Link, NetworkSettings
 from nornir_stack.text import parse_pairs
 
-Section: TypeAlias = tuple[str, Mapping[str, object]]
-Connection: TypeAlias = tuple[dict[str, object], list[Section]]
+type Section = tuple[str, Mapping[str, object]]
+type Connection = tuple[dict[str, object], list[Section]]
 
 _FOLDER = "/etc/NetworkManager/system-connections"
 _TYPES = {"ethernet": "ethernet", "bridge": "bridge", "bond": "bond", "vlan": "vlan"}

@@ -1,7 +1,5 @@
 """Find the network manager of a host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir_stack import RefusedError

@@ -8,8 +8,6 @@ With 802.3ad, a bond asks each port for its speed when the port gets a carrier. 
 became its ports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir_stack import Command, read_script, sh

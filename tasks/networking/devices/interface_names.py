@@ -4,8 +4,6 @@ udev derives a name from the slot. The name may change at a reboot if the NIC wa
 another NIC was removed.
 """
 
-from __future__ import annotations
-
 
 def name_file(name: str, mac: str) -> tuple[str, str]:
     """Return the path and text of a NIC's .link file.

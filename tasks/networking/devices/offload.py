@@ -1,7 +1,5 @@
 """Switch off transmit checksum offload, now and at each boot. Open vSwitch in userspace drops TCP otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir_stack import Command, sh

@@ -1,7 +1,5 @@
 """Create an Open vSwitch bridge with physical interfaces as its ports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Parse the bridges and ports in Open vSwitch's database."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Change the declared bridges and ports of Open vSwitch in one transaction of ovs-vsctl, and roll the change back."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 

@@ -4,8 +4,6 @@ The kernel cannot change either, and network managers leave an existing VLAN as 
 VLAN until it configures the parent again.
 """
 
-from __future__ import annotations
-
 from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.networking.link_order import kernel_devices
 from nornir_stack.tasks.networking.observe import NetworkState

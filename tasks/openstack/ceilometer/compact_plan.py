@@ -5,18 +5,16 @@ the database is dumped, dropped and restored. It is only dropped if a verified d
 interruption, the next run continues from the state that it finds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from nornir_stack import RefusedError
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
 
-Step: TypeAlias = Literal["stop", "dump", "verify", "drop", "restore", "start", "done"]
-Phase: TypeAlias = Literal["", "stopped", "dumped", "verified", "dropping", "restoring", "restored", "finished"]
+type Step = Literal["stop", "dump", "verify", "drop", "restore", "start", "done"]
+type Phase = Literal["", "stopped", "dumped", "verified", "dropping", "restoring", "restored", "finished"]
 STEPS: tuple[Step, ...] = ("stop", "dump", "verify", "drop", "restore", "start")
 RECORD_FILE = "compact.json"
 _FORMAT = StoredFormat("the record of a compaction")
@@ -194,7 +192,7 @@ def parse_record(text: str | None, database: str) -> CompactRecord:
         record = CompactRecord(
             **{**data, "services": tuple(data["services"]), "ttl_collections": tuple(data["ttl_collections"])}
         )
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         raise RefusedError(
             f"{RECORD_FILE} next to the dump is damaged. If you do not need the dump, remove the file."
         ) from None

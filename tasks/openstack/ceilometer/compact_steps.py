@@ -1,7 +1,5 @@
 """Run the steps of `ceilometer.compact_mongodb` on the host that has MongoDB's tools."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -128,7 +126,7 @@ class _Compaction:
     def run_step(self, step: Step, state: CompactState) -> None:
         try:
             self.steps[step](state)
-        except (RefusedError, CommandError):
+        except RefusedError, CommandError:
             if step in {"dump", "verify"}:
                 # The database was not dropped, so the services can run until the next run makes a new dump. The files stay as
                 # they are, since the disk may be full.

@@ -1,7 +1,5 @@
 """`ceilometer.compact_mongodb`: free the unused disk space of MongoDB while Ceilometer is stopped on all controllers."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Chain, Check, MongoClient, Node, Result, Run, Stage, Survey, bind, chain, hosts, role

@@ -1,9 +1,7 @@
 """The samples of an old Ceilometer in MongoDB: their size and growth, and the removal of old ones."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from nornir.core.inventory import Host
@@ -61,7 +59,7 @@ def mongodb_settings(host: Host) -> MongoSettings:
 def mongodb_size(task: Task) -> Result[DatabaseSize]:
     """Read the size of the samples, their growth, and for how many days the disk has space."""
     node = Node(task)
-    return node.result(read_size(ceilometer_database(node), datetime.now(timezone.utc)))
+    return node.result(read_size(ceilometer_database(node), datetime.now(UTC)))
 
 
 def prune_mongodb(task: Task, *, before: str) -> Result[dict[str, int]]:
@@ -77,7 +75,7 @@ def prune_mongodb(task: Task, *, before: str) -> Result[dict[str, int]]:
     Returns:
         Collection to its number of deleted documents.
     """
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     cutoff = parse_cutoff(before, now)
     node = Node(task)
     database = ceilometer_database(node)
@@ -166,7 +164,7 @@ def _read_oldest(database: MongoClient, name: str) -> datetime | None:
     answer = database.read({"aggregate": name, "pipeline": pipeline, "cursor": {}}, ignore_pending=True)
     batch = answer["cursor"]["firstBatch"]
     found = batch[0].get("timestamp") if batch else None
-    return found.replace(tzinfo=timezone.utc) if isinstance(found, datetime) else None
+    return found.replace(tzinfo=UTC) if isinstance(found, datetime) else None
 
 
 def _prune(database: MongoClient, name: str, cutoff: datetime, *, dry_run: bool) -> int:

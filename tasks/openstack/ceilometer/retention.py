@@ -1,7 +1,5 @@
 """Set how long an old Ceilometer stores its samples, and whether it records changes of alarms."""
 
-from __future__ import annotations
-
 import re
 
 from nornir.core.task import Task

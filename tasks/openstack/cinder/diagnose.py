@@ -1,7 +1,5 @@
 """`cinder.diagnose`: find out why Cinder cannot create volumes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

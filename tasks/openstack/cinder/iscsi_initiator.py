@@ -1,7 +1,5 @@
 """The iSCSI initiator of a compute node: open-iscsi's daemon, and a name that no other host has."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir.core.task import Task

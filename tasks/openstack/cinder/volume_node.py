@@ -1,7 +1,5 @@
 """Cinder on the hosts that export a volume group, and the state of Cinder's services."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """Edit configuration files of services, and restart the services that read them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

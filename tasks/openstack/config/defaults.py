@@ -1,7 +1,5 @@
 """Options for which the choice of an operator wins over ours."""
 
-from __future__ import annotations
-
 from nornir_stack import Node
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.common_options import merge_sections

@@ -1,7 +1,5 @@
 """Keep the name under which the services of a host report to the cloud."""
 
-from __future__ import annotations
-
 from nornir_stack import Node
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.cinder import CINDER_CONF

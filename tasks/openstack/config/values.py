@@ -1,7 +1,5 @@
 """Convert values of the inventory to those of a configuration file, and back."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The files with which clients on this machine reach a cloud behind virtual IPs."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -7,8 +7,6 @@ The controller that has the virtual IPs uses its own services, and those of the 
 that takes the addresses serves immediately, and no client notices the loss of another one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The pools and the users that the services have in Ceph."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result

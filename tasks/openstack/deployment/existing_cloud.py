@@ -1,7 +1,5 @@
 """What an earlier deployment has fixed, and the inventory can no longer change."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result

@@ -1,7 +1,5 @@
 """What some services need once between the migration of their databases and their first start."""
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any

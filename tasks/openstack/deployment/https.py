@@ -1,11 +1,9 @@
 """HTTPS on the controller: Apache answers for the dashboard, the public endpoints and the consoles."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -138,11 +136,11 @@ def certificate_problem(text: str | None, key: Secret | None, host: str) -> str:
     try:
         certificate = x509.load_pem_x509_certificate(text.encode())
         private = load_pem_private_key(key.reveal().encode(), None)
-    except (ValueError, TypeError):  # TypeError: a key with a passphrase, for which Apache would ask at each start
+    except ValueError, TypeError:  # TypeError: a key with a passphrase, for which Apache would ask at each start
         return "or its key is not a PEM file without a passphrase"
     if private.public_key() != certificate.public_key():
         return "does not belong to the declared key"
-    if certificate.not_valid_after_utc < datetime.now(timezone.utc):
+    if certificate.not_valid_after_utc < datetime.now(UTC):
         return f"expired on {certificate.not_valid_after_utc:%Y-%m-%d}"
     names = certificate_names(certificate)
     if not {host, f"*.{host.partition('.')[2]}"} & names:

@@ -1,7 +1,5 @@
 """TCP keepalives for the services that reach their database at a virtual IP."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result

@@ -1,7 +1,5 @@
 """Get the packages of network, compute and storage nodes while the controller is deployed."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from nornir.core.task import Task

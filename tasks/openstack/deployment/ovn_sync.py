@@ -1,7 +1,5 @@
 """Rebuild OVN's databases from those of Neutron, after they were lost. Neutron itself would only log the difference."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, sh

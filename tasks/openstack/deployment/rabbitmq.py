@@ -1,7 +1,5 @@
 """RabbitMQ: messages between the services."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret, read_script, sh

@@ -1,7 +1,5 @@
 """RabbitMQ as a cluster of the controllers. Its queues get a copy on each member."""
 
-from __future__ import annotations
-
 import json
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Register the services in Keystone: their project, users, catalog entries and endpoints."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Install one of the controller's services."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, UsageError

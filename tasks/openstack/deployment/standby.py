@@ -1,7 +1,5 @@
 """Run a program only on the controller that has the internal virtual IP. Its unit is active on all, and waits on the others."""
 
-from __future__ import annotations
-
 from nornir_stack import Node, read_script
 from nornir_stack.tasks.openstack.topology import Topology
 

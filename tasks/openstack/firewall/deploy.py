@@ -1,7 +1,5 @@
 """`openstack.deploy_firewall`: close the ports of the cloud to all but their clients."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which ports each host of a cloud has, and which addresses may use them. No host is contacted here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network, summarize_address_range

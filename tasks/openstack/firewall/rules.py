@@ -1,7 +1,5 @@
 """The nftables rules that deny the ports of a host to all but their clients."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from nornir_stack.tasks.openstack.firewall.ports import PUBLIC_PORTS, Address, HostPorts

@@ -1,7 +1,5 @@
 """Archive policies of Gnocchi: how long and how finely it stores measured values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,16 +4,14 @@ Debian has links in mods-enabled (a2enmod(8)). Red Hat has one LoadModule line i
 The packages of both families build mod_php without thread safety, so mod_php needs the prefork MPM.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.system.distributions import Family
 
-Mpm: TypeAlias = Literal["event", "worker", "prefork"]
+type Mpm = Literal["event", "worker", "prefork"]
 MPMS: tuple[Mpm, ...] = ("event", "worker", "prefork")
 
 _LINE = re.compile(

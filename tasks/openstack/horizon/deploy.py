@@ -1,7 +1,5 @@
 """Install Horizon on the controller."""
 
-from __future__ import annotations
-
 import json
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Store the sessions of Horizon where all of its processes find them."""
 
-from __future__ import annotations
-
 import json
 
 from nornir_stack import Node

@@ -1,7 +1,5 @@
 """`horizon.tune`: run Apache with one MPM and fitting numbers of workers, and measure the login page before and after."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from statistics import median
 from typing import Literal

@@ -1,7 +1,5 @@
 """Compute the number of workers of Horizon and Apache from a host's memory and processors."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Keystone's catalog: the services and the URLs of their endpoints."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """Try an LDAP directory from a controller, before Keystone gets its settings."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from urllib.parse import urlsplit

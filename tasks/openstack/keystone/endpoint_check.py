@@ -1,7 +1,5 @@
 """Compare the endpoints in the catalog with the services that answer. No host is contacted here."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import ip_interface

@@ -1,7 +1,5 @@
 """The paths of endpoints: what identifies a service, and what each type needs."""
 
-from __future__ import annotations
-
 import re
 
 from nornir_stack.tasks.openstack.http_probe import parse_base_url, parse_path

@@ -1,7 +1,5 @@
 """`keystone.check_endpoints`: request every endpoint of the catalog from all hosts, and correct the wrong ones."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

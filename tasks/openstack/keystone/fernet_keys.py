@@ -1,7 +1,5 @@
 """`keystone.rotate_keys`: rotate the Fernet keys of Keystone's tokens, and install the same keys on all controllers."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

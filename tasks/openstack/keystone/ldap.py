@@ -1,7 +1,5 @@
 """`keystone.deploy_ldap`: let the users of LDAP directories log in to Keystone. Each directory is a domain, and is only read."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Any

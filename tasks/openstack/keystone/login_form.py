@@ -1,7 +1,5 @@
 """Let the users of LDAP domains log in to Horizon. By default, its form knows only the domain Default."""
 
-from __future__ import annotations
-
 import json
 
 from nornir.core.task import Task

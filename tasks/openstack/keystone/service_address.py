@@ -1,7 +1,5 @@
 """Find the address of a service from the hosts on which the service listens."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address, ip_interface
 

@@ -1,7 +1,5 @@
 """Hosts with Neutron's agents, and the agents that the cloud knows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Bridge mappings of OVN or of Neutron's Open vSwitch agent: the bridge of each physical network."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Provider networks on compute nodes, for instances that have a port directly on such a network."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Delete a network of the cloud, and what depends on it, in the order that Neutron requires."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any

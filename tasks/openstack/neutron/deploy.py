@@ -1,7 +1,5 @@
 """`neutron.deploy_networks` and `neutron.deploy_projects`: the declared provider networks and projects."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from nornir_stack import Check, OpenStackClient, RefusedError, Run, bind, chain, hosts

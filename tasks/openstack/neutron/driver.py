@@ -1,7 +1,5 @@
 """Keep the network driver of a cloud. With another driver, all instances would lose their networks."""
 
-from __future__ import annotations
-
 from nornir_stack import Node, RefusedError
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT

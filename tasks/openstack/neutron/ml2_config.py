@@ -1,7 +1,5 @@
 """The ML2 configuration of Neutron's server: physical networks and VLANs that provider networks may use."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from nornir.core.task import Task

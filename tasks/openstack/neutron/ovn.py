@@ -3,8 +3,6 @@
 The databases do not have passwords. So only the controller itself connects without TLS, and each chassis needs a certificate.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 

@@ -3,8 +3,6 @@
 Members and clients use TLS. A chassis has a certificate of another CA than a controller, which only the southbound database accepts.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Projects of the cloud: network, router, quotas, users and the rules of the default security group."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """Provider networks: bridges on the network nodes, and the network with its subnet in Neutron."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

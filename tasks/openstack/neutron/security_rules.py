@@ -1,7 +1,5 @@
 """Rules of a security group, and which declared traffic they allow. No cloud is contacted here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any

@@ -120,7 +120,7 @@ class NeutronSettings:
                 raise ValueError(f"provider_networks.{name}: {conflict}")
 
     @staticmethod
-    def check(mine: Mapping[str, "NeutronSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, NeutronSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Warn of a virtual IP in a pool. A project could take it as a floating IP, and with it the requests of all users."""
         try:
             addresses = {ip_address(address): name for name, address in declared_names(inventory).items()}

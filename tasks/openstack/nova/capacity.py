@@ -1,7 +1,5 @@
 """Keep the capacity of the cloud while compute nodes are interrupted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

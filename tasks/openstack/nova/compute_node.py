@@ -1,7 +1,5 @@
 """Install compute nodes, and add them to Nova's cell."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Install and configure SPICE consoles for instances."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Check the SPICE consoles of instances: the options in nova.conf, and the answer through Nova's proxy."""
 
-from __future__ import annotations
-
 import re
 import struct
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """All instances that an inventory declares: those of `nova.instances`, and hosts with `instance:`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from nornir.core.inventory import Inventory

@@ -1,7 +1,5 @@
 """Stop the services of a compute node, and delete its records in Nova, Placement and Neutron."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

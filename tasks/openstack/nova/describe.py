@@ -1,7 +1,5 @@
 """List the hosts and flavors of a running cloud, as its APIs report them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from typing import Any

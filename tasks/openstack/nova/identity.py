@@ -3,8 +3,6 @@
 Since 2023.1, a known nova-compute does not start without this file (Nova's admin guide, "Compute Node Identification").
 """
 
-from __future__ import annotations
-
 from uuid import UUID
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Create what instances need: images in Glance, flavors and key pairs in Nova."""
 
-from __future__ import annotations
-
 import hashlib
 import urllib.request
 from collections.abc import Mapping

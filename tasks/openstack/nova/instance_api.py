@@ -1,7 +1,5 @@
 """Read and create instances through the APIs of Nova, Neutron, Glance and Cinder."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Compare an instance with the inventory, and plan the steps that create or complete it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

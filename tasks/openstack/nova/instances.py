@@ -1,7 +1,5 @@
 """Create the instances of the inventory, and wait until they answer by SSH."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial

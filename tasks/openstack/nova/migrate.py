@@ -1,7 +1,5 @@
 """Disable and enable compute nodes, and move their instances to others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

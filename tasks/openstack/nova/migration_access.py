@@ -4,8 +4,6 @@ A second sshd serves these logins, with keys that are derived from the cloud's s
 host's own sshd, nor on its host key.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from nornir.core.task import Task

@@ -1,7 +1,5 @@
 """Try the connections that a migration needs, before an instance depends on them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nornir.core.task import Task

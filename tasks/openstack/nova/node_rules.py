@@ -1,7 +1,5 @@
 """Decide whether a compute node can be drained, evacuated or removed, and describe what happens to its instances."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

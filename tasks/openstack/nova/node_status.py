@@ -1,7 +1,5 @@
 """Read the compute nodes of the cloud: their status, instances and free resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """Add, drain, evacuate, remove and replace compute nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

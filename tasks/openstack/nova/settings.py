@@ -128,7 +128,7 @@ class InstanceSettings(Instance):
             yield AddressClaim("virtual_floating_ip", self.virtual_floating_ip, shared=True)
 
     @staticmethod
-    def jump_routes(mine: Mapping[str, "InstanceSettings"], inventory: Inventory) -> Iterator[Route]:
+    def jump_routes(mine: Mapping[str, InstanceSettings], inventory: Inventory) -> Iterator[Route]:
         """Yield the networks of projects, each with the first instance that has a floating IP."""
         declared = networks_of(inventory.defaults).values()
         for instance in mine.values():
@@ -138,7 +138,7 @@ class InstanceSettings(Instance):
                 yield Route(next(known, ip_network(instance.address)), same[0])
 
     @staticmethod
-    def check(mine: Mapping[str, "InstanceSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, InstanceSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Find instances without a cloud, with an unknown key pair, or with the name of another instance."""
         clouds = [host for host in inventory.hosts.values() if host.has_parent_group("cloud")]
         for name, instance in mine.items():

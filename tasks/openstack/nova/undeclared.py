@@ -1,7 +1,5 @@
 """Compare the instances of the cloud with the inventory, and delete those that left it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Any

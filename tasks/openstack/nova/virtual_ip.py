@@ -4,8 +4,6 @@ Neutron drops packets with an address that the port of an instance does not have
 address pair. A further port, which no instance uses, reserves the address and has its floating IP.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_network

@@ -1,7 +1,5 @@
 """Checks what answers behind a WebSocket."""
 
-from __future__ import annotations
-
 import ssl
 from dataclasses import dataclass
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Create the cloud's own load balancers in Octavia."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Compare a load balancer with the inventory, and plan the API calls that create or update it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """Create packstack's answer file from the inventory. The file only has answers that differ from packstack's defaults."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """`packstack.deploy`: install the declared cloud with packstack, on hosts of Red Hat's family."""
 
-from __future__ import annotations
-
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, Result, Run, Survey, UsageError, chain, hosts

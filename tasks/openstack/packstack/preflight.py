@@ -1,7 +1,5 @@
 """Check that all hosts have what packstack needs, before it runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Run packstack as a systemd unit on the controller, and follow its progress."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shlex

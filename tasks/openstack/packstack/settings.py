@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Annotated, ClassVar, Literal, Union
+from typing import Annotated, ClassVar, Literal
 
 from nornir.core.inventory import Inventory
 from pydantic import BeforeValidator, Strict
@@ -21,8 +21,7 @@ def _refuse_other_types(value: object) -> object:
     return value
 
 
-# Union: evaluated when the settings are read, on Python 3.10 too.
-_Value = Union[Secret, Line, Annotated[int, Strict()], Annotated[float, Strict()]]  # noqa: UP007
+_Value = Secret | Line | Annotated[int, Strict()] | Annotated[float, Strict()]
 Answer = Annotated[_Value, BeforeValidator(_refuse_other_types)]
 Service = Literal[
     "aodh",
@@ -56,7 +55,7 @@ class PackstackSettings:
     answers: Mapping[Text, Answer] = field(default_factory=dict)  # packstack's parameters; they override all others
 
     @staticmethod
-    def check(mine: Mapping[str, "PackstackSettings"], inventory: Inventory) -> Iterator[SettingsProblem]:
+    def check(mine: Mapping[str, PackstackSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
         """Check that this release of packstack accepts the answers, and can install the declared cloud."""
         for host, own in mine.items():
             for name, value in own.answers.items():

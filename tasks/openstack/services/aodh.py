@@ -1,7 +1,5 @@
 """Aodh: alarms on measured values. The library does not install Aodh."""
 
-from __future__ import annotations
-
 from nornir_stack.tasks.openstack.services.service import RestartRule, Service
 
 AODH = Service(

@@ -1,7 +1,5 @@
 """Heat: orchestration. The library does not install Heat."""
 
-from __future__ import annotations
-
 from nornir_stack.tasks.openstack.services.service import Purge, PurgeCommand, RestartRule, Service
 
 _UNITS = ("heat-api", "heat-api-cfn", "heat-engine")

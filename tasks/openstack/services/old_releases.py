@@ -3,8 +3,6 @@
 Units of Kilo are those of RDO's openstack-*.service files.
 """
 
-from __future__ import annotations
-
 from nornir_stack.tasks.openstack.services.service import RestartRule
 
 OVS_PLUGIN_INI = "/etc/neutron/plugins/openvswitch/ovs_neutron_plugin.ini"

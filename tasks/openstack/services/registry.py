@@ -3,13 +3,11 @@
 To add a service, write a module next to this one and add its `Service` to SERVICES.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from nornir_stack.remote_files.ini import Dialect
 from nornir_stack.tasks.openstack.services import old_releases
@@ -27,7 +25,7 @@ from nornir_stack.tasks.openstack.services.placement import PLACEMENT
 from nornir_stack.tasks.openstack.services.service import RestartRule
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 
-Family: TypeAlias = Literal["debian", "redhat"]
+type Family = Literal["debian", "redhat"]
 # Services are installed, started and restarted in this order.
 SERVICES = {
     service.name: service

@@ -1,7 +1,5 @@
 """`swift.fix_endpoint`: let Swift's proxies use Keystone, and correct Swift's endpoints in the catalog."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Configure Swift's proxy on a host: its login to Keystone, and S3."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path

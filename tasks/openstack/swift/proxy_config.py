@@ -1,7 +1,5 @@
 """Edit the text of Swift's proxy-server.conf: options for Keystone and S3, and the order of the filters."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Whether Swift's replicators have made the copies that the rings ask for."""
 
-from __future__ import annotations
-
 import json
 
 from nornir_stack import Node, read_script, sh

@@ -5,8 +5,6 @@ same file (`RingData.save`: "the same ring data creates the same bytes on disk")
 Rings that have grown depend on their history, so those are copied.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import struct

@@ -1,11 +1,9 @@
 """`swift.deploy_s3`: enable S3 in Swift's proxies, create keys for a user, and check signed requests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from nornir.core.task import Task
@@ -174,7 +172,7 @@ def _list_buckets(cloud: Any, url: str, access: str, secret: str) -> tuple[int, 
 
 
 def _request(cloud: Any, url: str, access: str, secret: str, region: str) -> tuple[int, str]:
-    headers = sign_v4("GET", f"{url}/", access=access, secret=secret, region=region, now=datetime.now(timezone.utc))
+    headers = sign_v4("GET", f"{url}/", access=access, secret=secret, region=region, now=datetime.now(UTC))
     answer = cloud.session.get(f"{url}/", headers=headers, authenticated=False, raise_exc=False)
     return answer.status_code, answer.text
 

@@ -1,7 +1,5 @@
 """Sign requests to S3 with Signature Version 4 (Amazon's manual, "Authenticating Requests")."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Request an account in object storage through each endpoint, as `swift stat` does."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Install Swift on a storage node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nornir.core.task import Task

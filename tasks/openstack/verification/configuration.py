@@ -1,16 +1,13 @@
 """Write tempest.conf for a cloud."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TypeAlias
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.openstack.nova.settings import GlanceImage
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 
-Sections: TypeAlias = dict[str, Mapping[str, object]]
+type Sections = dict[str, Mapping[str, object]]
 PREFIX = "nsverify"  # of the names of resources
 # Each running class of tests has up to three projects with a router, and some floating IPs. Users need some addresses too.
 NEEDED_ADDRESSES = 20

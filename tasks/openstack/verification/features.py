@@ -1,7 +1,5 @@
 """Ask a cloud what it offers. Tempest then tests what the services announce."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Remove what Tempest has left in a cloud. It removes its resources itself, but not after a crash or a failed deletion."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass

@@ -1,16 +1,14 @@
 """Which of Tempest's tests a suite has, and what their outcomes mean."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from nornir_stack import TempestOutcome
 
-Suite: TypeAlias = Literal["smoke", "interop", "full"]
+type Suite = Literal["smoke", "interop", "full"]
 # Tempest's folders, with the type of the service in the catalog. A service comes after those that its tests use.
 SERVICES = {
     "identity": "identity",

@@ -1,7 +1,5 @@
 """`openstack.verify`: test a cloud with Tempest, OpenStack's own test suite."""
 
-from __future__ import annotations
-
 import os
 import re
 import tarfile

@@ -4,8 +4,6 @@ A backup consists of several snapshots of restic, its parts, which have the same
 parts, so it is stored after them. A seal follows, by which a lost manifest differs from a backup that was interrupted.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass

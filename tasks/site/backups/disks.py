@@ -1,7 +1,5 @@
 """Save and restore the disks in Ceph. All tasks run on one host of Ceph."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from nornir.core.task import Task

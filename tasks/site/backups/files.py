@@ -4,8 +4,6 @@ Each host has two parts in a backup. The files of its services go back to their 
 because a new machine has other disks, NICs and users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from nornir.core.inventory import Host, Inventory

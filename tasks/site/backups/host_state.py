@@ -1,7 +1,5 @@
 """What a backup and a restore must know about a host."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from nornir.core.task import Task

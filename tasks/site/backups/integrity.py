@@ -1,7 +1,5 @@
 """Prove that a backup can be restored, and otherwise name the newest one that can."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import NoReturn
 

@@ -1,7 +1,5 @@
 """The images, volumes and instances in the databases of the cloud, and their disks in Ceph."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """Decide whether a restore may run, and what it has left out. No host is contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from nornir_stack.tasks.site.backups.catalog import SYSTEM, Manifest

@@ -1,7 +1,5 @@
 """Keep a backup from filling the disk of its store. The control VM and Ceph may have their files on the same one."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Collection

@@ -1,12 +1,9 @@
 """The store of the backups: a repository of restic, on a host or in a bucket. Each host of the cloud sends its own data there."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import TypeVar
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
@@ -38,7 +35,6 @@ from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
 from nornir_stack.tasks.vm.deploy import VMS
 
-T = TypeVar("T")
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB
 SSH_FOLDER = "/etc/nornir-stack/backup"
 SSH_CONFIG = f"{SSH_FOLDER}/ssh_config"
@@ -157,7 +153,7 @@ def require_whole_cloud(run: Run, needed: Selector) -> None:
     run.refuse([f"The run leaves out {host}. Remove its 'skip', or do not use --limit." for host in run.left_out(needed)])
 
 
-def read_from(run: Run, host: str, task: Callable[..., Result[T]] | BoundTask[T], *, name: str) -> T:
+def read_from[T](run: Run, host: str, task: Callable[..., Result[T]] | BoundTask[T], *, name: str) -> T:
     """Run a read-only task on one host, and return its value. End the chain if it fails."""
     bound = task if isinstance(task, BoundTask) else bind(task)
     answers = run.read(bound.with_timeout(_ANSWER_SECONDS), hosts(host), name=name)

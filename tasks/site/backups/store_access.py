@@ -4,8 +4,6 @@ A storage host gets a user whose key can only start rclone's server for restic, 
 anything else there, and the storage host never sees the password or the data.
 """
 
-from __future__ import annotations
-
 import shlex
 
 from nornir.core.inventory import Inventory

@@ -1,7 +1,5 @@
 """Edit /etc/fstab. All other lines and comments stay."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 PATH = "/etc/fstab"

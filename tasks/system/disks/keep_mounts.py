@@ -1,7 +1,5 @@
 """Compare the mounts of a host before and after a change, and roll the change back if it has lost something."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Find the mounts and the swap that a change has lost, in the kernel and in /etc/fstab."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import PurePosixPath

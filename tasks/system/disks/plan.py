@@ -1,7 +1,5 @@
 """Plan the steps that give a disk the declared file system, or explain why that is not safe."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """Read what a block device contains and who uses it. One round trip, no changes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Rich rules have no comments, so the name of the policy identifies our rules. A p
 priority comes before the rules of the zones, whatever the zone of an interface (firewalld.policies(5), since 0.9).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from ipaddress import ip_network

@@ -1,7 +1,5 @@
 """iptables and ip6tables: our rules in the INPUT chain, and in the file that is loaded at boot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ Every chain of the input hook decides about a packet, even after another one acc
 table of our own could not open a port.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -133,7 +131,7 @@ def _can_match(condition: _Json, opening: AcceptRule) -> bool:
         return False
     try:
         values = _parse_values(right)
-    except (KeyError, TypeError, ValueError):  # a named set
+    except KeyError, TypeError, ValueError:  # a named set
         return True
     if condition["op"] == "==":
         return is_banned(mine, values) if payload["field"] == "saddr" else overlaps(mine, values)
@@ -169,7 +167,7 @@ def _parse_accept(expressions: list[_Json], versions: tuple[int, ...]) -> tuple[
             else:
                 fields = {"saddr": sources, "dport": opened}
                 fields[left["payload"]["field"]][left["payload"]["protocol"]] = _parse_values(right)
-    except (KeyError, TypeError, ValueError, StopIteration):  # another type of condition, or a named set
+    except KeyError, TypeError, ValueError, StopIteration:  # another type of condition, or a named set
         return ()
     if len(opened) != 1 or len(sources) > 1 or len(parts) != len(opened) + len(sources) + 1:
         return ()

@@ -1,7 +1,5 @@
 """Which ports are open for which sources. All firewalls use these values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Read everything that filters incoming packets on a host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 

@@ -3,8 +3,6 @@
 ufw prints its rules as the words that add them. It compares rules without their comments.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """apt and dpkg: their commands, and parsers of the output."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The name of a package can include a version (`haproxy-2.4.22`, `haproxy-2.4.22-3
 "Specifying packages". Then only this version counts as installed, and dnf upgrades or downgrades to it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

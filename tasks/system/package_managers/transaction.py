@@ -1,7 +1,5 @@
 """The state of packages, the planned transaction and its simulation, for all package managers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Compare libvirt XML by its meaning. Order, units and libvirt's defaults make no difference."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """The XML of libvirt networks, and the smallest change that brings a network to its declaration."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Keep the settings of an existing libvirt network that the inventory cannot declare."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from xml.etree import ElementTree as ET
 

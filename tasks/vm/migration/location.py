@@ -1,7 +1,5 @@
 """Find out which hypervisor has a VM, and which one the inventory declares."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

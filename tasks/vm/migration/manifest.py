@@ -1,7 +1,5 @@
 """The files of a VM that must be copied to another hypervisor, with their checksums."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

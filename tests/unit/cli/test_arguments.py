@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Literal
 
 import pytest
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.errors import UsageError
 from nornir_stack.secret import Secret
-from nornir_stack.settings import Size  # noqa: TC001  parameters are inspected
+from nornir_stack.settings import Size
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

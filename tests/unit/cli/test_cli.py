@@ -626,7 +626,7 @@ def test_the_code_for_a_shell_names_the_command(shell: str, capsys: pytest.Captu
 
 def test_names_complete_from_the_catalogue(monkeypatch: pytest.MonkeyPatch) -> None:
     """Completion offers the names that `list` shows."""
-    monkeypatch.setattr(catalogue, "entries", lambda: [Entry("made.form", "chain", FORM)])
+    monkeypatch.setattr("nornir_stack.cli.completion.entries", lambda: [Entry("made.form", "chain", FORM)])
     assert complete_names() == ["made.form"]
 
 

@@ -1,7 +1,5 @@
 """The Tab key completes hosts, roles, choices and folders."""
 
-from __future__ import annotations
-
 from io import StringIO
 
 import pytest

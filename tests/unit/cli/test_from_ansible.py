@@ -1,7 +1,5 @@
 """`nornir-stack init --from-ansible`. Ansible itself reads the files of these tests."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

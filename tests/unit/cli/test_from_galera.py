@@ -1,7 +1,5 @@
 """`nornir-stack init --from-galera`. tests/integration/test_galera_adopt.py has a running cluster."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Interface
 
 from nornir_stack.importers.galera import with_names

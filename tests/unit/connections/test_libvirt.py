@@ -1,7 +1,5 @@
 """The URI of a hypervisor."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack import UsageError

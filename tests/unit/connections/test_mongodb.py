@@ -1,7 +1,5 @@
 """Which server the connection `mongodb` asks."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

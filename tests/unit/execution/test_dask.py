@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir import InitNornir
 from nornir.core.inventory import Group
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 from nornir_stack import Chain, CommandError, Interrupted, Node, Result, Secret, Stage, Status, bind, hosts, sh, survey
 from nornir_stack.connections import open_jump_shell

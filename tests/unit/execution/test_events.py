@@ -1,7 +1,5 @@
 """The events of a run and their listeners."""
 
-from __future__ import annotations
-
 import threading
 
 from nornir_stack.execution.events import Emitter, Event

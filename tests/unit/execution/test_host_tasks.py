@@ -1,10 +1,8 @@
 """The report of a host whose thread does not return."""
 
-from __future__ import annotations
-
 import threading
 
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 from nornir_stack.chain import BoundTask
 from nornir_stack.changes import Change, ChangeLog, RunState

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from nornir.core.inventory import ConnectionOptions
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.changes import SLOT, ChangeGate, Deadline, deadline_of

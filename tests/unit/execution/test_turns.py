@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
-from nornir.core.task import Task  # noqa: TC002  task functions are inspected
+from nornir.core.task import Task
 
 from nornir_stack.chain import Chain, Check, Stage
 from nornir_stack.connections.plugins import register_connections
@@ -33,6 +33,7 @@ NO_TURN = {
     "openstack.firewall.deploy._load": "The unit only loads rules, in one transaction.",
     "galera.arbitrator._restart_garbd": "garbd has no clients, and the members keep the quorum.",
     "galera.backups.binlog_stream.stop_receiver": "The sender repeats what the receiver missed.",
+    "galera.backups.binlog_stream._start_stream": "The stream has no clients, and continues where it stopped.",
     "galera.member.exclusions._write_unit": "The unit is only disabled, and has no clients.",
     "galera.health_endpoint.health_endpoint": "The socket is closed for a moment. HAProxy drops a member only after several failures.",
     "galera.member.actions.restart_without_bootstrap": "The Galera chains choose the order, even if the cluster is not healthy.",

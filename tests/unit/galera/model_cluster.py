@@ -33,10 +33,10 @@ from tests.unit.scripted import Reply, reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
+    from typing import Self
 
     import pytest
     from nornir.core.task import Task
-    from typing_extensions import Self
 
     from nornir_stack import Chain, Command, Result
     from nornir_stack.execution.events import Event

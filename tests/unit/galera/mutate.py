@@ -183,7 +183,7 @@ def killed_by(job: tuple[str, int, str]) -> tuple[str, int, str]:
         for name, run in tests(module):
             try:
                 run()
-            except (Exception, pytest.fail.Exception):  # noqa: BLE001  whatever a mutant raises kills it
+            except Exception, pytest.fail.Exception:  # noqa: BLE001  whatever a mutant raises kills it
                 return what, line, name
     except Exception as error:  # noqa: BLE001  it could not even be imported
         return what, line, type(error).__name__

@@ -1,7 +1,5 @@
 """A store with a real backup and real binary logs. The scripts of the product list, verify and restore it on this machine."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

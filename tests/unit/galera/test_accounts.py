@@ -1,7 +1,5 @@
 """Database accounts: password hashes, grants, and what left the inventory."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

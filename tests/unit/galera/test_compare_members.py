@@ -1,7 +1,5 @@
 """`galera.compare_members` reports and records differences, and `galera.replace_member full_copy=yes` ends them."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import pytest

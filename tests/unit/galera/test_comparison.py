@@ -1,7 +1,5 @@
 """The comparison of members, on real MariaDB servers that the tests give equal or different data."""
 
-from __future__ import annotations
-
 from itertools import count
 from unittest.mock import Mock
 

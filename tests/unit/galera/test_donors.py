@@ -1,7 +1,5 @@
 """The members that send state transfers."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -1,7 +1,5 @@
 """A member that a recovery gave up stays out until its old data is set aside."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Options with which members would differ, or data could not be read, are refused wherever they are set."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack import Secret

@@ -1,7 +1,5 @@
 """Health checks before and after each step."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The health port of a member may already belong to another program."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """The logs of all members make one history, and a restore ends at the right point of it."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The properties of a member's state."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The scripts that delete, rename or kill on a member, run in a real shell on temporary files. See also test_service.py."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """tests/unit/galera/mutation.md, which explains the mutants that survive."""
 
-from __future__ import annotations
-
 from tests.unit.galera.mutate import PAGE, RULES, explained, mutants
 
 

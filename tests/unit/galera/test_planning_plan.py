@@ -1,7 +1,5 @@
 """Default values of plans, and the choice between equal members."""
 
-from __future__ import annotations
-
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.member import UNDEFINED

@@ -1,7 +1,5 @@
 """The parser of the probe script: each line alone, at its limits, and missing."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.tasks.galera.member.probe import (

@@ -1,7 +1,5 @@
 """The order of a rolling restart, its reasons, and its blockers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Two passwords for one user, as mysql.global_priv stores them."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import RefusedError

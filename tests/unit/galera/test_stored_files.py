@@ -2,8 +2,6 @@
 
 # ruff: noqa: S311, PLR0917  seeded draws, and many fixtures
 
-from __future__ import annotations
-
 import os
 import random
 import re

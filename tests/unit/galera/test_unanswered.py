@@ -1,7 +1,5 @@
 """A question without an answer fails the command. It never counts as an answer that all is well."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

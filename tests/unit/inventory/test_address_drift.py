@@ -1,7 +1,5 @@
 """The declared networks and the addresses of the hosts: problems in words and in the diagram."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_interface
 
 import pytest

@@ -1,7 +1,5 @@
 """The address plan: ranges, unusable addresses, and problems of a network."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_network
 from itertools import pairwise
 from typing import Any

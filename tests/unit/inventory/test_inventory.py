@@ -1,7 +1,5 @@
 """Inventories that load, and the problems of those that do not."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`inventory check` finds what Percona, packstack and a directory cannot do, before any host is asked."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

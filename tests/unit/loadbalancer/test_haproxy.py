@@ -1,7 +1,5 @@
 """The files that HAProxy needs in addition to its configuration."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import MagicMock, Mock

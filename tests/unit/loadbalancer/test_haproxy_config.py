@@ -1,7 +1,5 @@
 """HAProxy's configuration from the inventory, compared with golden files, and the settings that are refused."""
 
-from __future__ import annotations
-
 import subprocess
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The output of a running HAProxy, and the problems that follow from it and from the answers of listeners."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Load balancers that share a virtual IP: their settings, keepalived's configuration, and the reasons to refuse."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """`maintenance.patch`: which hosts are patched, in which order, and how they leave service."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

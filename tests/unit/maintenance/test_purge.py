@@ -1,7 +1,5 @@
 """`maintenance.purge`: which tables are counted, where the commands run, and the report."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import RefusedError

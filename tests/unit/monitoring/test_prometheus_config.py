@@ -1,7 +1,5 @@
 """prometheus.yml of others keeps everything, and the targets follow the inventory."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

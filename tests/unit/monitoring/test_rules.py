@@ -1,7 +1,5 @@
 """The alert rules and dashboards as data. tests/integration/test_monitoring_deploy.py lets Prometheus evaluate them."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Example settings with every kind of link."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nornir_stack import validation as schema

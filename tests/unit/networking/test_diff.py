@@ -1,7 +1,5 @@
 """What differs between the declared network and a host."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_interface, ip_network
 from typing import Any

@@ -1,7 +1,5 @@
 """Parse the state of a host's network, and find its network manager."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any

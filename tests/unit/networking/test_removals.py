@@ -1,7 +1,5 @@
 """What the dry run of `networking.links` announces as removed."""
 
-from __future__ import annotations
-
 from ipaddress import ip_interface, ip_network
 from typing import Any
 

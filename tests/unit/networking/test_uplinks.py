@@ -1,7 +1,5 @@
 """Uplinks of public networks, and static routes on upstream routers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network, ip_interface, ip_network
 from typing import Any

@@ -4,8 +4,6 @@ It follows the source code of Nova 26 (api/openstack/compute: services, evacuate
 Neutron and Octavia 11. A request in another form gets HTTP 400. A migration ends at the second request for the server.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

@@ -1,7 +1,5 @@
 """The version list of a service shows its type."""
 
-from __future__ import annotations
-
 import json
 import socket
 from unittest.mock import Mock

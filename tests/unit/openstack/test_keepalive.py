@@ -1,7 +1,5 @@
 """A client of the database notices that its load balancer has died in silence."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """The packages that nodes get while the controller starts."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """A history of runs, for the tests and the screenshots of pages."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Run scripts/docs before. The notebook in the pictures of JupyterLab has the outputs of its last test.
 """
 
-from __future__ import annotations
-
 import io
 import tempfile
 from pathlib import Path

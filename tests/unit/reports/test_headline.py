@@ -1,7 +1,5 @@
 """The first line of a report."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

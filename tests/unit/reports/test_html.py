@@ -1,7 +1,5 @@
 """What a report, a timeline and a survey show as HTML."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """What an operator finds in the text and HTML of a report."""
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import re

@@ -1,7 +1,5 @@
 """Which commands can cut the connection to a host, or stop its services."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -94,7 +94,7 @@ def test_a_loss_is_found_unless_the_dry_run_names_it(change: str) -> None:
     before, after = take_snapshots(change)
     losses = find_losses(before, after, ["networkctl reload"])
     assert len(losses) == len(LOSSES[change]), losses
-    assert all(map(str.startswith, losses, LOSSES[change])), losses
+    assert all(map(str.startswith, losses, LOSSES[change], strict=False)), losses
     announcement = ["2001:db8::2/64 is not declared", "::/0 goes away"] if change == MOVE else [change]
     assert find_losses(before, after, announcement) == []
 

@@ -1,7 +1,5 @@
 """Test cases from YAML files: a new case is a new entry in a file of tests/cases."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The output of the probe of disks, for scripted hosts."""
 
-from __future__ import annotations
-
 import re
 
 EXT4 = "TYPE=ext4\nLABEL=old\nUUID=1111"

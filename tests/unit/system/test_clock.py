@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.tasks.system.clock import parse_time_service

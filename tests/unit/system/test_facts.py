@@ -1,7 +1,5 @@
 """Distribution families, and the facts of a host."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

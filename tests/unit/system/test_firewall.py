@@ -1,7 +1,5 @@
 """Openings in the firewall, and the state of a host's firewall."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

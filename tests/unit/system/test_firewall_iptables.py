@@ -1,7 +1,5 @@
 """iptables: our rules in INPUT and in the permanent file."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

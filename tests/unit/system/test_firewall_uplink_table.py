@@ -1,7 +1,5 @@
 """A hypervisor with uplinks has a table of this library, which is not a firewall of the host."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """VRRP, a protocol without ports, in each firewall."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import UsageError

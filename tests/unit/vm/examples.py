@@ -1,7 +1,5 @@
 """A VM that many tests use."""
 
-from __future__ import annotations
-
 from nornir_stack.settings import Size
 from nornir_stack.tasks.vm.capacity import Sizes
 from nornir_stack.tasks.vm.libvirt_xml.domain import DiskAttachment, DomainSpec, DomainState, ImageFiles

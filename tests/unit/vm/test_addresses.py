@@ -1,7 +1,5 @@
 """The addresses and gateways of a VM."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Defaults, Host
 
 from nornir_stack import settings_of

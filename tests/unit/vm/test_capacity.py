@@ -1,7 +1,5 @@
 """The capacity of hypervisors, and the sizes of VMs."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """What is checked before a VM is created."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from typing import Any
 

@@ -1,7 +1,5 @@
 """MAC addresses from names."""
 
-from __future__ import annotations
-
 from nornir_stack.tasks.vm.naming import mac_of
 
 

@@ -1,7 +1,5 @@
 """Networks in use, and restarts."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_network
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Declarations that cannot work are refused when the inventory is loaded."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

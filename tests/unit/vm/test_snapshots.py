@@ -1,7 +1,5 @@
 """Snapshots inside qcow2 disks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

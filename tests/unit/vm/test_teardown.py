@@ -1,7 +1,5 @@
 """What a teardown deletes, and what it leaves."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from importlib import import_module
 from unittest.mock import Mock

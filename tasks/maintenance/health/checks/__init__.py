@@ -3,8 +3,6 @@
 To add a check, write a module with its script, parser, rule and gauges, and add its `HealthCheck` to `CHECKS`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from nornir_stack.tasks.maintenance.health.check import HealthCheck

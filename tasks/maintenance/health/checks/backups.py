@@ -1,7 +1,5 @@
 """Backups, by the files that they leave (`maintenance: backups:`), and the archives of `maintenance.backup`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

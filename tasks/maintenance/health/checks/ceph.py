@@ -1,7 +1,5 @@
 """Ceph: its health and its space. Only on hosts that have a monitor."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from nornir_stack.tasks.ceph.parts.health import cluster_problems, cluster_warnings

@@ -1,7 +1,5 @@
 """TLS certificates in the files of the inventory (`maintenance: certificates:`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The clock: its time service, and its offset from the clock of this machine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The last run of `site.backup`. Only on the controller of a cloud that has its data in Ceph."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 

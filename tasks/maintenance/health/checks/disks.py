@@ -1,7 +1,5 @@
 """File systems: used space, used inodes, and when they will be full."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

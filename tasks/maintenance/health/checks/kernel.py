@@ -1,7 +1,5 @@
 """A required reboot: for a newer kernel, or for packages that ask for a reboot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Keystone's keys: the time of their rotation, and their permissions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Large files in /var/log. journald limits its own files, so they are ignored."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Memory, swap, and processes that the kernel killed because memory ran out."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Network namespaces that nothing uses, such as those that Neutron left behind."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

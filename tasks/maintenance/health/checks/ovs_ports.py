@@ -1,7 +1,5 @@
 """Ports of Open vSwitch whose device does not exist any more."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem

@@ -1,7 +1,5 @@
 """Pending updates, by the package manager's own lists."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

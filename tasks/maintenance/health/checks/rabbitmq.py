@@ -1,7 +1,5 @@
 """RabbitMQ: its cluster, its alarms and its queues. Only where its unit is active."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass

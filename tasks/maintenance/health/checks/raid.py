@@ -1,7 +1,5 @@
 """Software RAID and ZFS pools."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Physical disks, by SMART. This needs smartctl on the host."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

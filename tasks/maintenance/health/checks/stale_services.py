@@ -1,7 +1,5 @@
 """Services that still run programs or libraries that an update replaced on the disk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem

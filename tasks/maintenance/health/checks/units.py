@@ -3,8 +3,6 @@
 Each role enables its services. So the host knows which services the inventory declares, and no table repeats it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 import pytest
@@ -296,7 +296,7 @@ def pem(name: str, ends: datetime) -> str:
 
 def test_certificates() -> None:
     """The first certificate of a chain to expire counts. A file with only a key is ignored, but not an invalid certificate."""
-    soon, late = datetime(2026, 12, 1, tzinfo=timezone.utc), datetime(2030, 1, 1, tzinfo=timezone.utc)
+    soon, late = datetime(2026, 12, 1, tzinfo=UTC), datetime(2030, 1, 1, tzinfo=UTC)
     text = f"\x1d/a.pem\n{pem('late', late)}{pem('soon', soon)}\x1d/key.pem\n\x1d/bad.pem\n-----BEGIN CERTIFICATE-----\nx\n"
     assert parse_certificates(text) == (
         Certificate("/a.pem", "soon", int(soon.timestamp())),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from tests.unit.scripted import Script
 
 COLLECTOR, RECORD = "ceilometer-collector.service", "/srv/dump/compact.json"
-DAYS = [datetime(2016, 3, day, tzinfo=timezone.utc) for day in (1, 2, 3, 4)]
+DAYS = [datetime(2016, 3, day, tzinfo=UTC) for day in (1, 2, 3, 4)]
 SAMPLES = {"meter": DAYS, "resource": DAYS[:2]}
 STOPS = [f"ctl2: systemctl stop -- {COLLECTOR}", f"ctl1: systemctl stop -- {COLLECTOR}"]
 DUMP = ["ctl1: remove an outdated dump", "ctl1: dump ceilometer to /srv/dump", "ctl1: sync -f /srv/dump"]

@@ -1,7 +1,5 @@
 """Compacting MongoDB loses no data, wherever it is interrupted."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 

@@ -8,7 +8,7 @@ import shutil
 import stat
 import subprocess
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
 HELLO = {"ok": 1, "maxWireVersion": 21, "minWireVersion": 0, "isWritablePrimary": True, "maxBsonObjectSize": 1 << 24}
 
-EVER = (datetime(1, 1, 1, tzinfo=timezone.utc), datetime(9999, 1, 1, tzinfo=timezone.utc))
+EVER = (datetime(1, 1, 1, tzinfo=UTC), datetime(9999, 1, 1, tzinfo=UTC))
 
 
 class Server:
@@ -122,8 +122,8 @@ class Server:
 
     def _matching(self, name: str, query: Any) -> list[datetime]:
         limits = query.get("timestamp", {})
-        least = limits.get("$gte", EVER[0]).replace(tzinfo=timezone.utc)
-        most = limits.get("$lt", EVER[1]).replace(tzinfo=timezone.utc)
+        least = limits.get("$gte", EVER[0]).replace(tzinfo=UTC)
+        most = limits.get("$lt", EVER[1]).replace(tzinfo=UTC)
         return [when for when in self.data[name] if least <= when < most]
 
 
@@ -175,7 +175,7 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(locks, "HOST_LOCK", str(tmp_path / "lock"))  # other tests use this machine as a host too
 
 
-NOW = datetime.now(timezone.utc).replace(microsecond=0)
+NOW = datetime.now(UTC).replace(microsecond=0)
 
 
 def samples(days: int) -> list[datetime]:

@@ -1,8 +1,6 @@
 """Dates, times to live and archive policies."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -21,7 +19,7 @@ from nornir_stack.tasks.openstack.gnocchi.archive_policies import (
 )
 from nornir_stack.text import parse_cutoff
 
-NOW = datetime(2016, 6, 1, tzinfo=timezone.utc)
+NOW = datetime(2016, 6, 1, tzinfo=UTC)
 KILO = """\
 [DEFAULT]
 #verbose = false

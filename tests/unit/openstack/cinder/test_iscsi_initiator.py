@@ -1,7 +1,5 @@
 """Names of iSCSI initiators."""
 
-from __future__ import annotations
-
 from nornir_stack.results import Survey
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, parse_initiator_name
 

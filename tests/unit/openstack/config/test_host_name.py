@@ -1,7 +1,5 @@
 """The name under which the services of a host report to the cloud."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """Apache's MPM and numbers of workers on Debian and Red Hat."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import RefusedError

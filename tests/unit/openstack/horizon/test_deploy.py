@@ -1,7 +1,5 @@
 """The dashboard's settings."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finding services and endpoints in the catalog."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import RefusedError

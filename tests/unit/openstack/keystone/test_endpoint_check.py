@@ -1,7 +1,5 @@
 """Endpoints compared with the services that answer. The first case is from the operators' notebook."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import RefusedError

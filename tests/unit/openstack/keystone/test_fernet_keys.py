@@ -1,7 +1,5 @@
 """Rotation of Keystone's keys, and their copies on all controllers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Provider networks for the tests of Neutron."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from nornir_stack import validation

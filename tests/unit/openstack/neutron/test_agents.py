@@ -1,7 +1,5 @@
 """Agents of the cloud, and their bridge mappings."""
 
-from __future__ import annotations
-
 from nornir_stack.results import Survey
 from nornir_stack.tasks.openstack.neutron.agents import Agent, agent_problems, bridge_mapping_problems, expected_agents
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT

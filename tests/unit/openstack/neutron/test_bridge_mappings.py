@@ -1,7 +1,5 @@
 """Bridge mappings of Neutron's Open vSwitch agent."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

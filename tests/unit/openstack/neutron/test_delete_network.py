@@ -1,7 +1,5 @@
 """The requests that delete a network, in the order that Neutron requires."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The choice between OVN and Neutron's agents."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.tasks.openstack.neutron.agents import expected_agents

@@ -1,7 +1,5 @@
 """The ML2 configuration of Neutron's server."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.tasks.openstack.neutron.ml2_config import ml2_changes

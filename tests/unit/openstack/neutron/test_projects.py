@@ -1,7 +1,5 @@
 """The state of a project in a cloud where names are not unique."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Address
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """What a security group allows, compared with the inventory."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

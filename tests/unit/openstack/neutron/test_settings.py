@@ -1,7 +1,5 @@
 """Settings of provider networks and projects."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

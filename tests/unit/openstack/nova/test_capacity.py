@@ -1,7 +1,5 @@
 """Compute nodes are interrupted only while the others are up."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack import Survey

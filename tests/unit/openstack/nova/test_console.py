@@ -1,7 +1,5 @@
 """SPICE consoles: the options in nova.conf, and the causes of a console that does not work."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

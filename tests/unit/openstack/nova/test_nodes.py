@@ -1,7 +1,5 @@
 """Compute nodes: when they can be drained, evacuated or removed, and what the chains do then."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Load balancers: the settings, and the plan of API calls."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

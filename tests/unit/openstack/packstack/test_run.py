@@ -1,7 +1,5 @@
 """Reading packstack's output, checking the hosts before it runs, and deciding whether it must run again."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.results import Survey

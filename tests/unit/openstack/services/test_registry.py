@@ -1,7 +1,5 @@
 """Every service has all the facts that its installation needs."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.tasks.openstack.services.registry import SERVICES, units_reading

@@ -1,7 +1,5 @@
 """Swift's proxy-server.conf: options of old releases, the order of filters, and S3."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

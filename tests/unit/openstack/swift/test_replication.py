@@ -1,7 +1,5 @@
 """Objects count as copied only after a complete pass of the replicators with the present rings."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,8 +1,6 @@
 """Signatures equal those of Amazon's own library."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from botocore.auth import S3SigV4Auth
@@ -22,14 +20,14 @@ WORDS = st.text("abcdefghijklmnopqrstuvwxyzABCDEF0123456789-_.~", min_size=1, ma
 def test_amazons_library_signs_the_same(secret: str, path: list[str], method: str) -> None:
     """The signatures are equal for any secret and path."""
     url = "http://10.0.0.6:8080/" + "/".join(path)
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     request = AWSRequest(method, url, headers={"X-Amz-Content-SHA256": ""})
     del request.headers["X-Amz-Content-SHA256"]
     request.context["payload_signing_enabled"] = True
     signer = S3SigV4Auth(Credentials("access", secret), "s3", "us-east-1")
     signer.add_auth(request)
     stamp = request.headers["X-Amz-Date"]
-    now = datetime.strptime(stamp, "%Y%m%dT%H%M%SZ").replace(tzinfo=timezone.utc)
+    now = datetime.strptime(stamp, "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC)
     ours = sign_v4(method, url, access="access", secret=secret, region="us-east-1", now=now)
     assert ours["authorization"] == request.headers["Authorization"]
 

@@ -1,7 +1,5 @@
 """The XML of VMs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A VM that the inventory declares on hv2, at different places."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from nornir_stack.tasks.vm.migration.location import HostDomains

@@ -1,7 +1,5 @@
 """Migration of a running VM on shared storage."""
 
-from __future__ import annotations
-
 from nornir.core.inventory import Host
 
 from nornir_stack.tasks.vm.migration.live import SharedFiles, file_problems, migration_uri

@@ -1,7 +1,5 @@
 """Which hypervisor has a VM."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import RefusedError

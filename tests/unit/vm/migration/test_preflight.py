@@ -1,7 +1,5 @@
 """What stops a migration before the VM is stopped."""
 
-from __future__ import annotations
-
 import pytest
 
 from nornir_stack.errors import RefusedError
