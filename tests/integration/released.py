@@ -15,12 +15,12 @@ COMMIT = "0166e435"
 
 
 class Release:
-    """The package of the released commit, in a new folder."""
+    """The package of a commit, by default the released one, in a new folder."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, commit: str = COMMIT) -> None:
         self.folder = folder
         folder.mkdir()
-        export = ["git", "-c", f"safe.directory={ROOT}", "archive", COMMIT, "nornir_stack", "tasks"]
+        export = ["git", "-c", f"safe.directory={ROOT}", "archive", commit, "nornir_stack", "tasks"]
         archive = subprocess.run(export, cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
         unpack = ["tar", "-x"]
         subprocess.run(unpack, cwd=folder, input=archive, check=True)

@@ -18,6 +18,7 @@ from tests.integration.backup_lab import STORE
 from tests.integration.cluster_lab import DATADIR, DB, inside, measured
 from tests.integration.life import recovered, well
 from tests.integration.next_release import repository
+from tests.integration.released import Release
 from tests.integration.served import wait_for_transfers
 from tests.integration.test_galera_under_load import Site
 
@@ -131,3 +132,19 @@ def test_an_upgrade(cluster: Site) -> None:
             well(cluster.run(galera.upgrade(storage_host=STORE)))
     assert {version[:4] for version in cluster.rows("SELECT VERSION()").values()} == {"11.8"}
     assert has_all_rows(cluster, "db1")
+
+
+def test_against_the_released_commit(cluster, tmp_path):
+    """Each code backs up and restores the same idle cluster, with an empty store."""
+    seconds = {}
+    for name, code in {"present": Release(tmp_path / "present", "HEAD"), "released": Release(tmp_path / "released")}.items():
+        where = (f"storage_host={STORE}", f"folder=/var/backups/{name}")
+        for command, *words in (["galera.backup"], ["galera.restore", "until=latest", "replace_cluster=t", "backup_first=no"]):
+            began = time.monotonic()
+            code.run(cluster.folder, command, *where, *words)
+            seconds[command, name] = time.monotonic() - began
+        assert has_all_rows(cluster, "db2")
+        cluster.everywhere(f"rm -rf {DATADIR}.*")
+    for command in ("galera.backup", "galera.restore"):
+        present, released = seconds[command, "present"], seconds[command, "released"]
+        measured(f"{command}: {present:.0f} s, {present / released:.2f} times the {released:.0f} s of the released commit")

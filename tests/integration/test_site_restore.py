@@ -14,12 +14,15 @@ import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import maintenance, octavia, site
+from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
+from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.site.backups.disks import save_disks
 from scripts.demo_cloud import ask_instance
 from tests.integration.backup_lab import S3_KEY, start_s3_server
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_site import MASTER
 from tests.integration.cluster_lab import measured
+from tests.integration.released import Release
 from tests.integration.tenant_cloud import HELLO, Cloud, create_instance, deploy_cloud, prepare_containers, wait_for_answer
 from tests.unit.scripted import reasons
 
@@ -68,6 +71,10 @@ def list_ids(cloud: Cloud) -> list[str]:
 
 def list_labels(cloud: Cloud) -> list[str]:
     return sorted(set(re.findall(r"\d{8}T\d{6}Z", well(cloud.run(site.list_backups())).to_json())))
+
+
+def store_size(cloud: Cloud) -> int:
+    return int(enter(cloud.lab, "vault", f"du -sk {STORE}").split()[0])
 
 
 def write(cloud: Cloud, text: str) -> None:
@@ -154,15 +161,20 @@ def test_a_bucket(cloud: Cloud) -> None:
     enter(cloud.lab, "vault", "systemctl stop s3")
 
 
-def test_a_backup_on_another_host(cloud: Cloud) -> None:
-    """It is encrypted, the second one is small, and the key of the cloud opens nothing else there."""
+def test_a_backup_on_another_host(cloud: Cloud, tmp_path: Path) -> None:
+    """It is encrypted, the second one is small, and the key of the cloud opens nothing else there.
+
+    The released commit makes the first one, which a later test restores on empty hosts.
+    """
     cloud.edit("hosts", "    neutron:", f"    site_backup: {IN_VAULT}\n    neutron:")
-    sizes = []
-    for _ in range(2):
-        report = cloud.run(site.backup())
-        assert report.exit_code == 0
-        sizes.append(int(enter(cloud.lab, "vault", f"du -sk {STORE}").split()[0]))
-        measured(f"site.backup: {report.duration:.0f} s, {sizes[-1]} KiB in the store. {report.answer}")
+    for host in HOSTS:  # the records as that commit leaves them
+        enter(cloud.lab, host, f"rm -f {LAST_BACKUP}; [ ! -e {RECORD} ] || sed -i '/^format 1$/d' {RECORD}")
+    Release(tmp_path / "release").run(cloud.folder, "site.backup")
+    sizes = [store_size(cloud)]
+    report = cloud.run(site.backup())
+    assert report.exit_code == 0
+    sizes.append(store_size(cloud))
+    measured(f"site.backup: {report.duration:.0f} s, {sizes[-1]} KiB in the store. {report.answer}")
     assert sizes[1] - sizes[0] < sizes[0] / 3
     assert enter(cloud.lab, "vault", f"grep -rla -e 'dear diary' -e {MASTER} -e keystone {STORE} || :") == ""
     read_a_file = "ssh -F /etc/nornir-stack/backup/ssh_config store cat /etc/passwd </dev/null | grep -ac root: || :"
