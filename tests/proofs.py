@@ -98,9 +98,10 @@ GATE = {
     "hosts": (
         Proof(
             "engine",
-            on_hosts(
-                "tutorial notebooks cluster_etcd nornir_idioms lab lab_saves ssh_logins cli_schedule cli_inventory_show"
-                " apply_with_rollback"
+            (
+                *on_hosts("tutorial notebooks cluster_etcd nornir_idioms lab lab_saves ssh_logins cli_schedule"),
+                *on_hosts("cli_inventory_show apply_with_rollback"),
+                "tests/unit/test_released_manual.py",
             ),
         ),
         Proof(

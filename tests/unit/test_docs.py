@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from jsonschema import Draft202012Validator
+from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.cli import registry as catalogue
 from nornir_stack.cli.arguments import arguments, parameters
@@ -30,11 +31,6 @@ if TYPE_CHECKING:
 
 
 PAGES = sorted([ROOT / "README.md", ROOT / "SECURITY.md", *(ROOT / "docs").rglob("*.md")])
-YAML_BLOCKS = [
-    (page.name, block)
-    for page in PAGES
-    for block in re.findall(r"^```yaml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
-]
 INVENTORY_ERROR = 2
 _FENCED = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _COMMAND = re.compile(r"^(?: {4})?(nornir-stack [^`\n#>]+)", re.MULTILINE)
@@ -45,6 +41,12 @@ _HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 _LINK = re.compile(r"\]\(([^)#:]*)(?:#([^)]+))?\)")
 # The file of the test whose output is shown. tests/integration/shown_output.py compares it.
 _RUN = re.compile(r"^<!-- output of ([\w./]+)(?:::\w+)? -->\n```text\n.+?^```$", re.MULTILINE | re.DOTALL)
+
+
+def yaml_blocks() -> Iterator[tuple[str, str]]:
+    for page in PAGES:
+        for block in re.findall(r"^```yaml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL):
+            yield page.name, block
 
 
 def snippets() -> Iterator[Any]:
@@ -74,6 +76,7 @@ def test_python_snippets_run(block: str, monkeypatch: pytest.MonkeyPatch, tmp_pa
     """Each snippet runs without an error. Hosts may be unreachable."""
     monkeypatch.chdir(ROOT)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    monkeypatch.setattr(ConnectionPluginRegister, "available", dict(ConnectionPluginRegister.available))
     exec(compile(block, "snippet", "exec", dont_inherit=True), {"__name__": "snippet"})  # noqa: S102  the point of the test
 
 
@@ -173,7 +176,7 @@ def test_yaml_snippets_match_the_schema(tmp_path: Path) -> None:
         Draft202012Validator({**schema, "$ref": f"#/$defs/{name}"}) for name in ("hosts", "groups", "defaults")
     )
     wrong = []
-    for page, block in YAML_BLOCKS:
+    for page, block in yaml_blocks():
         file.write_text(block)
         source = read_source(file)
         wrong += [f"{page}: {problem.text}" for problem in source.problems]
@@ -232,7 +235,7 @@ def test_notebooks_have_outputs(path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "block", [pytest.param(block, id=page) for page, block in YAML_BLOCKS if "# hosts.yaml" in block.splitlines()]
+    "block", [pytest.param(block, id=page) for page, block in yaml_blocks() if "# hosts.yaml" in block.splitlines()]
 )
 def test_snippets_with_files_are_inventories(block: str, tmp_path: Path) -> None:
     """A snippet that names its files is complete. The schema alone does not notice an undeclared group."""
@@ -244,7 +247,7 @@ def test_snippets_with_files_are_inventories(block: str, tmp_path: Path) -> None
 
 def test_the_example_of_links_is_complete(tmp_path: Path) -> None:
     """The schema alone does not notice a patch port without its peer."""
-    (links,) = [block for _, block in YAML_BLOCKS if "kind: ovs-patch" in block]
+    (links,) = [block for _, block in yaml_blocks() if "kind: ovs-patch" in block]
     (tmp_path / "hosts.yaml").write_text("net1:\n" + textwrap.indent(links, "  "))
     assert main(["inventory", "check", "-i", str(tmp_path)]) == 0
 
