@@ -61,7 +61,8 @@ def test_the_demo(demo: Demo) -> None:
     """The first run ends with an instance that has booted from Ceph, and the second one changes nothing."""
     began = time.monotonic()
     first = demo.start()
-    measured(f"the demo of a cloud: {time.monotonic() - began:.0f} s")
+    deployment = " ".join(re.findall(r"site.deploy_cloud: \d+ changed.*", first))
+    measured(f"the demo of a cloud: {time.monotonic() - began:.0f} s. {deployment}")
     for block in shown_blocks()["tests/integration/stories/test_cloud.py"]:
         assert unprinted_lines(block, first.replace(f"{demo.home}/", "")) == []
     assert "/dev/vda / ext4" in ask_instance("cat /proc/mounts")
