@@ -39,7 +39,8 @@ class Change:
 
     Attributes:
         idempotent: Making the change twice is the same as once.
-        path: The file, if the change affects only one. Then a dry run knows the outcome.
+        path: The file, if the change affects only one. Then a dry run knows the outcome. With a slash at its end, it is a
+            folder with all that it contains.
     """
 
     description: str
@@ -277,7 +278,9 @@ def _is_dry_run(task: Task) -> bool:
 
 def _mentions(word: str, path: str) -> bool:
     """Return whether a word contains a path as a whole: `/etc/a.bak` and `/srv/etc/a` do not mention `/etc/a`."""
-    return path in word and re.search(rf"(?<![\w./-]){re.escape(path)}(?![\w./-])", word) is not None
+    name = path.removesuffix("/")
+    end = r"(?![\w./-])" if name == path else r"(?![\w.-])"
+    return name in word and re.search(rf"(?<![\w./-]){re.escape(name)}{end}", word) is not None
 
 
 class ChangeGate:

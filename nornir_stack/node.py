@@ -14,8 +14,10 @@ from nornir_stack.command_log import send_logged
 from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
 from nornir_stack.errors import DryRunUnknownError, NornirStackError, RefusedError, TimedOutError, UsageError
+from nornir_stack.host_files import CHANGE_SECONDS, READ_SECONDS, HostFiles
 from nornir_stack.peers import require_no_peers
 from nornir_stack.remote_files import files, ini
+from nornir_stack.remote_files.plans import plan_directory, plan_removal, plan_write
 from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
 from nornir_stack.secret import Secret, reveal
@@ -29,8 +31,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.shell.connection import ShellConnection
 
-READ_SECONDS = 60.0
-CHANGE_SECONDS = 900.0
+
 _SHOWN_LINES = 10  # in an error
 _UPTIME_PRECISION = 0.02  # seconds: /proc/uptime has hundredths, and two of them are compared
 
@@ -101,6 +102,7 @@ class Node:
         self.task = task
         self.host = task.host
         self.gate = ChangeGate(task)
+        self.host_files = HostFiles(task, self.gate, run=self._run, connect=self._shell)
 
     @property
     def name(self) -> str:
@@ -260,7 +262,6 @@ class Node:
         description: str = "",
         diff: str = "",
         idempotent: bool = False,
-        path: str = "",
     ) -> Output | None:
         return self.gate.change(
             description or wanted.line,
@@ -268,7 +269,6 @@ class Node:
             connect=self._shell,
             diff=diff,
             idempotent=idempotent,
-            path=path,
         )
 
     def _run(self, wanted: Command, timeout: float, describe: Callable[[Output], list[str]] | None = None) -> Output:
@@ -287,50 +287,8 @@ class Node:
 
         Links are followed. The result is None if the file does not exist, or if a link leads to nothing.
         """
-        now = self._file_or_link(path, ignore_pending=ignore_pending)
+        now = self.host_files.state(path, ignore_pending=ignore_pending)
         return None if now is None or now.kind == files.LINK else now
-
-    def _file_or_link(
-        self,
-        path: str,
-        *,
-        ignore_pending: bool = False,
-        limit: int | None = files.DIFF_BYTES,
-        checksum: bool = False,
-        any_link: bool = False,
-    ) -> files.FileState | None:
-        """Read the state of a file or link. For `limit`, `checksum` and `any_link` see `files.read_command`."""
-        read = files.read_command(path, limit, checksum=checksum, any_link=any_link)
-        overlay = overlay_of(self.task) if self.dry_run else {}
-        if path in overlay and not ((known := overlay[path]) and known.kind.startswith("regular") and known.content is None):
-            return self.gate.read(read.line, lambda: known, ignore_pending=ignore_pending)
-        found = self.gate.read(
-            read.line, lambda: self._run(read, READ_SECONDS, files.describe_state), ignore_pending=ignore_pending
-        )
-        now = files.parse_state(files.check_output(self.name, found).out, limit)
-        if now is None and any(state and at.startswith(f"{path}/") for at, state in overlay.items()):
-            return files.new_directory(path, mode="", owner="")  # the dry run would have created it for a file in it
-        changed = overlay.get(now.path, now) if now else None
-        # the dry run changed only the mode or the owner of a large file
-        return (
-            replace(changed, content=now.content, large=now.large) if now and changed and changed.content is None else changed
-        )
-
-    def _change_file(
-        self, wanted: Command, path: str, now: files.FileState | None, then: files.FileState | None, diff: str
-    ) -> None:
-        """Change a file from the state `now` to `then`. A dry run notes the new state for later reads, under all known names.
-
-        If a link is removed, its target stays.
-        """
-        output = self._change(wanted, CHANGE_SECONDS, diff=diff, idempotent=True, path=path)
-        if output is not None:
-            files.check_output(self.name, output)
-            return
-        overlay = overlay_of(self.task)
-        target = now.path if now and (then or not now.link) else path
-        for name in {path, target, *(name for name, other in overlay.items() if other and other.path == target)}:
-            overlay[name] = replace(then, link=name != target) if then else None
 
     def would_change(self, path: str) -> bool:
         """Return whether this dry run has changed the file so far, or an entry of the folder. In a real run: False."""
@@ -342,11 +300,9 @@ class Node:
         return None if now is None else (now.content or b"").decode("utf-8", "surrogateescape")
 
     def _regular_file(self, path: str, *, ignore_pending: bool, limit: int | None) -> files.FileState | None:
-        now = self._file_or_link(path, ignore_pending=ignore_pending, limit=limit, checksum=True)
-        if now is None or now.kind == files.LINK:
-            return None
-        if not now.kind.startswith("regular"):
-            raise UsageError(f"{self.name}: {path} is not a regular file but a {now.kind}.")
+        now = self.host_files.regular_file(path, ignore_pending=ignore_pending, limit=limit)
+        if now and now.content is None and now.source and limit is None:
+            raise DryRunUnknownError(f"read {path}", f"write {path}")
         return now
 
     def write_file(
@@ -376,34 +332,35 @@ class Node:
             backup: Keep a copy also of a file that this library wrote.
             ignore_pending: See the class.
         """
-        if not isinstance(content, (str, bytes, Secret)):
-            raise UsageError(f"{path}: the content must be text or bytes, not {type(content).__name__}.")
+        _require_content(path, content)
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(len(reveal(content)), files.DIFF_BYTES))
-        return self._write(path, now, content, mode=mode, owner=owner, backup=backup)
+        return self.host_files.apply(plan_write(path, now, content, mode=mode, owner=owner, backup=backup))
 
-    def _write(
-        self,
-        path: str,
-        now: files.FileState | None,
-        content: str | bytes | Secret,
-        *,
-        mode: str,
-        owner: str,
-        backup: bool = False,
-    ) -> bool:
-        _require_text_mode(path, mode)
-        wanted = reveal(content)
-        mode = files.choose_mode(path, content, now, mode=mode, owner=owner)
-        if now is not None and now.content == wanted:
-            return self._set_attributes(now, path, mode, owner)
-        self._change_file(
-            files.write_command(path, wanted, mode=mode, owner=owner, now=now, backup=backup),
-            path,
-            now,
-            files.after_write(now, path, wanted, mode=mode, owner=owner),
-            files.write_diff(path, now, wanted),
-        )
-        return True
+    def write_files(
+        self, contents: Mapping[str, str | bytes | Secret], *, mode: str = "", owner: str = "", ignore_pending: bool = False
+    ) -> list[str]:
+        """Write several files as `write_file` does, but read and send them together. Return the paths that changed.
+
+        This is much faster on a distant host. If one file is refused, none is written.
+
+        Args:
+            contents: The content for each absolute path.
+            mode: As for `write_file`.
+            owner: As for `write_file`.
+            ignore_pending: See the class.
+        """
+        limit = files.DIFF_BYTES
+        for path, content in contents.items():
+            _require_content(path, content)
+            limit = max(limit, len(reveal(content)))
+        states = self.host_files.states(list(contents), ignore_pending=ignore_pending, limit=limit, checksum=True)
+        changes = []
+        for (path, content), state in zip(contents.items(), states, strict=True):
+            now = files.require_regular(self.name, path, state)
+            if change := plan_write(path, now, content, mode=mode, owner=owner):
+                changes.append(change)
+        self.host_files.apply(*changes)
+        return [change.path for change in changes]
 
     def check_replaceable(self, path: str, content: str | bytes | Secret, *, header: str) -> None:
         """Refuse if others wrote a file and `write_file` would remove lines of theirs. For files that a task cannot merge.
@@ -426,45 +383,21 @@ class Node:
                 " not need them, move the file away."
             )
 
-    def _set_attributes(self, now: files.FileState, path: str, mode: str, owner: str) -> bool:
-        if not files.has_other_attributes(now, mode=mode, owner=owner):
-            return False
-        old = f"mode {now.mode} owner {now.owner}:{now.group}"
-        self._change_file(
-            files.attributes_command(path, mode=mode, owner=owner),
-            path,
-            now,
-            files.with_attributes(now, mode=mode, owner=owner),
-            f"--- {path}\n+++ {path}\n-{old}\n+mode {mode or now.mode} owner {owner or now.owner}\n",
-        )
-        return True
-
-    def make_directory(self, path: str, *, mode: str = "", owner: str = "") -> bool:
+    def make_directory(self, path: str, *, mode: str = "", owner: str = "", ignore_pending: bool = False) -> bool:
         """Create a directory and its parents, or set its mode and owner. Return whether anything differed."""
-        _require_text_mode(path, mode)
-        now = self._file_or_link(path)
+        now = self.host_files.state(path, ignore_pending=ignore_pending)
         if now is not None and now.kind != "directory":
             raise UsageError(f"{self.name}: {path} is not a directory but a {now.kind}.")
-        if now is not None:
-            return self._set_attributes(now, path, mode, owner)
-        self._change_file(
-            files.directory_command(path, mode=mode, owner=owner),
-            path,
-            now,
-            files.new_directory(path, mode=mode, owner=owner),
-            f"--- /dev/null\n+++ {path}\n+directory, mode {mode or '0755'}, owner {owner or 'root'}\n",
-        )
-        return True
+        return self.host_files.apply(plan_directory(path, now, mode=mode, owner=owner))
 
     def remove_file(self, path: str) -> bool:
         """Delete a file, or a link but not its target. Return whether it existed. A copy stays as for `write_file`."""
-        now = self._file_or_link(path, checksum=True, any_link=True)
+        now = self.host_files.state(path, checksum=True, any_link=True)
         if now is None:
             return False
         if now.kind == "directory" and not now.link:
             raise UsageError(f"{self.name}: {path} is not a file but a directory.")
-        self._change_file(files.remove_command(path, now), path, now, None, files.removal_diff(path, now))
-        return True
+        return self.host_files.apply(plan_removal(path, now))
 
     def edit_lines(
         self,
@@ -489,7 +422,7 @@ class Node:
     def _edit(self, path: str, edit: Callable[[str], str], *, mode: str, owner: str, ignore_pending: bool) -> bool:
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=None)
         new = edit((now.content or b"").decode("utf-8", "surrogateescape") if now else "")
-        return bool(now or new) and self._write(path, now, new, mode=mode, owner=owner)
+        return bool(now or new) and self.host_files.apply(plan_write(path, now, new, mode=mode, owner=owner))
 
     def edit_ini(
         self,
@@ -586,9 +519,9 @@ class Node:
         return Result(self.host, None, skipped=why)
 
 
-def _require_text_mode(path: str, mode: object) -> None:
-    if not isinstance(mode, str):
-        raise UsageError(f'{path}: write the mode as text, such as mode="0644".')
+def _require_content(path: str, content: object) -> None:
+    if not isinstance(content, (str, bytes, Secret)):
+        raise UsageError(f"{path}: the content must be text or bytes, not {type(content).__name__}.")
 
 
 def _to_command(argv: tuple[str | Command, ...], stdin: str | bytes | Secret | None) -> Command:

@@ -61,6 +61,23 @@ def show_transfer(node: Node, measure: Command, total: int | Mapping[str, Comman
         meter.stop()
 
 
+class Counter:
+    """Shows the progress of a transfer whose pieces this machine sends or receives. `first_bytes` were done before."""
+
+    def __init__(self, first_bytes: int, total_bytes: int) -> None:
+        self._first_bytes, self._total_bytes = first_bytes, total_bytes
+        self._began = self._shown = time.monotonic()
+
+    def count(self, done_bytes: int) -> None:
+        """Report the bytes that are done, unless the last report is recent."""
+        listener, now = ON_PROGRESS.get(), time.monotonic()
+        if listener is None or now - self._shown <= INTERVAL_SECONDS:
+            return
+        self._shown = now
+        rate = (done_bytes - self._first_bytes) / (now - self._began)
+        listener(TransferProgress(done_bytes=done_bytes, total_bytes=self._total_bytes, bytes_per_second=rate))
+
+
 class _Meter:
     """Measures one transfer until `stop`."""
 

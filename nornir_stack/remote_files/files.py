@@ -15,7 +15,7 @@ from nornir_stack.secret import Secret, reveal
 from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from nornir_stack.commands import Output
 
@@ -24,10 +24,13 @@ _SET_ATTRIBUTES = read_script("paths.sh", "set_attributes.sh")
 _MAKE_DIRECTORY = read_script("paths.sh", "make_directory.sh")
 _READ_STATE = read_script("paths.sh", "store.sh", "read_state.sh")
 _RECORD_FORMAT = StoredFormat("the record of its checksum")
-_WRITE = f"format={shlex.quote(_RECORD_FORMAT.format_text('', as_comment=True))}\n" + read_script(
-    "paths.sh", "store.sh", "write.sh"
-)
+_SET_FORMAT = f"format={shlex.quote(_RECORD_FORMAT.format_text('', as_comment=True))}\n"
+_WRITE = _SET_FORMAT + "transferred=\n" + read_script("paths.sh", "store.sh", "write.sh")
+_INSTALL = _SET_FORMAT + read_script("paths.sh", "store.sh", "stage.sh", "check_transfer.sh", "write.sh")
+_CREATE = _SET_FORMAT + read_script("paths.sh", "store.sh", "stage.sh", "create.sh")
 _REMOVE = read_script("paths.sh", "store.sh", "remove.sh")
+PATH_FUNCTIONS = read_script("paths.sh")
+STAGE_FUNCTIONS = read_script("paths.sh", "stage.sh")
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
 _OTHERS = 0o007
 _REFUSED = 77  # the exit code of paths.sh
@@ -48,6 +51,8 @@ class FileState:
         store: The folder on the host for records and copies of files.
         written: The checksum of the content that this library wrote last, or '' if it never wrote the file.
         large: The checksum of a content that was not read, if it was asked for.
+        source: In a dry run, the local file or the URL whose content the file would have.
+        target: The text of a link that was not followed: one in a tree, or one that a dry run would have made.
     """
 
     path: str
@@ -63,11 +68,18 @@ class FileState:
     large: str = ""
     uid: str = field(default="", compare=False, repr=False)
     gid: str = field(default="", compare=False, repr=False)
+    source: str = field(default="", compare=False, repr=False)
+    target: str = field(default="", compare=False, repr=False)
 
     @property
     def checksum(self) -> str:
         """The checksum of the content, or '' if there is none."""
         return _checksum(self.content) if self.content else self.large
+
+    @property
+    def sha256(self) -> str:
+        """As `checksum`, but an empty content has one too."""
+        return self.large if self.content is None else _checksum(self.content)
 
     @property
     def is_foreign(self) -> bool:
@@ -84,6 +96,21 @@ def _checksum(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()
 
 
+def require_absolute(path: str) -> None:
+    """Raise UsageError for a relative path."""
+    if not path.startswith("/"):
+        raise UsageError(f"The path of a file on a host must be absolute: {path!r}")
+
+
+def require_regular(host: str, path: str, now: FileState | None) -> FileState | None:
+    """Return the state of a regular file, or None if there is none. Raise UsageError for another kind of file."""
+    if now is None or now.kind == LINK:
+        return None
+    if not now.kind.startswith("regular"):
+        raise UsageError(f"{host}: {path} is not a regular file but a {now.kind}.")
+    return now
+
+
 def read_command(path: str, limit: int | None = None, *, checksum: bool = False, any_link: bool = False) -> Command:
     """Return the command that reads the state and the content of a file, for `parse_state`.
 
@@ -93,8 +120,7 @@ def read_command(path: str, limit: int | None = None, *, checksum: bool = False,
         checksum: Read the checksum of a larger file instead.
         any_link: If the path is a link that another user controls, read the state of the link, and do not refuse.
     """
-    if not path.startswith("/"):
-        raise UsageError(f"The path of a file on a host must be absolute: {path!r}")
+    require_absolute(path)
     words = ("" if limit is None else str(limit), "yes" if checksum else "", "yes" if any_link else "")
     return sh(_READ_STATE, path, HOST_FOLDER, *words, label=f"read {path}")
 
@@ -142,6 +168,18 @@ def write_command(
     copy = now.copy if now and now.checksum and (backup or now.is_foreign) else ""
     words = (path, mode, owner, copy, str(len(content)), _checksum(content), HOST_FOLDER)
     return sh(_WRITE, *words, stdin=content, label=f"write {path}{_naming(copy)}")
+
+
+def install_command(path: str, content: FileState, *, mode: str, owner: str, now: FileState | None) -> Command:
+    """Return the command that replaces a file as `write_command` does, by a transferred one with this size and checksum."""
+    copy = now.copy if now and now.is_foreign else ""
+    words = (path, mode, owner, copy, str(content.size), content.checksum, HOST_FOLDER)
+    return sh(_INSTALL, *words, label=f"write {path}{_naming(copy)}")
+
+
+def create_command(folder: str, owner: str, entries: Sequence[str], contents: bytes, label: str) -> Command:
+    """Return the command that creates the entries of a tree. create.sh explains the arguments."""
+    return sh(_CREATE, folder, owner, HOST_FOLDER, *entries, stdin=contents, label=label)
 
 
 def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None, *, mode: str, owner: str) -> str:
@@ -249,8 +287,14 @@ def removal_diff(path: str, now: FileState) -> str:
 def after_write(now: FileState | None, path: str, content: bytes, *, mode: str, owner: str) -> FileState:
     """Return the state of a file after a write, for a dry run."""
     now = now or FileState(path, "regular file", "644", "root", "root", 0, b"")
-    now = replace(now, kind="regular file", size=len(content), content=content, written=_checksum(content))
+    now = replace(now, kind="regular file", size=len(content), content=content, written=_checksum(content), source="")
     return with_attributes(now, mode=mode, owner=owner)
+
+
+def after_transfer(now: FileState | None, path: str, *, source: str, size: int, checksum: str) -> FileState:
+    """Return the state of a file whose new content is not in memory."""
+    now = now or FileState(path, "regular file", "644", "root", "root", 0, None)
+    return replace(now, kind="regular file", size=size, content=None, written=checksum, large=checksum, source=source)
 
 
 def new_directory(path: str, *, mode: str, owner: str) -> FileState:

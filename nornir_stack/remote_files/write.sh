@@ -3,6 +3,7 @@
 # $6: the checksum of the new content, $7: the folder of the records. A later run sees by the record whether others changed the file.
 # The temporary file is in the same folder, so the rename is atomic. If anything fails, such as on a full disk, the old file
 # survives and the temporary file is deleted. Only root can read the temporary file until it has its final owner and mode.
+# After check_transfer.sh, the content is the file $transferred instead of stdin.
 set -e
 resolve "$1" || { echo "the folder of $1 does not exist" >&2; exit 1; }
 enter "${path%/*}"
@@ -10,12 +11,15 @@ name=./${path##*/}
 temporary=$(mktemp -- ./.nornir-stack.XXXXXX)
 trap 'rm -f -- "$temporary"' EXIT
 trap 'exit 143' TERM INT HUP
+[ -z "$transferred" ] || { mv -fT -- "$transferred" "$temporary"; close_stage; }
 exec 3<"$temporary"
 new=/proc/self/fd/3
 require_opened "$new" "${path%/*}${temporary#.}"
-cat >"$new"
-size=$(stat -L -c %s -- "$new")
-[ "$size" = "$5" ] || { echo "received $size of $5 bytes" >&2; exit 1; }
+if [ -z "$transferred" ]; then
+    cat >"$new"
+    size=$(stat -L -c %s -- "$new")
+    [ "$size" = "$5" ] || { echo "received $size of $5 bytes" >&2; exit 1; }
+fi
 old='' fresh=''
 if [ -f "$name" ]; then
     exec 4<"$name"

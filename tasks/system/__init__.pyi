@@ -5,6 +5,16 @@ from .clock import clock as clock
 from .data_disk import data_disk as data_disk
 from .facts import Facts as Facts
 from .facts import facts as facts
+from .files import Checkout as Checkout
+from .files import Fetched as Fetched
+from .files import TreeChanges as TreeChanges
+from .files import checkout as checkout
+from .files import download as download
+from .files import fetch as fetch
+from .files import link as link
+from .files import tree as tree
+from .files import unpack as unpack
+from .files import upload as upload
 from .firewall import PortStatus as PortStatus
 from .firewall import firewall as firewall
 from .firewall import port_status as port_status
@@ -29,3 +39,5 @@ from .settings import System as System
 from .swap import swap_file as swap_file
 from .sysctl import sysctl as sysctl
 from .templates import template as template
+from .text_files import block as block
+from .text_files import line as line

@@ -4,9 +4,20 @@ import json
 import re
 import traceback
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
-from jinja2 import Environment, FunctionLoader, StrictUndefined, Template, TemplateError, TemplateSyntaxError
+from jinja2 import (
+    ChoiceLoader,
+    Environment,
+    FileSystemLoader,
+    FunctionLoader,
+    StrictUndefined,
+    Template,
+    TemplateError,
+    TemplateNotFound,
+    TemplateSyntaxError,
+)
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret, UsageError
@@ -20,8 +31,8 @@ def template(
     task: Task,
     *,
     path: str,
-    text: str,
-    values: Mapping[str, Any],
+    text: str | None = None,
+    values: Mapping[str, Any] | None = None,
     source: str = "",
     mode: str = "",
     owner: str = "",
@@ -31,26 +42,35 @@ def template(
 
     An undefined variable is an error with the line of the template. Secrets are redacted in the diff.
     The newline after a `{% ... %}` tag is removed, as in Ansible. To keep it, end the tag with `+%}`.
+    `include`, `import` and `extends` find files in the folder of `source`, or else in the current folder.
 
     Args:
         path: The file on the host.
-        text: The template.
+        text: The template, unless it is in a file.
         values: The variables of the template. `host` is the host.
-        source: The name of the template in errors, by default `path`.
+        source: The file of the template on this machine. With `text` it is only the name in errors.
         mode: Such as `0640`. By default the file keeps its mode.
         owner: Such as `root:mysql`. By default the file keeps its owner.
         backup: Keep a copy also of a file that this library wrote.
     """
-    content = render(source or path, text, {"host": task.host, **values})
+    variables = {"host": task.host, **(values or {})}
+    folder = str(Path(source).parent)
+    if text is not None:
+        content = render(source or path, text, variables, folder=folder)
+    elif source:
+        content = render_file(source, folder=folder, values=variables)
+    else:
+        raise UsageError("Give the template as source=FILE or as text=TEXT.")
     node = Node(task)
     return node.result(node.write_file(path, content, mode=mode, owner=owner, backup=backup))
 
 
-@shared_cache(size=64)
-def _compile(name: str, text: str) -> Template:
+@shared_cache(size=1024)
+def _compile(name: str, text: str, folder: str) -> Template:
     """Compile a template once for all hosts. This takes much longer than to render it."""
+    own = FunctionLoader(lambda wanted: (text, name, None) if wanted == name else None)
     environment = Environment(
-        loader=FunctionLoader(lambda wanted: (text, name, None) if wanted == name else None),
+        loader=ChoiceLoader([own, FileSystemLoader(folder)]) if folder else own,
         undefined=StrictUndefined,
         keep_trailing_newline=True,
         trim_blocks=True,
@@ -61,16 +81,42 @@ def _compile(name: str, text: str) -> Template:
     return environment.get_template(name)
 
 
-def render(name: str, text: str, values: Mapping[str, Any]) -> str:
-    """Render a template. An error names the place: `haproxy.cfg.j2:12: 'port' is undefined`."""
+def render(name: str, text: str, values: Mapping[str, Any], *, folder: str = "") -> str:
+    """Render a template that can include the files of `folder`. An error names the place: `haproxy.cfg.j2:12: 'port' is undefined`."""
+    folder = folder and str(Path(folder).expanduser().resolve())
     try:
-        return _compile(name, text).render(values)
+        return _compile(name, text, folder).render(values)
     except TemplateSyntaxError as error:
-        raise UsageError(f"{name}:{error.lineno}: {error.message}") from None
-    except (TemplateError, TypeError, ValueError, ArithmeticError, LookupError, AttributeError) as error:
-        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename == name]
-        line = frames[-1].lineno if frames else 0
-        raise UsageError(f"{name}:{line}: {error}") from None
+        raise UsageError(f"{error.filename or name}:{error.lineno}: {error.message}") from None
+    except TemplateNotFound as error:
+        advice = f"Name a file below {folder}." if folder else "This template cannot include others."
+        raise UsageError(f"{_place_of(error, name)}: cannot find the template {error.name!r}. {advice}") from None
+    except RecursionError:
+        raise UsageError(f"{name}: a template includes or calls itself without an end.") from None
+    except (TemplateError, TypeError, ValueError, ArithmeticError, LookupError, AttributeError, OSError) as error:
+        raise UsageError(f"{_place_of(error, name)}: {error}") from None
+
+
+def render_file(source: str, *, folder: str, values: Mapping[str, Any]) -> str:
+    """Render a template from a file of this machine, as `render` does."""
+    try:
+        text = Path(source).expanduser().read_text("utf-8")
+    except OSError as error:
+        raise UsageError(f"Cannot read the template {source} on this machine: {error.strerror}.") from None
+    except UnicodeDecodeError:
+        raise UsageError(f"The template {source} is not text in UTF-8.") from None
+    return render(source, text, values, folder=folder)
+
+
+def _place_of(error: Exception, name: str) -> str:
+    """Return the file and the line of the innermost template in the traceback of an error."""
+    place = f"{name}:0"
+    for frame, line in traceback.walk_tb(error.__traceback__):
+        if (
+            "__jinja_exception__" in frame.f_globals
+        ):  # Jinja gives this variable to the frames that stand for lines of templates
+            place = f"{frame.f_code.co_filename}:{line}"
+    return place
 
 
 def format_yaml(data: object, *, indent: int | None = None) -> str:

@@ -29,8 +29,10 @@ ENGINE = (
         "cluster",
         "execution",
         "chain",
+        "file_operations",
         "transfers",
         "node",
+        "host_files",
         "arguments",
         "results",
         "rollback",
@@ -103,6 +105,7 @@ PUBLIC = (
     "nornir_stack.inventory",
     "nornir_stack.text",
     "nornir_stack.caching",
+    "nornir_stack.file_operations",
     "nornir_stack.stored_formats",
     "nornir_stack.remote_files.ini",
 )

@@ -1,0 +1,117 @@
+"""Check out a revision of a git repository on a host."""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from nornir_stack.commands import Command, read_script, sh
+from nornir_stack.errors import CommandError, RefusedError, UsageError
+from nornir_stack.file_operations.arguments import check_attributes, clean_path
+from nornir_stack.host_files import CHANGE_SECONDS, LONG_SECONDS
+from nornir_stack.node import Node
+from nornir_stack.redaction import redact_line
+from nornir_stack.remote_files import files
+from nornir_stack.text import format_diff, parse_lists, shorten_list
+
+_READ = files.PATH_FUNCTIONS + read_script("git.sh", "read_checkout.sh")
+_CHECK_OUT = files.PATH_FUNCTIONS + read_script("git.sh", "check_out.sh")
+_COMMIT = re.compile(r"[0-9a-f]{40}")
+
+
+@dataclass(frozen=True)
+class Checkout:
+    """The commit of a checkout, and the one before this task. That is empty for a new checkout.
+
+    `commit` is empty in a dry run that could not ask the repository yet.
+    """
+
+    commit: str
+    before: str
+    changed: bool
+
+
+def check_out(node: Node, repository: str, path: str, *, revision: str, owner: str) -> Checkout:
+    """Do the work of `system.checkout`."""
+    path = clean_path(path)
+    check_attributes(path, owner=owner)
+    _check_names(repository, revision)
+    folder = node.host_files.state(path, ignore_pending=True)
+    if folder is not None and folder.kind != "directory":
+        raise UsageError(f"{node.name}: {path} is not a directory but a {folder.kind}.")
+    if folder is not None and files.has_other_attributes(folder, mode="", owner=owner):
+        raise RefusedError(f"{node.name}: {path} belongs to {folder.owner}:{folder.group}. Run: chown -R {owner} {path}")
+
+    name = "" if _COMMIT.fullmatch(revision) else revision
+    user = owner.partition(":")[0]
+    read = sh(_READ, node.host_files.behind_links(path), repository, name, user, label=f"compare {path} with {repository}")
+    facts = _read_facts(node, read)
+    if facts is None:
+        description = f"check out {revision} of {repository} in {path}, if needed"
+        node.host_files.change(description, lambda: None, diff=format_diff(path, added=[revision]), path="")
+        return Checkout("", "", changed=True)
+    _require_own_checkout(node, path, repository, facts)
+    commit = _find_commit(repository, name, facts["reference"]) if name else revision
+    before = "".join(facts["head"])
+    if before == commit:
+        if facts["edited"]:
+            node.explain([f"Somebody has edited {shorten_list(facts['edited'])} in {path}."])
+        return Checkout(commit, before, changed=False)
+    if facts["edited"]:
+        raise RefusedError(
+            f"{node.name}: somebody has edited {shorten_list(facts['edited'])} in {path}. Keep the edits with `git stash` there."
+        )
+
+    if folder is None:
+        node.make_directory(path, owner=owner, ignore_pending=True)
+    command = sh(_CHECK_OUT, path, repository, commit, label=f"check out {revision} of {repository} in {path}")
+    diff = format_diff(path, [f"commit {before}"] if before else [], [f"commit {commit}"])
+    node.host_files.change(command.line, lambda: node.host_files.send(command, timeout=LONG_SECONDS), diff=diff, path="")
+    return Checkout(commit, before, changed=True)
+
+
+def _check_names(repository: str, revision: str) -> None:
+    if re.match(r"\w+://[^/@]*:[^/]*@", repository):
+        raise UsageError("repository: the password would stay in .git/config. Use an SSH key or a credential helper of git.")
+    if not re.fullmatch(r"/.+|[^\s/-][^\s/]*:\S+", repository):
+        raise UsageError(f"repository: expected a URL, USER@HOST:PATH, or an absolute path on the host, found {repository!r}.")
+    if not re.fullmatch(r"[^\s*?\[\\^~:-][^\s*?\[\\^~:]*", revision):
+        raise UsageError(f"revision: expected a branch, a tag, or the 40 digits of a commit, found {revision!r}.")
+
+
+def _read_facts(node: Node, read: Command) -> Mapping[str, list[str]] | None:
+    """Return None if the dry run cannot ask, since it has left out a step that may bring git, the user or a key."""
+    is_incomplete = node.gate.pending or node.host_files.overlay
+    try:
+        facts = parse_lists(node.host_files.read(read, timeout=CHANGE_SECONDS).stdout)
+    except CommandError:
+        if is_incomplete:
+            return None
+        raise
+    if not facts["lacks"]:
+        return facts
+    if node.gate.pending:
+        return None
+    raise RefusedError(f"{node.name} lacks {facts['lacks'][0]}. Add it first.")
+
+
+def _require_own_checkout(node: Node, path: str, repository: str, facts: Mapping[str, list[str]]) -> None:
+    if facts["foreign"]:
+        raise RefusedError(f"{node.name}: {path} has files, but is not a checkout. Choose another folder, or move them away.")
+    origin = "".join(facts["origin"])
+    if origin not in {"", repository}:
+        raise RefusedError(
+            f"{node.name}: {path} is a checkout of {redact_line(origin)}. If the repository has moved, run there:"
+            f" git remote set-url origin {repository}"
+        )
+
+
+def _find_commit(repository: str, name: str, lines: Sequence[str]) -> str:
+    """Find a name in the output of `git ls-remote`, in the order of gitrevisions(7). `^{}` marks the commit of a tag."""
+    commits = {}
+    for line in lines:
+        commit, _, reference = line.partition("\t")
+        commits[reference] = commit
+    for reference in (name, f"refs/tags/{name}", f"refs/heads/{name}"):
+        if reference in commits:
+            return commits.get(f"{reference}^{{}}", commits[reference])
+    raise UsageError(f"{repository} has no branch or tag {name!r}. For a commit, give all its 40 digits.")

@@ -1,0 +1,15 @@
+# shellcheck shell=sh disable=SC2154  # paths.sh sets $path
+# Describe the folder $1. Its links are not followed. The further arguments are options and tests of find(1) that limit the search.
+# Each field ends with a NUL byte: the resolved path; two fields for each entry; an empty one; and the checksum of each regular file
+# that stdin names as ./PATH in a line. No output: the folder does not exist.
+resolve "$1" && [ -e "$path" ] || exit 0
+[ -d "$path" ] || refuse "$1 is not a folder. Move it away, or choose another path."
+enter "$path"
+shift
+printf '%s\0' "$path"
+entry='%y|%m|%u|%U|%g|%G|%s|%D|%P\0%l\0'
+find . -ignore_readdir_race "$@" -printf "$entry" -prune -o -printf "$entry" || exit 1
+printf '\0'
+# A file without a checksum counts as different, and the next step names the reason.
+{ find . -ignore_readdir_race "$@" -prune -o -type f -print0 | LC_ALL=C grep -z -F -x -f /proc/self/fd/3 | xargs -0 -r sha256sum -z --; } 3<&0
+exit 0
