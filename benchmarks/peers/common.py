@@ -1,4 +1,4 @@
-"""What the peers of fleet.py share. fleet.py starts each peer as a program, with a job in JSON as its argument.
+"""What the peers of fleet.py share. Those of files.py use only JOB. Each peer starts as a program, with a job in JSON as its argument.
 
 A peer passes two functions to `serve`: one runs the command some times on each host, the other copies a file to each host.
 A third one collects facts, and returns the kernel release of each host.

@@ -1,0 +1,151 @@
+"""Compare the file tasks with pyinfra, rsync and scp. It needs the packages openssh-server and rsync.
+
+    python -m benchmarks.files [site] [loop] [tree] [large]
+
+The hosts are loopback addresses of one sshd, so all of them share the processors and the disk of this machine. Each peer is a
+program in `peers/`. Its time includes the start and the logins, and its result is compared with the source.
+"""
+
+import argparse
+import compileall
+import getpass
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from benchmarks.delay import delayed
+from benchmarks.environments import python_of
+from benchmarks.sshd import loopback_addresses, sshd
+
+HERE = Path(__file__).resolve().parent
+OURS = "nornir_stack"
+ROUND_TRIP = 0.03
+TEMPLATE = "host = {{ address }}\nnumber = {{ number }}\n"
+
+
+@dataclass(frozen=True)
+class Job:
+    """`goal` is the largest ratio of our time to that of the best peer."""
+
+    title: str
+    peers: tuple[str, ...]
+    hosts: int
+    goal: float
+    round_trip: float = ROUND_TRIP
+
+
+JOBS = {
+    "site": Job("4 folders, 20 rendered files, a tree of 100", ("pyinfra",), hosts=10, goal=1 / 3),
+    "loop": Job("the same, file by file", ("pyinfra",), hosts=10, goal=1 / 2),
+    "tree": Job("10,000 files with one change", ("openssh",), hosts=1, goal=1.5),
+    "large": Job("1 GB to three hosts", ("openssh",), hosts=3, goal=1.3, round_trip=0),
+}
+
+
+def main() -> None:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended"))  # so that sshd ends, too
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("jobs", nargs="*", choices=list(JOBS))
+    names = parser.parse_args().jobs or list(JOBS)
+    if not shutil.which("rsync"):
+        sys.exit("There is no rsync. Install the package rsync.")
+    for folder in ("nornir_stack", "nornir_stack/tasks"):
+        compileall.compile_dir(HERE.parent / folder, quiet=1)  # as pip does for the others
+    print("| job | time, s | memory, MB | peer | its time, s | ratio | goal |\n" + "| --- " * 7 + "|")
+    for name in names:
+        compare(name, JOBS[name])
+
+
+def compare(name: str, job: Job) -> None:
+    """Print a row for each run and peer."""
+    with TemporaryDirectory(dir="/var/tmp") as temporary:
+        folder = Path(temporary)
+        write_source(name, folder / "source")
+        with serving(folder, job) as login:
+            ours = measure(OURS, name, folder, login)
+            for peer in job.peers:
+                for run, (theirs, _) in measure(peer, name, folder, login).items():
+                    seconds, memory = ours[run]
+                    cells = f"{seconds:.1f} | {memory:.0f} | {peer} | {theirs:.1f} | {seconds / theirs:.2f} | {job.goal:.2f}"
+                    print(f"| {job.title}{run} | {cells} |", flush=True)
+
+
+def write_source(name: str, source: Path) -> None:
+    source.mkdir()
+    if name == "large":
+        with (source / "bundle").open("wb") as file:
+            for _ in range(1000):
+                file.write(os.urandom(1_000_000))
+        return
+    for number in range(10_000 if name == "tree" else 100):
+        path = source / f"part{number // 25}/file{number}"
+        path.parent.mkdir(exist_ok=True)
+        path.write_text("".join(f"line {line} of file {number}\n" for line in range(50)))
+
+
+@contextmanager
+def serving(folder: Path, job: Job) -> Iterator[dict[str, object]]:
+    """Start the hosts, and yield what a peer needs for its logins."""
+    addresses = loopback_addresses(job.hosts)
+    with (
+        sshd(folder, addresses) as far_port,
+        delayed(addresses, far_port, job.round_trip) if job.round_trip else nullcontext(far_port) as port,
+    ):
+        known_hosts = folder / "known_hosts"
+        known_hosts.write_text(known_hosts.read_text().replace(f"]:{far_port} ", f"]:{port} "))
+        yield {
+            "hosts": addresses,
+            "port": port,
+            "user": getpass.getuser(),
+            "key": f"{folder}/client",
+            "known_hosts": str(known_hosts),
+        }
+
+
+def measure(peer: str, name: str, folder: Path, login: dict[str, object]) -> dict[str, tuple[float, float]]:
+    """Return the seconds and the megabytes of each run of a job."""
+    addresses = loopback_addresses(JOBS[name].hosts)
+    with TemporaryDirectory(dir=folder) as home:
+        for address in addresses:
+            Path(home, address).mkdir()
+            if name == "tree":
+                shutil.copytree(folder / "source", f"{home}/{address}/tree")
+                Path(home, address, "tree/part7/file180").write_text("old")
+        Path(home, "template.j2").write_text(TEMPLATE)
+        os.sync()
+        job = {**login, "name": name, "folder": home, "source": f"{folder}/source", "template": f"{home}/template.j2"}
+        runs = (", first run", ", second run") if name in {"site", "loop"} else ("",)
+        figures = {run: run_peer(peer, job, home) for run in runs}
+        for address in addresses:
+            subprocess.run(["diff", "-rq", folder / "source", f"{home}/{address}/tree"], check=True)
+            if (
+                name in {"site", "loop"}
+                and Path(home, address, "etc3/19.conf").read_text() != f"host = {address}\nnumber = 19\n"
+            ):
+                sys.exit(f"{peer} has rendered a wrong file.")
+        return figures
+
+
+def run_peer(peer: str, job: dict[str, object], home: str) -> tuple[float, float]:
+    command = [python_of(peer), str(HERE / f"peers/files_by_{peer}.py"), json.dumps(job)]
+    environment = {"PATH": os.environ["PATH"], "HOME": home, "PYTHONPATH": str(HERE.parent) if peer == OURS else ""}
+    started = time.perf_counter()
+    process = subprocess.Popen(command, env=environment)
+    _, status, usage = os.wait4(process.pid, 0)
+    process.returncode = os.waitstatus_to_exitcode(status)
+    if process.returncode:
+        sys.exit(f"{peer} failed.")
+    return time.perf_counter() - started, usage.ru_maxrss / 1000
+
+
+if __name__ == "__main__":
+    main()
