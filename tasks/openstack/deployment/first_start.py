@@ -11,6 +11,7 @@ from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKU
 from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.system import text_files
 from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
@@ -33,8 +34,7 @@ for step in client.resources_update_operations:
 
 def _prepare_keystone(node: Node, topology: Topology) -> None:
     if topology.virtual_ips:
-        listen = f"-l {topology.address}"
-        node.edit_lines(_MEMCACHED_CONF, lambda lines: lines if listen in lines else [*lines, listen], ignore_pending=True)
+        node.run_task(text_files.line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
         node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
     else:
         node.run_task(service, unit="memcached.service", state="started", enabled=True)

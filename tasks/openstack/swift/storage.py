@@ -18,6 +18,7 @@ from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF, write_pr
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
 from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
+from nornir_stack.tasks.system import text_files
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import one_uptime_check, service
@@ -122,7 +123,7 @@ def _start_rsync(node: Node, addresses: Sequence[str]) -> None:
     """Start rsync for the replicators. It accepts copies from storage nodes only."""
     node.make_directory("/etc/rsyncd.d")
     node.write_file(MODULES, rsync_modules(addresses), ignore_pending=True)
-    node.edit_lines(RSYNCD, _add_include, ignore_pending=True)
+    node.run_task(text_files.line, path=RSYNCD, text=_INCLUDE)
     node.run_task(restart_if_stale, unit="rsync.service", files=[RSYNCD, MODULES])
 
 
@@ -138,10 +139,6 @@ def rsync_modules(addresses: Sequence[str]) -> str:
     ]
     blocks = [[f"[{kind}]", *shared, "max connections = 8", f"lock file = /run/lock/rsync-{kind}.lock"] for kind in SERVERS]
     return "\n".join("".join(f"{line}\n" for line in block) for block in blocks)
-
-
-def _add_include(lines: list[str]) -> list[str]:
-    return lines if _INCLUDE in lines else [*lines, _INCLUDE]
 
 
 def _set_hash_values(node: Node) -> None:
