@@ -4,8 +4,10 @@
 set -e
 read -r url
 if command -v curl >/dev/null; then
+    cannot_write=23 # such as on a full disk, which must not stay full
     load() { printf 'url = "%s"\n' "$url" | curl -q -fsSL -g -K - -C - --connect-timeout 30 --speed-time 120 -o "$transferred"; }
 elif command -v wget >/dev/null; then
+    cannot_write=3
     load() { printf '%s\n' "$url" | wget -q -c -i - --timeout 120 --tries 1 -O "$transferred"; }
 else
     refuse "Neither curl nor wget is installed. Run system.packages present=curl."
@@ -21,6 +23,6 @@ if [ -s "$transferred" ]; then
 fi
 load || {
     code=$?
-    if [ -s "$transferred" ]; then echo "The download stopped. The next run continues it." >&2; else close_stage; fi
+    if [ -s "$transferred" ] && [ "$code" != "$cannot_write" ]; then echo "The download stopped. The next run continues it." >&2; else close_stage; fi
     exit "$code"
 }

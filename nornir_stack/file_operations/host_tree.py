@@ -1,7 +1,7 @@
 """A folder of a host, read in one command."""
 
 import posixpath
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from nornir_stack.commands import read_script, sh
 from nornir_stack.file_operations.local_files import LocalFile
@@ -40,7 +40,7 @@ def read_tree(node: Node, path: str, wanted: LocalTree, *, completely: bool) -> 
         completely: Also list what is deeper than all wanted entries.
     """
     place = node.host_files.behind_links(path)
-    depth = max((name.count("/") + 1 for name in wanted.entries), default=0)
+    depth = max((name.count("/") + 1 for name in wanted.entries), default=1)
     limits = [] if completely else ["-maxdepth", str(depth)]
     names = "".join(f"./{name}\n" for name, entry in wanted.entries.items() if isinstance(entry, LocalFile | Rendered))
     words = [*limits, *_find_tests(wanted.exclusions)]
@@ -65,22 +65,32 @@ def _find_tests(exclusions: Exclusions) -> list[str]:
 def _parse(text: str) -> HostTree:
     fields = iter(text.split("\0"))
     tree = HostTree(next(fields), exists=True)
+    listing = [(record, next(fields)) for record in iter(fields.__next__, "")]
+    checksums = {}
+    for line in fields:
+        checksum, _, name = line.partition("  ./")
+        checksums[name] = checksum
     top_device = ""
-    for record in iter(fields.__next__, ""):
+    for record, target in listing:
         letter, mode, owner, uid, group, gid, size, device, name = record.split("|", 8)
-        target = next(fields)
         if not name:
             top_device = device
             continue
-        kind = _KINDS.get(letter, "special file")
-        path = posixpath.join(tree.top, name)
-        tree.entries[name] = FileState(path, kind, mode, owner, group, int(size), None, uid=uid, gid=gid, target=target)
+        tree.entries[name] = FileState(
+            path=posixpath.join(tree.top, name),
+            kind=_KINDS.get(letter, "special file"),
+            mode=mode,
+            owner=owner,
+            group=group,
+            size=int(size),
+            content=None,
+            large=checksums.get(name, ""),
+            uid=uid,
+            gid=gid,
+            target=target,
+        )
         if device != top_device:
             tree.mounted.add(name)
-    for line in fields:
-        checksum, _, name = line.partition("  ./")
-        if name in tree.entries:
-            tree.entries[name] = replace(tree.entries[name], large=checksum)
     return tree
 
 

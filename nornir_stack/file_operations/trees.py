@@ -50,12 +50,15 @@ def write_tree(node: Node, wanted: LocalTree, path: str, *, delete: bool, owner:
     writer = _Writer(node, wanted, now, path, owner)
     if not now.exists:
         node.host_files.apply(plan_directory(path, None, mode="", owner=owner))
+    updated = plan.different
+    if now.exists and owner and not now.entries and node.make_directory(path, owner=owner, ignore_pending=True):
+        updated = ["."]  # for example, an earlier run has created the folder and failed because the user was missing
     writer.remove(plan.in_the_way)
     writer.create(plan.new)
     writer.update(plan.different)
     writer.remove(plan.surplus)  # last, since the old files may still need them
     created = plan.new if now.exists else [".", *plan.new]
-    return TreeChanges(tuple(created), tuple(plan.different), tuple(sorted(plan.in_the_way + plan.surplus)))
+    return TreeChanges(tuple(created), tuple(updated), tuple(sorted(plan.in_the_way + plan.surplus)))
 
 
 class _Writer:

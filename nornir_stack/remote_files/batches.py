@@ -8,7 +8,7 @@ from dataclasses import replace
 from nornir_stack.commands import Command, Output, sh
 from nornir_stack.secret import reveal
 
-# What is sent or received at once. Both ends have it in their memory, and a smaller piece would waste more time in round trips.
+# What one command sends or receives. Both ends have it in their memory, and a smaller piece would waste more time in round trips.
 PIECE_BYTES = 8 << 20
 _MAX_ITEMS = 200  # their paths must fit into the 2 MiB that Linux allows for the arguments of a program
 # Each argument is a quoted call. `set -e` has no effect in a function on the left of `||`, so the exit code is tested apart.

@@ -60,6 +60,6 @@ def plan_removal(path: str, now: FileState) -> FileChange:
 
 
 def require_text_mode(path: str, mode: object) -> None:
-    """Raise UsageError for a number. Nobody can tell whether 420 means 0o644."""
+    """Raise UsageError for a number. It is unclear whether 420 means 0o644."""
     if not isinstance(mode, str):
         raise UsageError(f'{path}: write the mode as text, such as mode="0644".')

@@ -60,7 +60,7 @@ def tree(
 
     Args:
         source: The folder on this machine.
-        path: The folder on the host. If it exists, it keeps its own mode and owner.
+        path: The folder on the host. If it has files, it keeps its own mode and owner.
         delete: Remove what the source does not have. Excluded entries and other file systems stay.
         exclude: Patterns for names at any depth, such as `*.pyc`. One with a slash is for the path in the tree, such as `/logs`.
         templates: Render the files that end with `.j2`, and leave that ending out. They can include any file of the source.
@@ -100,7 +100,7 @@ def unpack(task: Task, *, archive: str, path: str, strip: bool = False, owner: s
         archive: The file on the host.
         path: A folder that is missing or empty. Give each version its own, and switch between them with `system.link`.
         strip: Leave out the single folder at the top of the archive.
-        owner: Such as `app:app`. By default root, whoever made the archive.
+        owner: Such as `app:app`. By default root. The owners in the archive are ignored.
     """
     node = Node(task)
     return node.result(file_operations.unpack_archive(node, archive, path, strip=strip, owner=owner))

@@ -20,6 +20,9 @@ dangerous:
       - tests/unit/test_foreign_files.py
       - tests/unit/test_promises.py
     rules: [Node.wait_for_turn, Node.remove_file]
+  nornir_stack/file_operations/tree_plan.py:
+    danger: Decides which entries of a folder are replaced or deleted.
+    tests: [tests/unit/file_operations/test_trees.py]
   nornir_stack/rollback/apply.py:
     danger: Changes the network of a host, and stops the timer that would restore it.
     tests: [tests/unit/rollback/test_apply_guards.py, tests/unit/rollback/test_apply.py]

@@ -14,7 +14,8 @@ from nornir_stack import transfers
 from nornir_stack.connections.shell import session
 from nornir_stack.remote_files import batches
 from nornir_stack.tasks import system
-from tests.unit.file_operations.conftest import mode_of
+from tests import ROOT
+from tests.unit.file_operations.conftest import make_tree, mode_of
 from tests.unit.scripted import reasons
 
 PIECE = 1 << 19
@@ -155,6 +156,16 @@ def test_a_missing_file_cannot_be_fetched(host):
     assert "does not exist" in host.refusal(system.fetch, path=f"{host.root}/log", to=str(host.source))
 
 
+def test_the_logs_of_the_manual_arrive(host, tmp_path, monkeypatch):
+    page = (ROOT / "docs/how-to/files.md").read_text()
+    code = page.split("```python\n")[1].partition("```")[0]
+    make_tree(tmp_path, {"inventory/hosts.yaml": "here: {data: {connection: local}}", "log": "one\ntwo\n"})
+    monkeypatch.chdir(tmp_path)
+    names = {}
+    exec(code.replace("/var/log/dpkg.log", f"{tmp_path}/log"), names)  # noqa: S102  the point of the test
+    assert names["logs"] == {"here": ["one", "two"]}
+
+
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         server = self.server
@@ -224,3 +235,10 @@ def test_a_wrong_download_leaves_the_old_file(host, server):
     assert "exit code" in host.refusal(system.download, url=f"{server.url}/missing", path=path, sha256=SUM)
     assert "64 hexadecimal digits" in host.refusal(system.download, url=server.url, path=path, sha256="abc")
     assert "url: expected" in host.refusal(system.download, url=f'{server.url}"\n', path=path, sha256=SUM)
+
+
+def test_a_transfer_does_not_leave_a_full_disk(host, server, monkeypatch):
+    """A limit for the size of files stands for the disk."""
+    monkeypatch.setattr(session, "PRELUDE", f"{session.PRELUDE}trap '' XFSZ; ulimit -f 1024\n")
+    assert "File too large" in host.refusal(system.upload, **upload_of(host, LARGE))
+    assert "exit code" in host.refusal(system.download, url=server.url, path=f"{host.root}/file", sha256=SUM)
