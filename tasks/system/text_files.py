@@ -33,24 +33,24 @@ def line(task: Task, *, path: str, text: str = "", replaces: str = "", present: 
     return _edit(task, path, partial(with_line, text=text, pattern=pattern, present=present))
 
 
-def block(task: Task, *, path: str, name: str, text: str = "", comment: str = "#", present: bool = True) -> Result[bool]:
+def block(task: Task, *, path: str, purpose: str, text: str = "", comment: str = "#", present: bool = True) -> Result[bool]:
     """Make sure that a text file has some lines between two marks, or does not have them. Return whether the file changed.
 
     A new block goes to the end, and an old one stays in its place. A missing file is created.
 
     Args:
         path: The file on the host.
-        name: Tells the blocks of a file apart. It is in the marks.
+        purpose: Tells the blocks of a file apart. It is in the marks.
         text: The lines.
         comment: What begins a comment in this file.
         present: With `no`, remove the block and its marks.
     """
-    for parameter, value in (("name", name), ("comment", comment)):
+    for parameter, value in (("purpose", purpose), ("comment", comment)):
         if not value.strip() or not value.isprintable():
             raise UsageError(f"{parameter}: expected text in one line, found {value!r}.")
     if present and not text:
         raise UsageError("text is empty. Give the lines, or remove the block with present=no.")
-    begin, end = f"{comment} BEGIN nornir-stack: {name}", f"{comment} END nornir-stack: {name}"
+    begin, end = f"{comment} BEGIN nornir-stack: {purpose}", f"{comment} END nornir-stack: {purpose}"
     content = re.split(r"\r?\n", text.removesuffix("\n").removesuffix("\r"))
     if begin in content or end in content:
         raise UsageError("text has a mark of the block. Give only the lines between the marks.")

@@ -104,7 +104,7 @@ def test_a_release(nr, tmp_path):
         bind(system.link, path="/opt/shop/current", target="2"),
         bind(system.tree, **tree, delete=True, exclude=["*.pyc", "/logs"], owner="root:kim"),
         bind(system.line, path="/etc/login.defs", text="UMASK 027", replaces="^#?UMASK"),
-        bind(system.block, path="/etc/motd", name="shop", text="The shop runs here."),
+        bind(system.block, path="/etc/motd", purpose="shop", text="The shop runs here."),
     ]
     assert_idempotent(nr, Chain("release", Stage("it", release, hosts("inner"))))
     assert (

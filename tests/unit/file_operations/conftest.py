@@ -18,6 +18,7 @@ class Host:
         self.before_command = lambda _: None
 
     def run(self, task, *, dry_run=False, **arguments):
+        bind(task, **arguments)  # refuses the names that Nornir reserves
         self.sent.clear()
         self.value = self.changes = None
 

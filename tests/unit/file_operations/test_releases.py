@@ -182,7 +182,7 @@ def test_no_file_task_ends_a_dry_run(host):
         system.unpack(task, archive=f"{top}/loaded", path=f"{top}/1")
         system.unpack(task, archive=f"{top}/unknown", path=f"{top}/2")
         system.line(task, path=f"{top}/loaded", text="a")
-        system.block(task, path=f"{top}/1/conf", name="a", text="a")
+        system.block(task, path=f"{top}/1/conf", purpose="a", text="a")
         system.checkout(task, repository=f"{top}/later", path=f"{top}/code", owner="no-such-user")
         system.fetch(task, path=f"{top}/1/log", to=str(host.source))
         system.link(task, path=f"{top}/current", target="1")

@@ -18,10 +18,10 @@ BEGIN, END = "# BEGIN nornir-stack: shop\n", "# END nornir-stack: shop\n"
         (system.line, {"text": "new", "replaces": "^old"}, "a\n", "a\nnew\n"),
         (system.line, {"text": "a", "present": False}, "a\nab\na\n", "ab\n"),
         (system.line, {"replaces": "^a", "present": False}, "ab\n\nb\n", "\nb\n"),
-        (system.block, {"name": "shop", "text": "1\n2\n"}, "a\n", f"a\n{BEGIN}1\n2\n{END}"),
-        (system.block, {"name": "shop", "text": "2"}, f"a\n{BEGIN}1\n{END}z\n", f"a\n{BEGIN}2\n{END}z\n"),
-        (system.block, {"name": "shop", "present": False}, f"a\n{BEGIN}1\n{END}z\n", "a\nz\n"),
-        (system.block, {"name": "shop", "text": "1", "comment": ";"}, None, f"{BEGIN}1\n{END}".replace("#", ";")),
+        (system.block, {"purpose": "shop", "text": "1\n2\n"}, "a\n", f"a\n{BEGIN}1\n2\n{END}"),
+        (system.block, {"purpose": "shop", "text": "2"}, f"a\n{BEGIN}1\n{END}z\n", f"a\n{BEGIN}2\n{END}z\n"),
+        (system.block, {"purpose": "shop", "present": False}, f"a\n{BEGIN}1\n{END}z\n", "a\nz\n"),
+        (system.block, {"purpose": "shop", "text": "1", "comment": ";"}, None, f"{BEGIN}1\n{END}".replace("#", ";")),
     ],
 )
 def test_an_edit_keeps_the_rest(host, task, arguments, before, after):
@@ -46,11 +46,11 @@ def test_nothing_to_edit(host):
         (system.line, {}, "", "text is empty"),
         (system.line, {"text": "a", "replaces": "("}, "", "not a regular expression"),
         (system.line, {"text": "a", "replaces": "port|"}, "x\n", "every line"),
-        (system.block, {"name": "shop"}, "", "text is empty"),
-        (system.block, {"name": "a\nb", "text": "1"}, "", "in one line"),
-        (system.block, {"name": "shop", "text": END}, "", "has a mark"),
-        (system.block, {"name": "shop", "text": "1"}, f"{BEGIN}theirs\n", "Repair the marks"),
-        (system.block, {"name": "shop", "text": "1"}, f"{END}theirs\n{BEGIN}", "Repair the marks"),
+        (system.block, {"purpose": "shop"}, "", "text is empty"),
+        (system.block, {"purpose": "a\nb", "text": "1"}, "", "in one line"),
+        (system.block, {"purpose": "shop", "text": END}, "", "has a mark"),
+        (system.block, {"purpose": "shop", "text": "1"}, f"{BEGIN}theirs\n", "Repair the marks"),
+        (system.block, {"purpose": "shop", "text": "1"}, f"{END}theirs\n{BEGIN}", "Repair the marks"),
     ],
 )
 def test_a_wrong_edit_is_refused(host, task, arguments, before, message):
