@@ -1,5 +1,10 @@
 """pyinfra's API. Each host runs its operations without waiting for the others (`--no-wait`)."""
 
+# ruff: noqa: E402  the patch comes before the imports of pyinfra
+from gevent import monkey
+
+monkey.patch_all()  # as pyinfra's command does. Otherwise each host blocks the others while it waits
+
 from collections.abc import Iterable
 from itertools import chain
 

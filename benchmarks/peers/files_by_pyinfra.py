@@ -1,5 +1,10 @@
 """The jobs of files.py with pyinfra, which runs rsync for the tree. No host waits for the others (`--no-wait`)."""
 
+# ruff: noqa: E402  the patch comes before the imports of pyinfra
+from gevent import monkey
+
+monkey.patch_all()  # as pyinfra's command does. Otherwise each host blocks the others while it waits
+
 from pathlib import Path
 
 from common import JOB
