@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import os
+import pickle
+import shlex
 import signal
 import socket
 import subprocess
+import sys
 import zlib
 from contextlib import suppress
 from dataclasses import dataclass
@@ -26,6 +29,7 @@ _BOOT_SECONDS, _STOP_SECONDS = 60.0, 60.0
 # The first fails at each boot of a kernel without NVMe. The second fails now and then in a container, when it misses /run/lock/lvm.
 _DEVICE_UNITS = ("nvmf-autoconnect.service", "lvm2-monitor.service")
 _UNIT_START_SECONDS = 90  # systemd's default
+_AFTER_EXIT = Path(__file__).with_name("after_exit.sh")
 
 
 @dataclass(frozen=True)
@@ -56,6 +60,11 @@ class Container:
     @property
     def log(self) -> Path:
         return self.folder / "console.log"
+
+    @property
+    def reboot_note(self) -> Path:
+        """The file that says how to boot the host after its own reboot. Without it, the host stays off."""
+        return self.folder / "reboot"
 
     @property
     def address(self) -> str:
@@ -100,15 +109,17 @@ class Container:
         self._clean_up("")
         self._mount_root(image)
         argv = self._argv(mirror)
+        self.reboot_note.write_bytes(pickle.dumps((self, image, mirror)))
+        after_exit = shlex.join(["/bin/sh", str(_AFTER_EXIT), sys.executable, str(self.reboot_note)])
         if host_system.has_systemd():
-            self._start_unit(argv)
+            self._start_unit(argv, after_exit)
         else:
-            host_system.start_daemon(self.name, argv, log=self.log, note=self.folder / "pid")
+            host_system.start_daemon(self.name, argv, log=self.log, note=self.folder / "pid", after_exit=after_exit)
         self._connect_nics()
 
-    def _start_unit(self, argv: list[str]) -> None:
+    def _start_unit(self, argv: list[str], after_exit: str) -> None:
         """Start the container as a systemd unit, so that it has its own control group and survives the caller's session."""
-        properties = ["Delegate=yes", "KillMode=mixed", "TasksMax=16384"]
+        properties = ["Delegate=yes", "KillMode=mixed", "TasksMax=16384", f"ExecStopPost={after_exit} $EXIT_STATUS"]
         properties += [f"{stream}=append:{self.log}" for stream in ("StandardOutput", "StandardError")]
         options = [f"--property={each}" for each in properties]
         run("systemd-run", f"--unit={self.unit}", "--collect", "--quiet", "--service-type=exec", *options, "--", *argv)
@@ -175,6 +186,7 @@ class Container:
 
     def _signal_and_wait(self, number: int, what: str) -> None:
         """Send a signal to the host's init, and wait until systemd-nspawn has cleaned up."""
+        self.reboot_note.unlink(missing_ok=True)
         link, init = self.link, self.init
         with suppress(ProcessLookupError):
             if init:

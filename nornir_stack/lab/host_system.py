@@ -173,14 +173,18 @@ def cgroup_paths(name: str) -> list[Path]:
     return [root / name for root in roots if root.exists()]
 
 
-def start_daemon(name: str, argv: list[str], *, log: Path, note: Path) -> None:
-    """Start a program in the background, in its own session and control group. Write its PID and `start_time` to `note`."""
+def start_daemon(name: str, argv: list[str], *, log: Path, note: Path, after_exit: str) -> None:
+    """Start a program in the background, in its own session and control group. Write its PID and `start_time` to `note`.
+
+    The shell command `after_exit` runs outside of that control group, and gets the exit status as a further argument.
+    """
     folders = cgroup_paths(name)
     for folder in folders:
         folder.mkdir(exist_ok=True)
     freeze(name, frozen=False)  # a killed lab may have left the group frozen
     note.unlink(missing_ok=True)
-    run("setsid", "--fork", "sh", str(_START_DAEMON), str(log), str(note), *map(str, folders), "--", *argv)
+    parent = f'exec </dev/null >>"$2" 2>&1; sh "$@"; exec {after_exit} "$?"'
+    run("setsid", "--fork", "sh", "-c", parent, "sh", str(_START_DAEMON), str(log), str(note), *map(str, folders), "--", *argv)
     wait_for(note.exists, 10, f"{argv[0]} to start")
 
 

@@ -205,10 +205,11 @@ def test_nodes_of_an_earlier_inventory_go_too(boot: Callable[..., Lab]) -> None:
 
 
 def test_nodes_belong_to_no_terminal(lab: Lab) -> None:
-    """A host keeps running when the terminal closes. Its processes have their own session, and their parent is PID 1."""
+    """A host keeps running when the terminal closes. Its processes have their own session, and descend from PID 1 alone."""
     supervisor = lab.hosts["n1"].supervisor
     assert os.getsid(supervisor) != os.getsid(0)
-    parent = (Path("/proc") / str(supervisor) / "stat").read_text().rpartition(")")[2].split()[1]
+    leader = os.getsid(supervisor)
+    parent = (Path("/proc") / str(leader) / "stat").read_text().rpartition(")")[2].split()[1]
     assert parent == "1"
 
 

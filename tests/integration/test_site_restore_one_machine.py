@@ -123,9 +123,10 @@ def test_the_machine_patches_and_reboots_itself(user: User) -> None:
     # Only a clean shutdown runs this command.
     at_shutdown = "sudo systemd-run -q -p RemainAfterExit=yes -p ExecStop='/bin/touch /var/lib/stopped' true && echo done"
     assert in_instance(user, at_shutdown) == "done\n"
+    lab.container("host1").reboot_note.unlink()  # it must boot together with the container of its control VM
     began = time.monotonic()
     assert f"journalctl -u {UNIT}" in well(user.run("maintenance.patch nodes=host1 reboot=yes")).to_json()
-    # A container ends when it reboots. That of the control VM did not get the request to shut down.
+    # The container of the control VM did not get the request to shut down.
     wait_for(lambda: not lab.container("host1").running, 600, "the reboot")
     lab.stop("control1")
     lab.start(*NICS)
