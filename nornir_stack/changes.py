@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import re
 import time
+from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from threading import Condition, Event
@@ -22,7 +23,7 @@ from nornir_stack.redaction import redact_fields
 from nornir_stack.watching import require_watched, watched
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable, Iterable, Sequence
+    from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 
     from nornir.core.task import Task
 
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 
 _MIN_SECONDS = 0.01
 _NEVER = Event()
+_UNKNOWN_CHANGE = "unknown change"  # a key of `planned_of`
 
 
 @dataclass(frozen=True)
@@ -58,10 +60,18 @@ def join_diffs(changes: Iterable[Change]) -> str:
 
 @dataclass
 class ChangeLog:
-    """The changes of one call of a task on one host, and of its subtasks, in order. `notes` are from `Node.explain`."""
+    """The changes of one call of a task on one host, and of its subtasks, in order.
+
+    Attributes:
+        notes: From `Node.explain`.
+        is_planning: The task is within `ChangeGate.planning`.
+        planned_changes: The changes that it has made there.
+    """
 
     changes: list[Change] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    is_planning: bool = False
+    planned_changes: set[Change] = field(default_factory=set)
 
 
 class Deadline:
@@ -199,13 +209,14 @@ class RunState(GlobalState):
         stop: Set by the first interruption: nothing new starts.
         aborted: Set by the second one: running commands are stopped.
         overlays: For a dry run: host to the files that it would have.
+        planned: For a dry run: host to the other things that it would have, such as users.
         task_timeout: The time limit in seconds for each task on a host, or None.
         turns: The order in which the hosts of the current batch stop services. None if any order is safe.
         answers: What earlier steps have read. None outside of a chain.
         consent: Called with the host before each change of the run. It raises if the operator does not allow the change.
     """
 
-    __slots__ = ("aborted", "answers", "consent", "overlays", "run", "stop", "task_timeout", "turns")
+    __slots__ = ("aborted", "answers", "consent", "overlays", "planned", "run", "stop", "task_timeout", "turns")
 
     def __init__(self, *, dry_run: bool = False, run: str = "", task_timeout: float | None = None) -> None:
         super().__init__(dry_run=dry_run)
@@ -214,6 +225,7 @@ class RunState(GlobalState):
         self.stop = SignalEvent()
         self.aborted = SignalEvent()
         self.overlays: dict[str, dict[str, FileState | None]] = {}
+        self.planned: dict[str, dict[str, Any]] = {}
         self.turns: Turns | None = None
         self.answers: Answers | None = None
         self.consent: Callable[[str, Change, Deadline], None] | None = None
@@ -230,6 +242,7 @@ class RunState(GlobalState):
 _deadlines: WeakKeyDictionary[Task, Deadline] = WeakKeyDictionary()
 _change_logs: WeakKeyDictionary[Task, ChangeLog] = WeakKeyDictionary()
 _overlays: WeakKeyDictionary[Task, dict[str, FileState | None]] = WeakKeyDictionary()
+_planned: WeakKeyDictionary[Task, dict[str, Any]] = WeakKeyDictionary()
 
 
 def set_deadline(task: Task, deadline: Deadline) -> None:
@@ -268,6 +281,15 @@ def overlay_of(task: Task) -> dict[str, FileState | None]:
     return _overlays.setdefault(task, {})
 
 
+def planned_of(task: Task) -> dict[str, Any]:
+    """Return what a dry run would have changed on the host apart from files. Tasks choose the keys, such as `user kim`."""
+    if isinstance(task.nornir.data, RunState):
+        return task.nornir.data.planned.setdefault(task.host.name, {})
+    while task.parent_task is not None:
+        task = task.parent_task
+    return _planned.setdefault(task, {})
+
+
 def _is_dry_run(task: Task) -> bool:
     """Return whether the run is dry, or whether this task or one above got `dry_run=True`, as those of Nornir's plugins do."""
     if task.is_dry_run() or task.params.get("dry_run"):
@@ -281,13 +303,18 @@ def _mentions(word: str, path: str) -> bool:
 
 
 class ChangeGate:
-    """The gate of one `Node` or client in one call of a task. All of them read and change through it."""
+    """The gate of one `Node` or client in one call of a task. All of them read and change through it.
+
+    Attributes:
+        planned: What the tasks of this dry run have noted for later ones. See `planning`. Empty in a real run.
+    """
 
     def __init__(self, task: Task) -> None:
         self._deadline = deadline_of(task)
         self._log = change_log_of(task)
         self._first = len(self._log.changes)
         self.dry_run = _is_dry_run(task)
+        self.planned = planned_of(task) if self.dry_run else {}
         self._host = task.host.name
         state = task.nornir.data if isinstance(task.nornir.data, RunState) else None
         self._answers = state.answers if state else None
@@ -302,8 +329,26 @@ class ChangeGate:
     @property
     def pending(self) -> Change | None:
         """In a dry run, the last change whose outcome is unknown, since it was not made."""
-        unknown = [change for change in self._log.changes if not change.path]
+        known = self._log.planned_changes if self._log.is_planning else set()
+        unknown = [change for change in self._log.changes if not change.path and change not in known]
         return unknown[-1] if self.dry_run and unknown else None
+
+    @property
+    def follows_unknown_change(self) -> bool:
+        """True if this dry run has left out a change of the host, also in an earlier task, that may bring what is missing now."""
+        return _UNKNOWN_CHANGE in self.planned
+
+    @contextmanager
+    def planning(self) -> Iterator[None]:
+        """Let a dry run read on after the changes of this block and of earlier such blocks. For other reads they stay pending.
+
+        The block must not read the effect of its changes from the host in a dry run. It notes them in `planned` instead.
+        """
+        outer, self._log.is_planning = self._log.is_planning, True
+        try:
+            yield
+        finally:
+            self._log.is_planning = outer
 
     def pending_change_of(self, argv: Sequence[str]) -> Change | None:
         """In a dry run, return the last change of a file that these words mention."""
@@ -406,6 +451,10 @@ class ChangeGate:
             self._deadline.check(what)
         SLOT.set(Slot())
         self._log.changes.append(change)
+        if self._log.is_planning:
+            self._log.planned_changes.add(change)
+        elif self.dry_run and not path:
+            self.planned[_UNKNOWN_CHANGE] = True
         if self._deadline.on_change:
             self._deadline.on_change(change)
         try:

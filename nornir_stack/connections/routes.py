@@ -32,6 +32,7 @@ class RoutedDefaults(Defaults):
     """The defaults of an inventory. All its hosts have them, so a connection finds the jump host here."""
 
     routes: tuple[Route, ...] = ()
+    jump_hosts: frozenset[str] = frozenset()  # the values of the key `jump_host`
     hosts: Mapping[str, Host]
     names: Mapping[str, str] = {}
     folder: Path | None = None  # of hosts.yaml
@@ -43,9 +44,19 @@ def learned_keys_file(defaults: Defaults) -> Path:
     return (folder or state_folder()) / "known_hosts"
 
 
-def find_jump_host(address: str | None, defaults: Defaults) -> Host | None:
-    """Return the first of `find_jump_hosts`, or None if this machine needs none."""
-    return next(iter(find_jump_hosts(address, defaults)), None)
+def declared_jump_host(host: Host) -> str | None:
+    """Return the key `jump_host`. The jump host itself may inherit it from a group or from the defaults, and ignores it."""
+    name: str | None = host.get("jump_host")
+    return None if name == host.name else name
+
+
+def jump_hosts_of(host: Host, address: str | None) -> list[Host]:
+    """List the jump hosts for a login to a host at its address. Its key `jump_host` comes before the routes."""
+    name = declared_jump_host(host)
+    if name is None or not isinstance(host.defaults, RoutedDefaults):
+        return find_jump_hosts(address, host.defaults)
+    jump_host = host.defaults.hosts[name]
+    return [] if jump_host.get("connection") == "local" else [jump_host]
 
 
 def find_jump_hosts(address: str | None, defaults: Defaults) -> list[Host]:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir.core.processor import Processors
 
-from nornir_stack.changes import deadline_of, overlay_of, start_change_log
+from nornir_stack.changes import deadline_of, overlay_of, planned_of, start_change_log
 from nornir_stack.errors import DryRunUnknownError
 from nornir_stack.execution.host_tasks import count_changes, innermost_error, list_results, mark_as_unknown
 from nornir_stack.signatures import signature_of
@@ -55,6 +55,7 @@ def _end_preview(task: Task) -> None:
     for result in list_results(task.results):
         vars(result)["is_preview"] = True
     overlay_of(task).clear()
+    planned_of(task).clear()
 
 
 def _forbids_changes(task: Task) -> bool:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir.core.task import Result
 
-from nornir_stack.changes import ChangeGate, RunState, change_log_of, deadline_of, overlay_of
+from nornir_stack.changes import ChangeGate, RunState, change_log_of, deadline_of, overlay_of, planned_of
 from nornir_stack.command_log import LOGGER
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.errors import UsageError
@@ -46,6 +46,7 @@ def pack_request(
         timeout=None if deadline.deadline is None else deadline.deadline - now,
         batch_age=now - state.turns.started if state.turns else None,
         overlay=overlay_of(task),
+        planned=planned_of(task),
         logs_commands=LOGGER.isEnabledFor(logging.DEBUG),
         needs_consent=state.consent is not None,
     )
@@ -98,6 +99,7 @@ def _finish(task: Task, outcome: Outcome) -> object:
         change_log_of(task).changes[:] = outcome.changes
     change_log_of(task).notes.extend(outcome.notes)
     overlay_of(task).update(outcome.overlay)
+    planned_of(task).update(outcome.planned)
     _set_host([outcome.value, outcome.subtasks], task.host)
     task.results.extend(outcome.subtasks)
     return outcome.get()

@@ -49,6 +49,7 @@ class Request:
     timeout: float | None
     batch_age: float | None
     overlay: dict[str, FileState | None]
+    planned: dict[str, Any]
     logs_commands: bool
     needs_consent: bool
 
@@ -63,6 +64,7 @@ class Outcome:
     changes: list[Change] | None = None
     notes: list[str] = field(default_factory=list)
     overlay: dict[str, FileState | None] = field(default_factory=dict)
+    planned: dict[str, Any] = field(default_factory=dict)
 
     def get(self) -> Any:
         """Return the value, or raise the error."""
@@ -123,7 +125,8 @@ def _reduce_trimmed(value: Any) -> tuple[Any, ...]:
     if isinstance(value, Host):
         state = state[0], {**state[1], "connections": {}}
     elif isinstance(value, RoutedDefaults):
-        jump_hosts = {route.jump_host: value.hosts[route.jump_host] for route in value.routes}
+        names = value.jump_hosts.union(route.jump_host for route in value.routes)
+        jump_hosts = {name: value.hosts[name] for name in names}
         state = {"routes": value.routes, "hosts": jump_hosts, "folder": value.folder}, state[1]
     else:
         state = {**state, "host": None}

@@ -161,7 +161,13 @@ class _Call:
         try:
             task = self._prepare(parcel)
             log = change_log_of(task)
-            outcome = Outcome(subtasks=task.results, changes=log.changes, notes=log.notes, overlay=self.request.overlay)
+            outcome = Outcome(
+                subtasks=task.results,
+                changes=log.changes,
+                notes=log.notes,
+                overlay=self.request.overlay,
+                planned=self.request.planned,
+            )
             self._lock()
             outcome.value = self.request.function(task, **self.request.arguments)
         except BaseException as error:  # noqa: BLE001  the host boundary: the controller raises it again
@@ -190,6 +196,7 @@ class _Call:
             LOGGER.setLevel(logging.DEBUG)
         state = self._state
         state.dry_run, state.run, state.overlays = request.dry_run, request.run, {request.host.name: request.overlay}
+        state.planned = {request.host.name: request.planned}
         state.turns = None if request.batch_age is None else _Turns(self, self._started - request.batch_age)
         state.consent = self._require_consent if request.needs_consent else None
         processors = Processors([DrySubtasks()])
