@@ -24,6 +24,7 @@ from nornir_stack.lab.keys import create_password
 from nornir_stack.scheduler.files import crontab_files
 from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.secret import Secret
+lazy from nornir_stack.importers.addresses import read_addresses
 lazy from nornir_stack.importers.ansible import read_ansible
 lazy from nornir_stack.importers.galera import read_cluster
 lazy from nornir_stack.importers.libvirt import read_hypervisor
@@ -132,6 +133,8 @@ def _write_folder(folder: Path, inventory: Mapping[str, str]) -> LoadedInventory
 
 def _read_source(args: Namespace) -> InventoryData | None:
     """Read the hosts that exist. None: the template is wanted."""
+    if args.hosts is not None:
+        return read_addresses(args.hosts)
     if args.from_ansible:
         return read_ansible(args.from_ansible)
     if args.from_libvirt:

@@ -146,7 +146,10 @@ class _OnlyOnce(argparse.Action):
 
 def _add_limit(parser: argparse.ArgumentParser, text: str) -> None:
     limit = parser.add_argument(
-        "--limit", action=_OnlyOnce, metavar="HOSTS", help=f"{text}. Exclude with a minus: --limit=-db3"
+        "--limit",
+        action=_OnlyOnce,
+        metavar="HOSTS",
+        help=f"{text}. Also patterns, keys and intersections: 'web*&rack=a'. Exclude with a minus: --limit=-db3",
     )
     _complete(limit, complete_limit)
 
@@ -162,6 +165,7 @@ No file is overwritten, and no host is changed.
 examples:
   nornir-stack init cloud                             a template with comments
   nornir-stack init cloud --cloud                     a cloud on one machine. It asks five questions
+  nornir-stack init fleet --hosts web1,admin@web2     plain hosts, without a role
   nornir-stack init cloud --from-ansible hosts.ini    the hosts and groups of an Ansible inventory
   nornir-stack init cloud --from-libvirt qemu+ssh://root@hv1/system
   nornir-stack init cloud --from-galera root@db1
@@ -169,6 +173,9 @@ examples:
     )
     init.add_argument("folder", metavar="DIR", help="a new folder, or one without these files")
     source = init.add_mutually_exclusive_group()
+    source.add_argument(
+        "--hosts", metavar="LIST", help="plain hosts with commas between them, each as [NAME=][USER@]ADDRESS[:PORT]"
+    )
     source.add_argument(
         "--from-ansible", metavar="FILE", help="convert an Ansible inventory: a file, a folder or a plugin's configuration"
     )

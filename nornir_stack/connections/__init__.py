@@ -14,7 +14,7 @@ from nornir.core.plugins.connections import ConnectionPluginRegister
 from nornir_stack.changes import SLOT
 from nornir_stack.commands import command
 from nornir_stack.connections.passwords import hide_passwords
-from nornir_stack.connections.routes import find_jump_hosts, learned_keys_file
+from nornir_stack.connections.routes import find_jump_hosts, jump_hosts_of, learned_keys_file
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, TimedOutError, UsageError
 from nornir_stack.selection import has_shell
 from nornir_stack.watching import WatchedConnections, watched
@@ -113,7 +113,7 @@ def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], l
     login = login_parameters(host, kind)
     hide_passwords(login)
     if kind == "ssh":
-        extras = {**extras, "open_shell": lambda: open_jump_shell(login["hostname"], host, config)}
+        extras = {**extras, "open_shell": lambda: _open_jump(jump_hosts_of(host, login["hostname"]), login["hostname"], config)}
         extras["learned_keys"] = learned_keys_file(host.defaults)
     plugin.open(**{**login, "extras": {**(login["extras"] or {}), **extras}}, configuration=config)
     try:
@@ -152,7 +152,10 @@ def open_jump_shell(address: str | None, host: Host, config: Config) -> Jump | N
     Raises:
         ConnectError: The jump host is unreachable.
     """
-    jump_hosts = find_jump_hosts(address, host.defaults)
+    return _open_jump(find_jump_hosts(address, host.defaults), address, config)
+
+
+def _open_jump(jump_hosts: list[Host], address: str | None, config: Config) -> Jump | None:
     if not jump_hosts:
         return None
     if len(jump_hosts) > 1:

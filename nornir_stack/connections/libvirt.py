@@ -17,7 +17,7 @@ from nornir_stack.commands import read_script
 from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.plugins import Login, Plugin
-from nornir_stack.connections.routes import find_jump_host, learned_keys_file
+from nornir_stack.connections.routes import jump_hosts_of, learned_keys_file
 from nornir_stack.errors import ConnectError, ConnectionLostError, LibvirtError, UsageError
 from nornir_stack.paths import state_folder
 from nornir_stack.text import url_host
@@ -85,8 +85,9 @@ def jump_config(host: Host) -> str:
     """Return an ssh_config with the jump hosts of a host, or '' if it has none. The user's own values come first, so they win."""
     blocks: list[str] = []
     login = login_parameters(host, "ssh")
-    while jump_host := find_jump_host(login["hostname"], host.defaults):
-        target, login = login["hostname"], login_parameters(jump_host, "ssh")
+    while jump_hosts := jump_hosts_of(host, login["hostname"]):
+        host = jump_hosts[0]
+        target, login = login["hostname"], login_parameters(host, "ssh")
         extras = login["extras"] or {}
         options = {
             "User": login["username"],

@@ -44,6 +44,7 @@ class CommonData:
     skip: Reason | None = None  # the reason why no run changes or reads this host
     # `local` is this machine. `openstack` and `netmiko` hosts cannot run commands.
     connection: Literal["ssh", "local", "openstack", "netmiko"] | None = None
+    jump_host: Text | None = None  # the host of the inventory through which SSH reaches this one
     site: Any = None  # with `dask:`, the workers of this site run the tasks of the host
 
 

@@ -7,8 +7,10 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from nornir_stack.connections import login_parameters
-from nornir_stack.connections.routes import RoutedDefaults, choose_jump_hosts
+from nornir_stack.connections.routes import RoutedDefaults, choose_jump_hosts, declared_jump_host
 from nornir_stack.inventory.roles import declared_names
+from nornir_stack.selection import has_shell
+from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -25,6 +27,9 @@ def add_routes(problems: ProblemList, settings: SettingsByHost) -> None:
     inventory = problems.inventory
     if problems.problems or not isinstance(inventory.defaults, RoutedDefaults):
         return
+    _check_jump_hosts(problems)
+    if problems.problems:
+        return
     declared = [
         route for cls, mine in settings.items() if hasattr(cls, "jump_routes") for route in cls.jump_routes(mine, inventory)
     ]
@@ -38,12 +43,31 @@ def add_routes(problems: ProblemList, settings: SettingsByHost) -> None:
         problems.add_at(problems.sources.hosts, (first,), text, first)
         return
     inventory.defaults.routes, inventory.defaults.hosts = routes, inventory.hosts
+    inventory.defaults.jump_hosts = frozenset(filter(None, map(declared_jump_host, inventory.hosts.values())))
     inventory.defaults.names = declared_names(inventory)
+
+
+def _check_jump_hosts(problems: ProblemList) -> None:
+    hosts = problems.inventory.hosts
+    for host in hosts.values():
+        jump_host = declared_jump_host(host)
+        if jump_host is None:
+            continue
+        if jump_host not in hosts:
+            text = f"{jump_host!r} is not a host of the inventory{did_you_mean(jump_host, hosts)}"
+            problems.add_for(host, ("jump_host",), text)
+        elif not has_shell(hosts[jump_host]):
+            problems.add_for(host, ("jump_host",), f"{jump_host!r} has no shell. Name a host with SSH")
 
 
 def _jumps(inventory: Inventory, routes: Sequence[Route]) -> Iterator[tuple[str, list[str]]]:
     """Yield each host that needs a jump host, with all that it may use."""
-    for name, host in inventory.hosts.items() if routes else ():
+    for name, host in inventory.hosts.items():
+        if jump_host := declared_jump_host(host):
+            yield name, [jump_host]
+            continue
+        if not routes:
+            continue
         try:
             address = ip_address(login_parameters(host, "ssh")["hostname"] or "")
         except ValueError:

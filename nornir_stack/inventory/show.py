@@ -10,7 +10,7 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.connections import login_parameters
-from nornir_stack.connections.routes import find_jump_host
+from nornir_stack.connections.routes import jump_hosts_of
 from nornir_stack.inventory.address_plan import AddressOwner
 from nornir_stack.inventory.common_keys import data_keys
 from nornir_stack.inventory.roles import classes_of
@@ -100,8 +100,8 @@ def _connection(host: Host) -> str:
         return kind
     login = login_parameters(host, kind)
     user, port = login["username"], login["port"]
-    jump_host = find_jump_host(login["hostname"], host.defaults) if kind == "ssh" else None
-    through = f" through {jump_host.name}" if jump_host else ""
+    jump_hosts = jump_hosts_of(host, login["hostname"]) if kind == "ssh" else []
+    through = f" through {jump_hosts[0].name}" if jump_hosts else ""
     return f"{kind} {f'{user}@' if user else ''}{login['hostname']}{f':{port}' if port else ''}{through}"
 
 

@@ -11,7 +11,7 @@ from ruamel.yaml import YAML
 
 from nornir_stack.connections import routes
 from nornir_stack.connections.libvirt import jump_config
-from nornir_stack.connections.routes import choose_jump_hosts, find_jump_host
+from nornir_stack.connections.routes import choose_jump_hosts, jump_hosts_of
 from nornir_stack.errors import InventoryError
 from nornir_stack.inventory import load
 from nornir_stack.settings import Route
@@ -76,7 +76,7 @@ def test_a_vm_is_reached_through_its_hypervisor(case: str, tmp_path: Path, monke
     changed, expected = CASES[case]
     declared = {name: host for name, host in {**copy.deepcopy(HOSTS), **changed}.items() if host}
     found = inventory(tmp_path, declared)
-    jumps = {name: find_jump_host(host.hostname, host.defaults) for name, host in found.hosts.items()}
+    jumps = {name: next(iter(jump_hosts_of(host, host.hostname)), None) for name, host in found.hosts.items()}
     assert getattr(jumps["vm1"], "name", "") == expected
     assert jumps["hv1"] is None
 
