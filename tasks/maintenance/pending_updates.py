@@ -1,7 +1,6 @@
 """Read what `maintenance.patch` must know of a host: its updates, a required reboot, its role and its services."""
 
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
@@ -18,6 +17,7 @@ from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_sections
 from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK, STORAGE
+from nornir_stack.tasks.system.reboot import own_boot_id
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")
@@ -25,7 +25,6 @@ _PROBE = PRELUDE + FAILED_UNITS + "section kernel\n" + KERNEL.script + read_scri
 _PROBE_SECONDS = 180.0
 # How many hosts of each role keep the cloud working while one of them reboots. Ceph needs a majority.
 _REDUNDANT = ((CONTROLLER, 2), (NETWORK, 2), (STORAGE, 2), (CEPH, 3))
-_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 @dataclass(frozen=True)
@@ -137,11 +136,6 @@ def has_no_substitute(host: Host, inventory: Inventory) -> bool:
     if STORAGE.matches(host) and settings_of(host, CinderSettings).volume_group:
         return True
     return any(members.matches(host) and len(members.resolve(inventory)) < needed for members, needed in _REDUNDANT)
-
-
-def own_boot_id() -> str | None:
-    """Return the boot ID of this machine, by which a run recognizes it behind SSH too. None if it is not Linux."""
-    return _BOOT_ID.read_text().strip() if _BOOT_ID.exists() else None
 
 
 def parse_pending_updates(text: str) -> PendingUpdates:

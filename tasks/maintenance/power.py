@@ -31,6 +31,7 @@ from nornir_stack.tasks.maintenance.service_state import (
 )
 from nornir_stack.tasks.openstack.cloud import INSTANCES
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
+from nornir_stack.tasks.system.reboot import AFTER_ANSWER
 from nornir_stack.tasks.system.services import one_uptime_check, service
 from nornir_stack.text import join_words
 
@@ -39,8 +40,6 @@ _SKIPPED = Selector("skipped", lambda host: bool(host.get("skip")))
 # Load balancers only tell which member takes the writes, so a skipped one is not needed. A skipped member may still run.
 _DATABASE_HOSTS = DB | (LOADBALANCER - _SKIPPED)
 _VM_STOP_SECONDS = 300.0  # for a VM to switch off. systemd gives each of its services 90 seconds.
-# Runs a command that cuts the connection. By default a timer may be a minute late.
-AFTER_ANSWER = ("systemd-run", "--quiet", "--on-active=3", "--timer-property=AccuracySec=1s")
 _LIST_VMS = "if command -v virsh >/dev/null; then timeout 30 virsh -q -c qemu:///system list --name </dev/null; fi"
 
 

@@ -11,13 +11,12 @@ from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.service import wait_for_mariadb_upgrade
 from nornir_stack.tasks.galera.steps.rolling import restart_member
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
-from nornir_stack.tasks.maintenance.power import AFTER_ANSWER
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
+from nornir_stack.tasks.system.reboot import REBOOT_SECONDS, start_reboot
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_diff
 
-_REBOOT_SECONDS = 600.0
 _LISTS_ARE_FRESH = read_script("lists_are_fresh.sh")
 
 
@@ -50,7 +49,7 @@ def reboot_host(task: Task) -> Result[PendingUpdates]:
     now = pending_updates(task).value
     if not now.reboot_reason:
         return node.result(now)
-    node.change(*AFTER_ANSWER, "systemctl", "reboot", description="reboot", diff=f"+{node.name} reboots")
+    start_reboot(node)
     return node.result(lambda: _wait_for_reboot(task, now.boot_id))
 
 
@@ -78,10 +77,10 @@ def _wait_for_reboot(task: Task, boot_id: str) -> PendingUpdates:
             now = pending_updates(task).value
         return now.boot_id != boot_id and not now.booting
 
-    node.wait_until("it has booted", has_booted, timeout=_REBOOT_SECONDS, pause=2.0, check=False)
+    node.wait_until("it has booted", has_booted, timeout=REBOOT_SECONDS, pause=2.0, check=False)
     if now.boot_id != boot_id:
         return now
-    raise RefusedError(f"{node.name}: no answer {_REBOOT_SECONDS / 60:.0f} minutes after the reboot. Look at its console.")
+    raise RefusedError(f"{node.name}: no answer {REBOOT_SECONDS / 60:.0f} minutes after the reboot. Look at its console.")
 
 
 def start_upgraded_member(task: Task) -> Result[Any]:

@@ -4,15 +4,14 @@ import json
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPException
 from typing import Any
 from urllib.parse import urlsplit
 
 from nornir_stack import ConnectError, Node, TimedOutError, UsageError
+from nornir_stack.tasks.system.http_request import request_page
 from nornir_stack.text import url_host
 
-_TIMEOUT = 20.0
-_MAX_BYTES = 1 << 16
 _PORTS = {"http": 80, "https": 443}
 _MULTIPLE_CHOICES = 300
 
@@ -94,21 +93,11 @@ def http_get(node: Node, base: BaseUrl, path: str = "/") -> ProbeResult:
 
 
 def _request(node: Node, base: BaseUrl, path: str) -> tuple[int, Mapping[str, str], bytes]:
-    socket = node.connection.open_socket((base.host, base.port))
-    try:
-        socket.settimeout(_TIMEOUT)
-        if base.scheme == "https":
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-            socket = context.wrap_socket(socket, server_hostname=base.host)
-        connection = HTTPConnection(base.host, base.port)
-        connection.sock = socket
-        connection.request("GET", path, headers={"Connection": "close", "Accept": "application/json"})
-        with connection.getresponse() as response:  # it would keep the socket open
-            headers = {name.lower(): value for name, value in response.getheaders()}
-            return response.status, headers, response.read(_MAX_BYTES)
-    finally:
-        socket.close()
+    tls = None
+    if base.scheme == "https":
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    return request_page(node, (base.host, base.port), path, tls=tls, accept="application/json")
 
 
 def identify_service(status: int, headers: Mapping[str, str], body: bytes) -> str:

@@ -10,8 +10,19 @@ from .firewall import firewall as firewall
 from .firewall import port_status as port_status
 from .hostnames import hostname as hostname
 from .hostnames import hosts_file as hosts_file
+from .jobs.cron import cron_job as cron_job
+from .jobs.timers import Timer as Timer
+from .jobs.timers import timer as timer
 from .mounts import require_mount as require_mount
+from .package_file import package_file as package_file
 from .packages import packages as packages
+from .people.accounts import Group as Group
+from .people.accounts import User as User
+from .people.groups import group as group
+from .people.sudoers import sudoers as sudoers
+from .people.users import user as user
+from .reboot import Boot as Boot
+from .reboot import reboot as reboot
 from .repositories import package_mirror as package_mirror
 from .repositories import package_proxy as package_proxy
 from .repositories import pin_packages as pin_packages
@@ -29,3 +40,6 @@ from .settings import System as System
 from .swap import swap_file as swap_file
 from .sysctl import sysctl as sysctl
 from .templates import template as template
+from .units import unit as unit
+from .wait_for import Endpoint as Endpoint
+from .wait_for import wait_for as wait_for

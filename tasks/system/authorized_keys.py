@@ -3,62 +3,124 @@
 import re
 from collections.abc import Sequence
 from contextlib import nullcontext
+from dataclasses import dataclass
 
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, checked_by_login, read_script, sh
+from nornir_stack.tasks.system.people.accounts import find_planned_user
 from nornir_stack.tasks.system.settings import find_public_key
 
 _PROBE = read_script("authorized_keys_probe.sh")
 
 
-def authorized_keys(task: Task, *, user: str, keys: Sequence[str], exclusive: bool = False) -> Result[tuple[str, ...]]:
-    """Allow SSH keys to log in as a user. Return all keys that can log in.
+@dataclass(frozen=True)
+class _KeyPlace:
+    """Where sshd looks for the keys of a user.
 
-    Raises RefusedError if sshd does not read ~/.ssh/authorized_keys, or if `exclusive` cannot remove all other keys.
+    Attributes:
+        files: All files from which it reads them.
+        is_unsafe: sshd rejects the home directory.
+        links: The parts of `path` in the home directory that are symbolic links.
+    """
+
+    home: str
+    group: str
+    files: Sequence[str]
+    is_unsafe: bool = False
+    links: Sequence[str] = ()
+
+    @property
+    def path(self) -> str:
+        return f"{self.home}/.ssh/authorized_keys"
+
+
+def authorized_keys(
+    task: Task, *, user: str, keys: Sequence[str] = (), revoked: Sequence[str] = (), exclusive: bool = False
+) -> Result[tuple[str, ...]]:
+    """Allow SSH keys to log in as a user, or revoke them. Return all keys that can log in.
+
+    Raises RefusedError if sshd does not read ~/.ssh/authorized_keys, or if a key that must go is also in another file.
     If a key is removed or gets other options, the task tries a new login, and restores the file if that fails.
 
     Args:
         user: An existing user of the host.
         keys: Lines as in authorized_keys, with optional options and comment. They replace those of the same key.
+        revoked: Keys to remove, whatever options and comment they have. Open sessions stay.
         exclusive: Remove all other keys.
     """
-    for key in keys:
-        parse_public_key(key)
+    if set(map(parse_public_key, keys)) & set(map(parse_public_key, revoked)):
+        raise UsageError("A key cannot be both in keys and in revoked.")
     if exclusive and not keys:
         raise UsageError(f"exclusive: without keys, {user} could not log in. Set at least one key.")
     node = Node(task)
-    found = node.read(sh(_PROBE, user, label=f"read the SSH directory of {user}")).lines
-    if not found:
-        raise RefusedError(f"{node.name}: the user {user} does not exist. Create the user first.")
-    home = found[0].split(":")[5]
-    group = found[1].removeprefix("group ")
-    if "unsafe" in found:
-        raise RefusedError(
-            f"{node.name}: sshd ignores the keys of {user}, because other users can write to {home} (StrictModes). "
-            f"Run `chown {user} {home}` and `chmod go-w {home}`."
-        )
-    if found[3:] and user != "root":  # the user could make root write to any file
-        raise RefusedError(
-            f"{node.name}: {found[3].removeprefix('link ')} is a symbolic link. Replace it by a directory or a file."
-        )
-    owner, path = f"{user}:{group}", f"{home}/.ssh/authorized_keys"
-    files = key_files(found[2].partition(" ")[2], user, home)
-    if path not in files:
-        raise RefusedError(
-            f"{node.name}: sshd reads the keys of {user} from {' and '.join(files)}, not from {path}. Add them there."
-        )
-    if exclusive and (others := [each for each in files if each != path and node.read_file(each)]):
-        raise RefusedError(
-            f"{node.name}: {user} can also log in with the keys in {' and '.join(others)}. Remove these files first."
-        )
-    current = (node.read_file(path) or "").splitlines()
-    lines = merge_keys(current, keys, exclusive=exclusive)
-    node.make_directory(f"{home}/.ssh", mode="0700", owner=owner)
-    loses_a_line = not set(current) <= set(lines)
-    with checked_by_login(node, path) if loses_a_line else nullcontext():
-        node.write_file(path, "".join(f"{line}\n" for line in lines), mode="0600", owner=owner)
+    with node.gate.planning():
+        place = _find_place(node, user)
+        if place is None:
+            if keys:
+                raise RefusedError(f"{node.name}: the user {user} does not exist. Create it with system.user.")
+            return node.result(())
+        _check_place(node, user, place, adds_keys=bool(keys))
+        _check_other_files(node, user, place, revoked, exclusive=exclusive)
+        current = (node.read_file(place.path) or "").splitlines()
+        lines = merge_keys(without_keys(current, revoked), keys, exclusive=exclusive)
+        if keys or lines != current:
+            owner = f"{user}:{place.group}"
+            node.make_directory(f"{place.home}/.ssh", mode="0700", owner=owner)
+            loses_a_line = not set(current) <= set(lines)
+            with checked_by_login(node, place.path) if loses_a_line else nullcontext():
+                node.write_file(place.path, "".join(f"{line}\n" for line in lines), mode="0600", owner=owner)
     return node.result(active_keys(lines))
+
+
+def _find_place(node: Node, user: str) -> _KeyPlace | None:
+    """Return None if the user does not exist."""
+    match node.read(sh(_PROBE, user, label=f"read the SSH directory of {user}")).lines:
+        case [entry, group, option, *flags]:
+            home = entry.split(":")[5]
+            return _KeyPlace(
+                home=home,
+                group=group.removeprefix("group "),
+                files=key_files(option.partition(" ")[2], user, home),
+                is_unsafe="unsafe" in flags,
+                links=[flag.removeprefix("link ") for flag in flags if flag.startswith("link ")],
+            )
+    if planned := find_planned_user(node, user):
+        return _KeyPlace(planned.home, planned.group, key_files("", user, planned.home))
+    return None
+
+
+def _check_place(node: Node, user: str, place: _KeyPlace, *, adds_keys: bool) -> None:
+    if place.is_unsafe and adds_keys:
+        raise RefusedError(
+            f"{node.name}: sshd ignores the keys of {user}, because other users can write to {place.home} (StrictModes). "
+            f"Run `chown {user} {place.home}` and `chmod go-w {place.home}`."
+        )
+    if place.links and user != "root":  # the user could make root write to any file
+        raise RefusedError(f"{node.name}: {place.links[0]} is a symbolic link. Replace it by a directory or a file.")
+    if place.path not in place.files:
+        raise RefusedError(
+            f"{node.name}: sshd reads the keys of {user} from {' and '.join(place.files)}, not from {place.path}. "
+            "Change them there."
+        )
+
+
+def _check_other_files(node: Node, user: str, place: _KeyPlace, revoked: Sequence[str], *, exclusive: bool) -> None:
+    """Refuse if a key that must go would still work."""
+    if not (exclusive or revoked):
+        return
+    for path in place.files:
+        lines = [] if path == place.path else (node.read_file(path) or "").splitlines()
+        if exclusive and lines:
+            raise RefusedError(f"{node.name}: {user} can also log in with the keys in {path}. Remove this file first.")
+        if without_keys(lines, revoked) != lines:
+            raise RefusedError(f"{node.name}: a revoked key of {user} is also in {path}. Remove it there first.")
+
+
+def without_keys(lines: Sequence[str], revoked: Sequence[str]) -> list[str]:
+    """Return the lines of authorized_keys that do not let one of these keys in."""
+    unwanted = set(map(parse_public_key, revoked))
+    return [line for line in lines if line.lstrip().startswith("#") or find_public_key(line) not in unwanted]
 
 
 def active_keys(lines: Sequence[str]) -> tuple[str, ...]:

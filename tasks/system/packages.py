@@ -2,13 +2,14 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from types import MappingProxyType
 from typing import Protocol
 
 from nornir.core.task import Task
 
 from nornir_stack import Command, CommandError, Node, RefusedError, Result, UsageError
+from nornir_stack.tasks.system.automatic_updates import CLUSTER_PACKAGES
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import apt, dnf
 from nornir_stack.tasks.system.package_managers.transaction import (
@@ -26,6 +27,7 @@ LOCK_SECONDS = 300
 # A slow host or mirror needs more than the time of other commands, and an abort leaves packages half configured.
 TRANSACTION_SECONDS = 3600.0
 _NAME = re.compile(r"^[A-Za-z0-9][A-Za-z0-9+._-]*$")
+_VERSION = re.compile(r"[0-9][A-Za-z0-9+.:~^_-]*")
 
 
 class PackageManager(Protocol):
@@ -33,6 +35,8 @@ class PackageManager(Protocol):
 
     def query_command(self, names: Sequence[str]) -> Command: ...
     def parse_query(self, text: str) -> PackageState: ...
+    def name_with_version(self, name: str, version: str) -> str: ...
+    def is_version(self, installed: str, wanted: str) -> bool: ...
     def simulation_command(self, transaction: PackageTransaction) -> Command | None: ...
     def parse_simulation(self, text: str) -> Simulation: ...
     def refresh_command(self, seconds: int, *required: str) -> Command: ...
@@ -47,12 +51,14 @@ MANAGERS: Mapping[str, PackageManager] = {"apt": apt, "dnf": dnf}
 
 @dataclass(frozen=True)
 class DesiredPackages:
-    """The checked arguments of `packages`."""
+    """The checked arguments of `packages`. Some of `present` have `versions`, and some of those come from `files`."""
 
-    present: tuple[str, ...]
-    absent: tuple[str, ...]
-    held: tuple[str, ...]
-    released: tuple[str, ...]
+    present: tuple[str, ...] = ()
+    absent: tuple[str, ...] = ()
+    held: tuple[str, ...] = ()
+    released: tuple[str, ...] = ()
+    versions: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -76,7 +82,8 @@ def packages(
     is unknown. Raises RefusedError if no repository has a package, or if packages would be removed that are not in `absent`.
 
     Args:
-        present: Packages to install. Installed ones are not upgraded. With dnf a name can include a version: `haproxy-2.4.22`.
+        present: Packages to install. Installed ones keep their version, unless you name another: `shop=2.0-1`. Hosts that share
+            a group change a version one after the other.
         absent: Packages to remove.
         held: Packages that keep their version during upgrades (`apt-mark hold`, `dnf versionlock`).
         released: Packages that are no longer held.
@@ -84,14 +91,23 @@ def packages(
         protected: Packages that must not change their version, with the remedy for the error.
     """
     desired = check_request(present, absent, held, released)
-    node = Node(task)
+    return change_packages(Node(task), desired, no_start=no_start, protected=protected)
+
+
+def change_packages(
+    node: Node, desired: DesiredPackages, *, no_start: bool, protected: Mapping[str, str] = MappingProxyType({})
+) -> Result[Mapping[str, str]]:
+    """Do the work of `packages`, with checked arguments."""
     manager = MANAGERS[get_family(node).manager]
     current = manager.parse_query(node.read(manager.query_command(desired.names)).stdout)
-    hold = packages_to_hold(desired, current)
-    release = tuple(name for name in desired.released if name in current.held)
-    transaction = plan_transaction(desired.present, desired.absent, current, no_start=no_start)
+    transaction = _plan(manager, desired, current, no_start=no_start)
+    replaced = [name for name in transaction.sources if name in current.packages]
+    _check_holds(node, desired, replaced, current)
+    still_held = replace(current, held=current.held.difference(transaction.sources))
+    hold = packages_to_hold(desired, still_held)
+    release = tuple(name for name in desired.released if name in still_held.held)
     if transaction.is_needed:
-        _run_transaction(node, manager, transaction, protected)
+        _run_transaction(node, manager, transaction, protected, replaces_version=bool(replaced))
     if hold or release:
         parts = [f"{verb} {' '.join(names)}" for verb, names in (("hold", hold), ("release", release)) if names]
         change = manager.hold_command(hold, release, LOCK_SECONDS)
@@ -99,6 +115,38 @@ def packages(
     if not node.gate.changes:
         return node.result(installed_versions(desired, current))
     return node.result(lambda: _verify(node, manager, desired))
+
+
+def _plan(manager: PackageManager, desired: DesiredPackages, current: PackageState, *, no_start: bool) -> PackageTransaction:
+    """Plan a transaction that also installs the packages that lack their desired version."""
+    transaction = plan_transaction(desired.present, desired.absent, current, no_start=no_start)
+    sources = {}
+    for name, version in desired.versions.items():
+        if not (current.is_installed(name) and manager.is_version(current.packages[name].version, version)):
+            sources[name] = desired.files.get(name) or manager.name_with_version(name, version)
+    return replace(
+        transaction,
+        install=tuple(dict.fromkeys((*transaction.install, *sources))),
+        release=(*transaction.release, *(name for name in sources if name in current.held)),
+        sources=sources,
+    )
+
+
+def _check_holds(node: Node, desired: DesiredPackages, replaced: Sequence[str], current: PackageState) -> None:
+    for name in replaced:
+        if name in current.held and name not in (*desired.held, *desired.released):
+            raise RefusedError(
+                f"{node.name}: {name} is held at {current.packages[name].version}. "
+                f"With system.packages, set held={name} to move the hold, or released={name}."
+            )
+
+
+def _protect_cluster(node: Node, simulation: Simulation) -> dict[str, str]:
+    """Return the packages of the database among those that would change, for `check_no_version_change`."""
+    if not node.host.has_parent_group("db"):
+        return {}
+    names = [line[1:].partition(" ")[0] for line in simulation.diff_lines]
+    return {name: "Use galera.upgrade." for name in names if name.startswith(CLUSTER_PACKAGES)}
 
 
 def download_packages(node: Node, names: Sequence[str]) -> None:
@@ -123,14 +171,23 @@ def upgrade_packages(node: Node, names: Sequence[str], *, protected: Mapping[str
 
 
 def _run_transaction(
-    node: Node, manager: PackageManager, transaction: PackageTransaction, protected: Mapping[str, str]
+    node: Node,
+    manager: PackageManager,
+    transaction: PackageTransaction,
+    protected: Mapping[str, str],
+    *,
+    replaces_version: bool = False,
 ) -> None:
     simulation = _simulate(node, manager, transaction)
     check_no_version_change(simulation, transaction, node.name, protected)
+    if transaction.sources:
+        check_no_version_change(simulation, transaction, node.name, _protect_cluster(node, simulation))
+    if replaces_version:
+        node.wait_for_turn()  # packages restart their services
     if transaction.release:
         release = manager.hold_command((), transaction.release, LOCK_SECONDS)
         node.change(release, description=f"release {' '.join(transaction.release)}", idempotent=True)
-    diff = format_diff("packages", transaction.remove, transaction.install)
+    diff = format_diff("packages", transaction.remove, transaction.install_words)
     if simulation.diff_lines:
         diff = "\n".join(["--- packages", "+++ packages", *simulation.diff_lines, ""])
     change = manager.transaction_command(transaction, LOCK_SECONDS)
@@ -166,7 +223,7 @@ def _simulate(node: Node, manager: PackageManager, transaction: PackageTransacti
 def _verify(node: Node, manager: PackageManager, desired: DesiredPackages) -> Mapping[str, str]:
     """Read the state again. Return the versions."""
     current = manager.parse_query(node.read(manager.query_command(desired.names)).stdout)
-    missing = plan_transaction(desired.present, desired.absent, current, no_start=False)
+    missing = _plan(manager, desired, current, no_start=False)
     not_held = [name for name in desired.held if name not in current.held]
     if missing.is_needed or not_held:
         work = missing.description or f"hold {' '.join(not_held)}"
@@ -180,7 +237,13 @@ def check_request(
     present: Sequence[str], absent: Sequence[str], held: Sequence[str], released: Sequence[str]
 ) -> DesiredPackages:
     """Check the arguments. Raises UsageError for an invalid name and for arguments that contradict each other."""
-    desired = DesiredPackages(*(tuple(dict.fromkeys(names)) for names in (present, absent, held, released)))
+    desired = DesiredPackages(
+        present=tuple(dict.fromkeys(word.partition("=")[0] for word in present)),
+        absent=tuple(dict.fromkeys(absent)),
+        held=tuple(dict.fromkeys(held)),
+        released=tuple(dict.fromkeys(released)),
+        versions=_parse_versions(present),
+    )
     for name in desired.names:
         if not _NAME.fullmatch(name):
             raise UsageError(f"packages: {name!r} is not the name of a package")
@@ -190,6 +253,17 @@ def check_request(
         if both := set(getattr(desired, first)) & set(getattr(desired, second)):
             raise UsageError(f"packages: {', '.join(sorted(both))} cannot be both {first} and {second}")
     return desired
+
+
+def _parse_versions(present: Sequence[str]) -> dict[str, str]:
+    versions: dict[str, str] = {}
+    for word in present:
+        name, has_version, version = word.partition("=")
+        if has_version and not _VERSION.fullmatch(version):
+            raise UsageError(f"packages: {word!r} is not a package with one version, such as shop=2.0-1")
+        if has_version and versions.setdefault(name, version) != version:
+            raise UsageError(f"packages: {name} cannot have both {versions[name]} and {version}")
+    return versions
 
 
 def packages_to_hold(desired: DesiredPackages, current: PackageState) -> tuple[str, ...]:

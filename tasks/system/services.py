@@ -104,7 +104,7 @@ def one_uptime_check(node: Node) -> Iterator[None]:
 def service_status(task: Task, *, unit: str) -> Result[UnitState]:
     """Show the state of a service."""
     node = Node(task)
-    return node.result(node.gate.recent(("unit", unit), lambda: _read_unit(node, unit), max_age=0))
+    return node.result(node.gate.recent(("unit", unit), lambda: read_unit(node, unit), max_age=0))
 
 
 def list_running(node: Node, units: Sequence[str]) -> tuple[str, ...]:
@@ -141,7 +141,7 @@ def service(
     def is_as_wanted(seen: UnitState) -> bool:
         return seen.exists and seen.settled and not systemctl_verbs(seen, state=state, enabled=enabled, masked=masked)
 
-    current = node.gate.recent(("unit", unit), lambda: _read_unit(node, unit, seconds=SETTLE_SECONDS), is_usable=is_as_wanted)
+    current = node.gate.recent(("unit", unit), lambda: read_unit(node, unit, seconds=SETTLE_SECONDS), is_usable=is_as_wanted)
     if not current.exists and not node.dry_run:
         if state != "started" and not enabled and masked is None:
             return node.result(current)
@@ -153,9 +153,9 @@ def service(
             f"Check it with `systemd-analyze verify {current.name}`, then run `systemctl daemon-reload` and restart the unit."
         )
     for verb in systemctl_verbs(current, state=state, enabled=enabled, masked=masked):
-        _run_systemctl(node, verb, current)
+        run_systemctl(node, verb, current)
     if not current.exists:  # In a dry run, an earlier part of the chain may install it.
-        return node.result(lambda: _read_unit(node, unit))
+        return node.result(lambda: read_unit(node, unit))
     if not node.gate.changes:
         return node.result(current)
     return node.result(lambda: _wait_for_unit(node, unit, state, min_uptime=0 if current.running else min_uptime))
@@ -176,9 +176,9 @@ def restart_unit(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Re
     """Restart a service as a step of another task. Only a service that may have clients waits for its turn."""
     _check_min_uptime(min_uptime)
     node = Node(task)
-    current = _read_unit(node, unit)
+    current = read_unit(node, unit)
     _check_exists(node, current)
-    _run_systemctl(node, "restart", current)
+    run_systemctl(node, "restart", current)
     return node.result(lambda: _wait_for_unit(node, unit, "started", min_uptime=min_uptime))
 
 
@@ -191,12 +191,12 @@ def reload_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> 
     """
     _check_min_uptime(min_uptime)
     node = Node(task)
-    current = _read_unit(node, unit)
+    current = read_unit(node, unit)
     _check_exists(node, current)
     if current.exists and not (current.running and current.can_reload):
         problem = "cannot reload its configuration" if current.running else f"is {current.active_state}"
         raise RefusedError(f"{node.name}: {unit} {problem}. Restart it instead.")
-    _run_systemctl(node, "reload", current)
+    run_systemctl(node, "reload", current)
     return node.result(lambda: _wait_for_unit(node, unit, "started", min_uptime=min_uptime))
 
 
@@ -245,7 +245,7 @@ def parse_unit_state(text: str) -> UnitState:
     )
 
 
-def _read_unit(node: Node, name: str, *, seconds: int = 0, twice: bool = False) -> UnitState:
+def read_unit(node: Node, name: str, *, seconds: int = 0, twice: bool = False) -> UnitState:
     """Read a unit. Wait up to `seconds` while its state changes."""
     if any(character in name for character in "*?["):
         raise UsageError(f"unit: '{name}' is a pattern. Name one unit.")
@@ -264,7 +264,7 @@ def _check_exists(node: Node, unit: UnitState) -> None:
         raise RefusedError(f"{node.name}: the service {unit.name} does not exist. Check the name, or install its package.")
 
 
-def _run_systemctl(node: Node, verb: str, unit: UnitState) -> None:
+def run_systemctl(node: Node, verb: str, unit: UnitState) -> None:
     if verb in {"start", "restart", "reload", "enable"} and unit.needs_daemon_reload:
         node.change("systemctl", "daemon-reload", idempotent=True)
     # systemd refuses a start after too many in a short time. It also counts its own restarts of a unit that has not failed yet.
@@ -288,8 +288,8 @@ def _check_min_uptime(seconds: float) -> None:
 
 def _wait_for_unit(node: Node, name: str, state: str | None, *, min_uptime: float) -> UnitState:
     if state == "started":
-        return _wait_for_start(node, name, min_uptime)
-    unit = _read_unit(node, name, seconds=SETTLE_SECONDS)
+        return wait_for_start(node, name, min_uptime)
+    unit = read_unit(node, name, seconds=SETTLE_SECONDS)
     if state == "stopped" and unit.running:
         raise RefusedError(
             f"{node.name}: {name} runs again after its stop. Stop the socket or timer that starts it, or set masked=yes."
@@ -297,7 +297,7 @@ def _wait_for_unit(node: Node, name: str, state: str | None, *, min_uptime: floa
     return unit
 
 
-def _wait_for_start(node: Node, name: str, min_uptime: float) -> UnitState:
+def wait_for_start(node: Node, name: str, min_uptime: float) -> UnitState:
     unit = _read_running_unit(node, name, twice=not min_uptime)
     # A timer, a socket or a script that has exited has no process that could end.
     if not min_uptime or unit.sub_state != "running":
@@ -325,7 +325,7 @@ def _require_uptime(node: Node, start: _Start) -> UnitState:
 
 
 def _read_running_unit(node: Node, name: str, *, twice: bool = False) -> UnitState:
-    unit = _read_unit(node, name, seconds=SETTLE_SECONDS, twice=twice)
+    unit = read_unit(node, name, seconds=SETTLE_SECONDS, twice=twice)
     if not (unit.running and unit.settled):
         raise _start_error(node, name, f"{name} is {unit.active_state} after its start ({unit.sub_state}, {unit.result})")
     return unit

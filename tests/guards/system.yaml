@@ -1,7 +1,31 @@
 dangerous:
   tasks/system/authorized_keys.py:
     danger: Removes SSH keys.
-    tests: [tests/unit/system/test_files_guards.py]
+    tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_people.py]
+  tasks/system/people/users.py:
+    danger: Locks and removes users, and deletes their homes.
+    tests: [tests/unit/system/test_people.py]
+  tasks/system/people/user_plan.py:
+    danger: Decides whether a user may be changed or removed.
+    tests: [tests/unit/system/test_people.py]
+  tasks/system/people/groups.py:
+    danger: Removes groups.
+    tests: [tests/unit/system/test_people.py]
+  tasks/system/people/sudoers.py:
+    danger: Replaces and removes rules of sudo.
+    tests: [tests/unit/system/test_people.py]
+  tasks/system/units.py:
+    danger: Replaces and removes units, and stops and restarts them.
+    tests: [tests/unit/system/test_units.py]
+  tasks/system/jobs/timers.py:
+    danger: Replaces and removes timers and their services.
+    tests: [tests/unit/system/test_units.py]
+  tasks/system/jobs/cron.py:
+    danger: Replaces and removes files of cron.
+    tests: [tests/unit/system/test_units.py]
+  tasks/system/reboot.py:
+    danger: Reboots a host.
+    tests: [tests/unit/system/test_units.py]
   tasks/system/data_disk.py:
     danger: Wipes, partitions and formats a disk.
     tests: [tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_data_disk.py]
@@ -31,7 +55,7 @@ dangerous:
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_known_hosts.py]
   tasks/system/packages.py:
     danger: Removes packages, and releases held ones.
-    tests: [tests/unit/system/test_packages_guards.py, tests/unit/system/test_packages.py]
+    tests: [tests/unit/system/test_packages_guards.py, tests/unit/system/test_packages.py, tests/unit/system/test_units.py]
   tasks/system/package_managers/transaction.py:
     danger: Decides whether a transaction removes or upgrades too much.
     tests: [tests/unit/system/test_packages_guards.py]

@@ -21,6 +21,7 @@ from nornir_stack.tasks.maintenance.health.checks.packages import PACKAGES
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.system.automatic_updates import DNF_AUTOMATIC_FILE, exclude_from_updates
 from nornir_stack.tasks.system.facts import facts
+from nornir_stack.tasks.system.package_file import package_file
 from nornir_stack.tasks.system.package_managers import dnf
 from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
 from nornir_stack.tasks.system.packages import packages
@@ -137,6 +138,18 @@ def test_a_key_goes_with_its_repository(bare: Nornir) -> None:
     assert on_node(nr, "rpm -q gpg-pubkey").startswith("gpg-pubkey-")
     converges(nr, remove_repository, names=["stack"])
     assert on_node(nr, "rpm -q gpg-pubkey; :") == "package gpg-pubkey is not installed"
+
+
+def test_a_version_and_a_file(bare):
+    """A version may leave out its release. Both ways upgrade and downgrade."""
+    for version in ("1.0", "2.0-1.el9", "1.0"):
+        converges(bare, packages, present=[f"{SLEEPER}={version}"])
+        assert on_node(bare, LIST) == f"{SLEEPER}-{version[:3]}"
+    assert f"no repository has {SLEEPER}-3.0" in error(run(bare, packages, present=[f"{SLEEPER}=3.0"]))
+    for version in ("2.0", "1.0"):
+        path = on_node(bare, f"find {rpm_repo.REPOSITORY} -name '{SLEEPER}-{version}-*.rpm'")
+        converges(bare, package_file, path=path, no_start=True)
+        assert on_node(bare, LIST) == f"{SLEEPER}-{version}"
 
 
 def test_packages_come_and_go(bare: Nornir) -> None:

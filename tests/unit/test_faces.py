@@ -32,6 +32,7 @@ EXAMPLES = [
     *sorted((ROOT / "docs").rglob("*.md")),
     *sorted((ROOT / "docs").rglob("*.ipynb")),
     *sorted((ROOT / "scripts/maintenance").glob("*.py")),
+    *sorted((ROOT / "scripts/examples").glob("*.py")),
     *sorted((ROOT / "nornir_stack/cli/templates").glob("*.py")),
     *sorted((ROOT / "nornir_stack/cli/templates").glob("*.ipynb")),
 ]

@@ -22,6 +22,7 @@ _INSTALL_LINE = re.compile(r"^Inst (\S+) (?:\[([^]]+)\] )?\((\S+) ")
 _REMOVE_LINE = re.compile(r"^(?:Remv|Purg) (\S+) \[([^]]+)\]")
 _POLICY = re.compile(r"^(\S+):\n  Installed: .*\n  Candidate: (.*)$", re.MULTILINE)
 _UNMET = re.compile(r"^The following packages have unmet dependencies:\n((?: .*\n)+)", re.MULTILINE)
+_NO_VERSION = re.compile(r"^E: Version '([^']+)' for '([^']+)' was not found", re.MULTILINE)
 _UNKNOWN = re.compile(r"^E: (?:Unable to locate package (\S+)|Package '([^']+)' has no installation candidate)", re.MULTILINE)
 
 
@@ -79,11 +80,21 @@ def parse_query(text: str) -> PackageState:
     return PackageState(packages, frozenset(held), was_interrupted="unfinished" in text.splitlines())
 
 
+def name_with_version(name: str, version: str) -> str:
+    """Return the word that asks for one version of a package."""
+    return f"{name}={version}"
+
+
+def is_version(installed: str, wanted: str) -> bool:
+    """Tell whether an installed version is the wanted one. apt needs the whole version."""
+    return installed == wanted
+
+
 def simulation_command(transaction: PackageTransaction) -> Command | None:
     """Return the command that shows what apt would do. It needs no lock."""
     if not (transaction.install or transaction.remove):
         return None
-    names = (str(len(transaction.install)), *transaction.install, *transaction.remove)
+    names = (str(len(transaction.install)), *transaction.install_words, *transaction.remove)
     return sh(_SIMULATE, str(MAX_LIST_AGE), *names, label="simulate apt-get install")
 
 
@@ -92,6 +103,8 @@ def parse_simulation(text: str) -> Simulation:
     policy, _, simulation = text.partition("simulation\n")
     asked = re.findall(r"^asked (\S+)$", policy, re.MULTILINE)
     known = {name for name, candidate in _POLICY.findall(policy) if candidate != "(none)"}
+    unknown = [name for name in asked if name not in known]
+    unknown += [f"{name}={version}" for version, name in _NO_VERSION.findall(simulation) if name in known]
     lines, removed = [], []
     for line in simulation.splitlines():
         if new := _INSTALL_LINE.match(line):
@@ -101,7 +114,7 @@ def parse_simulation(text: str) -> Simulation:
             lines.append(f"-{old[1]} {old[2]}")
             removed.append(old[1].partition(":")[0])
     return Simulation(
-        unknown=tuple(name for name in asked if name not in known),
+        unknown=tuple(unknown),
         lists_are_stale="stale yes" in policy.splitlines(),
         diff_lines=tuple(lines),
         removed=tuple(removed),
@@ -126,8 +139,9 @@ def transaction_command(transaction: PackageTransaction, seconds: int) -> Comman
     """Return the command that installs and removes packages in one step."""
     no_start = "yes" if transaction.no_start else "no"
     option = "" if transaction.remove else "--no-remove"
-    packages = (*transaction.install, *(f"{name}-" for name in transaction.remove))
-    words = ("install", no_start, option, " ".join(transaction.install), *packages)
+    packages = (*transaction.install_words, *(f"{name}-" for name in transaction.remove))
+    downgrades = ("--allow-downgrades",) if transaction.sources else ()
+    words = ("install", no_start, option, " ".join(transaction.install), *downgrades, *packages)
     return sh(_APT, str(seconds), *words, label=f"apt-get install {' '.join(packages)}")
 
 

@@ -4,7 +4,10 @@
 export LC_ALL=C
 lists=/var/lib/apt/lists max_age=$1 count=$2 names=; shift 2
 set -- "$@" --end
-while [ "$count" -gt 0 ]; do names="$names $1"; set -- "$@" "$1"; shift; count=$((count - 1)); done
+while [ "$count" -gt 0 ]; do
+    case $1 in /*) ;; *) names="$names ${1%%=*}" ;; esac # a file is in no list
+    set -- "$@" "$1"; shift; count=$((count - 1))
+done
 while [ "$1" != --end ]; do set -- "$@" "$1-"; shift; done
 shift
 stale=no
@@ -24,5 +27,5 @@ for name in $(printf '%s\n' "$policy" | grep -B2 -x '  Candidate: (none)' | sed 
     apt-cache showpkg "$name" 2>/dev/null | sed -n '/^Reverse Provides:/,$s/^\([a-z0-9][^ ]*\) .*/provider \1/p'
 done
 echo simulation
-apt-get -s -q --no-install-recommends install "$@" 2>/dev/null
+apt-get -s -q --no-install-recommends install "$@" 2>&1
 :

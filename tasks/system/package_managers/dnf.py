@@ -51,11 +51,23 @@ def parse_query(text: str) -> PackageState:
     return PackageState(packages, frozenset(held))
 
 
+def name_with_version(name: str, version: str) -> str:
+    """Return the word that asks for one version of a package."""
+    return f"{name}-{version}"
+
+
+def is_version(installed: str, wanted: str) -> bool:
+    """Tell whether an installed `EPOCH:VERSION-RELEASE` is the wanted version, which may leave out the epoch and the release."""
+    if ":" not in wanted:
+        installed = installed.rpartition(":")[2]
+    return wanted in {installed, installed.rpartition("-")[0]}
+
+
 def simulation_command(transaction: PackageTransaction) -> Command | None:
     """Return the command that shows what dnf would do, and which packages depend on the removed ones."""
     if not (transaction.install or transaction.remove):
         return None
-    names = (str(len(transaction.install)), *transaction.install, *transaction.remove)
+    names = (str(len(transaction.install)), *transaction.install_words, *transaction.remove)
     return sh(_SIMULATE, str(MAX_LIST_AGE), *names, label="simulate dnf install")
 
 
@@ -90,7 +102,7 @@ def _virtual_package_problems(text: str, changed: Sequence[str]) -> list[str]:
     names = [line[1:].partition(" ")[0] for line in changed if line.startswith("+")]
     providers = " and ".join([*names, *re.findall(r"^Package (\S+) is already installed\.$", text, re.MULTILINE)])
     own = tuple(f"{name}{mark}" for name in names for mark in "-.")
-    asked = re.findall(r"^asked (\S+)$", text, re.MULTILINE) if providers else []
+    asked = re.findall(r"^asked ([^/\s]+)$", text, re.MULTILINE) if providers else []
     return [
         f"{name} is not the name of a package. Another package provides it. Use the name from: {providers}."
         for name in asked
@@ -109,7 +121,7 @@ def refresh_command(seconds: int, *_required: str) -> Command:
 def transaction_command(transaction: PackageTransaction, seconds: int) -> Command:
     """Return the command that removes packages, then installs others. Unused dependencies of removed packages stay."""
     no_start = "yes" if transaction.no_start else "no"
-    packages = (*transaction.install, *transaction.remove)
+    packages = (*transaction.install_words, *transaction.remove)
     words = ("install", no_start, str(len(transaction.install)), *packages)
     return sh(_DNF, str(seconds), *words, label=f"dnf install {' '.join(packages)}")
 

@@ -44,7 +44,10 @@ install)
     run_dnf --setopt=install_weak_deps=False install "$@" || exit
     if [ "$no_start" = yes ]; then
         # Some packages of other vendors enable their services. Look at all new packages from the same sources.
-        sources=$(rpm -q --qf '%{SOURCERPM}\n' "$@")
+        sources=$(for name; do
+            case $name in /*) query=-qp ;; *) query=-q ;; esac
+            rpm "$query" --qf '%{SOURCERPM}\n' "$name"
+        done)
         rpm -qa --qf '%{NAME}\n' | sort -u | comm -13 "$before" - | while read -r name; do
             if rpm -q --qf '%{SOURCERPM}\n' "$name" | grep -qxF "$sources"; then rpm -ql "$name"; fi
         done | disable_units

@@ -1,7 +1,7 @@
 """The state of packages, the planned transaction and its simulation, for all package managers."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from nornir_stack import RefusedError
 
@@ -31,13 +31,23 @@ class PackageState:
 
 @dataclass(frozen=True)
 class PackageTransaction:
-    """What one call of the package manager does."""
+    """What one call of the package manager does.
+
+    Attributes:
+        release: Held packages that will be removed, or get another version.
+        sources: For some of `install`, the word by which the package manager finds the right version or file.
+    """
 
     install: tuple[str, ...] = ()
     remove: tuple[str, ...] = ()
-    release: tuple[str, ...] = ()  # held packages that will be removed
+    release: tuple[str, ...] = ()
     no_start: bool = False
     finish_interrupted: bool = False
+    sources: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def install_words(self) -> tuple[str, ...]:
+        return tuple(self.sources.get(name, name) for name in self.install)
 
     @property
     def is_needed(self) -> bool:
@@ -47,7 +57,7 @@ class PackageTransaction:
     def description(self) -> str:
         """The transaction in words."""
         parts = [
-            f"install {' '.join(self.install)}" if self.install else "",
+            f"install {' '.join(self.install_words)}" if self.install else "",
             "without starting services" if self.install and self.no_start else "",
             f"remove {' '.join(self.remove)}" if self.remove else "",
             "finish an interrupted installation" if self.finish_interrupted else "",
@@ -104,6 +114,8 @@ def unknown_packages_error(
     """Return the error for packages that no repository has. If apt could not fetch a list, that is the likely cause."""
     failed = next((line[3:] for line in refresh_output.splitlines() if line[1:].startswith(": Failed to fetch ")), "")
     remedy = f"Repair this error of apt-get update: {failed}" if failed else "Check the name, or add a repository."
+    if not failed and any("=" in name for name in names):
+        remedy = "Write the whole version, as `apt-cache policy NAME` lists it."
     if providers:
         remedy = f"A virtual package needs the name of its provider: {', '.join(providers)}."
     return RefusedError(f"{host}: no repository has {' or '.join(names)}. {remedy}")

@@ -50,7 +50,7 @@ NO_TURN = {
     "maintenance.power.stop_group": "The operator has agreed to the outage of these services.",
     "maintenance.power.stop_member": "The operator switches the whole site off.",
     "maintenance.power.power_off": "maintenance.shutdown has stopped all services before",
-    "maintenance.upgrade_host.reboot_host": "maintenance.patch reboots one host at a time, between its own checks",
+    "system.reboot.start_reboot": "maintenance.patch reboots one host at a time, between its own checks",
     "monitoring.exporters.install_program": "Prometheus repeats its requests.",
     "networking.links._removal_steps": "These are steps of `_apply`, which waits for the turn.",
     "networking.services.commands_for": "The task has the decorator interrupts_host.",

@@ -103,7 +103,7 @@ def test_a_disabled_proxy_does_not_count(said: str, unit: str) -> None:
 
 def test_an_answer_that_stalls_leaves_no_open_socket(monkeypatch: pytest.MonkeyPatch) -> None:
     """The error keeps the response alive, and an open response keeps its socket open."""
-    monkeypatch.setattr(http_probe, "_TIMEOUT", 0.05)
+    monkeypatch.setattr("nornir_stack.tasks.system.http_request._TIMEOUT", 0.05)
     client, server = socket.socketpair()
     node = Mock()
     node.connection.open_socket.return_value = client

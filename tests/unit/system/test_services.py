@@ -67,7 +67,7 @@ def test_the_start_limit_of_a_service(verb: str, unit: UnitState, resets: int) -
     Source: https://github.com/uoi-io/ansible-haproxy/issues/86
     """
     node = Mock()
-    services._run_systemctl(node, verb, unit)
+    services.run_systemctl(node, verb, unit)
     assert [call.args[1:2] for call in node.change.call_args_list] == [("reset-failed",)] * resets + [()]
 
 
@@ -167,8 +167,8 @@ def test_a_service_that_runs_again_is_not_stopped(nr: Nornir, monkeypatch: pytes
 
     Source: https://github.com/NixOS/nixpkgs/issues/16096
     """
-    monkeypatch.setattr(services, "_read_unit", lambda *_, **__: UP)
-    monkeypatch.setattr(services, "_run_systemctl", lambda node, *_: node.change("true"))
+    monkeypatch.setattr(services, "read_unit", lambda *_, **__: UP)
+    monkeypatch.setattr(services, "run_systemctl", lambda node, *_: node.change("true"))
     report = Chain("trial", Stage("stop", [bind(service, unit="x", state="stopped")], all_hosts)).run(nr)
     assert "x runs again after its stop" in report.stage("stop").host("one").error
 
@@ -179,7 +179,7 @@ def test_a_unit_with_a_rejected_file_is_not_started(nr: Nornir, monkeypatch: pyt
     Source: https://github.com/systemd/systemd/issues/16578
     """
     monkeypatch.setattr(
-        services, "_read_unit", lambda *_, **__: UnitState("x.timer", "bad-setting", "active", "elapsed", "static")
+        services, "read_unit", lambda *_, **__: UnitState("x.timer", "bad-setting", "active", "elapsed", "static")
     )
     report = Chain("trial", Stage("start", [bind(service, unit="x.timer", state="started")], all_hosts)).run(nr)
     assert "systemd rejected the file of x.timer" in report.stage("start").host("one").error
@@ -202,8 +202,8 @@ def test_a_template_needs_an_instance(nr: Nornir, monkeypatch: pytest.MonkeyPatc
 def test_a_recent_state_only_confirms(nr: Nornir, monkeypatch: pytest.MonkeyPatch, *, enabled: bool, reads: int) -> None:
     """`service` uses the state from an earlier stage if it has nothing to do. Before a change it reads the unit again."""
     read = Mock(return_value=DOWN)
-    monkeypatch.setattr(services, "_read_unit", read)
-    monkeypatch.setattr(services, "_run_systemctl", Mock())
+    monkeypatch.setattr(services, "read_unit", read)
+    monkeypatch.setattr(services, "run_systemctl", Mock())
     tasks = [bind(services.service_status, unit="x"), bind(service, unit="x", enabled=enabled)]
     assert Chain("trial", *(Stage(str(at), [task], hosts("one")) for at, task in enumerate(tasks))).run(nr).ok
     assert read.call_count == reads

@@ -1,0 +1,142 @@
+"""Files of systemd units, and their drop-ins."""
+
+import re
+from dataclasses import replace
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
+from nornir_stack.tasks.system.restart_if_stale import is_stale
+from nornir_stack.tasks.system.services import (
+    MIN_UPTIME,
+    SETTLE_SECONDS,
+    UnitState,
+    read_unit,
+    run_systemctl,
+    systemctl_verbs,
+    wait_for_start,
+)
+
+UNIT_FOLDER = "/etc/systemd/system"
+_VERIFY = read_script("verify_units.sh")
+_UNIT = re.compile(r"\w[\w:.-]*(@[\w:.\\-]+)?\.(service|timer|path)", re.ASCII)
+_DROP_IN = re.compile(r"\w[\w.-]*", re.ASCII)
+_CARRY_THE_LOGIN = frozenset({"ssh", "sshd", "networking", "network", "systemd-networkd", "NetworkManager"})
+
+
+def unit(
+    task: Task, *, unit: str, text: str = "", drop_in: str = "", start: bool = False, present: bool = True
+) -> Result[UnitState | None]:
+    """Write or remove the file of a systemd unit, or a drop-in. Return the unit's state, or None if a dry run would change it.
+
+    systemd checks the text before it is written, also in a dry run. If the unit runs with an older file, it restarts in the turn of
+    its host, and must stay up. Raises RefusedError for the units of sshd and of the network, which need `apply_with_rollback`.
+
+    Args:
+        unit: A service, timer or path, such as `shop.service`.
+        text: The whole file.
+        drop_in: The name of a drop-in, such as `limits`. The unit's own file then stays as it is.
+        start: Also enable and start the unit.
+        present: With no, remove the drop-in. Without `drop_in`: stop and disable the unit, and remove its file.
+    """
+    _check_arguments(unit, text, drop_in, start=start, present=present)
+    node = Node(task)
+    if unit.rpartition(".")[0] in _CARRY_THE_LOGIN:
+        raise RefusedError(f"{node.name}: a change of {unit} can lock you out. Make it with apply_with_rollback.")
+    path = f"{UNIT_FOLDER}/{unit}.d/{drop_in.removesuffix('.conf')}.conf" if drop_in else f"{UNIT_FOLDER}/{unit}"
+    text = text.removesuffix("\n") + "\n"
+    with node.gate.planning():
+        state = read_unit(node, unit, seconds=SETTLE_SECONDS)
+        if state.name != unit:
+            raise RefusedError(f"{node.name}: {unit} is an alias. Use the name {state.name}.")
+        if present:
+            check_unit_file(node, state, path, text)
+            if start and drop_in and not state.exists and not node.dry_run:
+                raise RefusedError(f"{node.name}: {unit} does not exist. Check the name, or install its package.")
+            if drop_in:
+                node.make_directory(path.rpartition("/")[0])
+            state = load_unit(node, state, has_changed=node.write_file(path, text))
+            if not state.exists and not drop_in and "[Install]" not in text:  # only in a dry run
+                state = replace(state, file_state="static")
+            run_with_file(node, state, path, start=start)
+        elif drop_in:
+            state = load_unit(node, state, has_changed=node.remove_file(path))
+            run_with_file(node, state, path.rpartition("/")[0], start=start)
+        else:
+            remove_unit(node, state)
+    if not node.gate.changes:
+        return node.result(state)
+    return node.result(None if node.dry_run else read_unit(node, unit))
+
+
+def _check_arguments(unit: str, text: str, drop_in: str, *, start: bool, present: bool) -> None:
+    if not _UNIT.fullmatch(unit):
+        raise UsageError(f"unit: {unit!r} is not the full name of one service, timer or path, such as shop.service.")
+    if drop_in and not _DROP_IN.fullmatch(drop_in):
+        raise UsageError(f"drop_in: {drop_in!r} is not a name such as `limits`.")
+    if present and not text.strip():
+        raise UsageError("Set text, or remove the file with present=no.")
+    if start and not (present or drop_in):
+        raise UsageError("A unit that is removed cannot start. Leave out start.")
+
+
+def check_unit_file(node: Node, state: UnitState, path: str, text: str) -> None:
+    """Refuse a text that systemd would not follow, and a unit that must not get a file."""
+    if state.masked:
+        raise RefusedError(f"{node.name}: {state.name} is masked. Run system.service unit={state.name} masked=no.")
+    current = node.file_state(path)
+    if current and current.link:
+        raise RefusedError(f"{node.name}: {path} is a link to {current.path}. Remove the link, or write a drop-in.")
+    if current and current.content == text.encode():
+        return
+    relative = path.removeprefix(f"{UNIT_FOLDER}/")
+    name = relative.partition(".d/")[0]
+    if problems := node.read(sh(_VERIFY, name, relative, stdin=text, label=f"let systemd check {name}")).text:
+        raise RefusedError(f"{node.name}: systemd would not follow {path}, so it was not written. Correct it:\n{problems}")
+
+
+def load_unit(node: Node, state: UnitState, *, has_changed: bool) -> UnitState:
+    """Let systemd read the files of a unit, even if an earlier run ended before that. Return the new state."""
+    if not (has_changed or state.needs_daemon_reload):
+        return state
+    node.change("systemctl", "daemon-reload", idempotent=True)
+    return replace(state, needs_daemon_reload=False) if node.dry_run else read_unit(node, state.name)
+
+
+def run_with_file(node: Node, state: UnitState, path: str, *, start: bool) -> None:
+    """Restart a unit that runs and is older than a file or folder. With `start`, also enable and start it."""
+    verbs = list(systemctl_verbs(state, state="started", enabled=True, masked=None)) if start else []
+    if state.running and (node.would_change(path) or is_stale(node, state.name, [path])):
+        verbs.append("restart")
+    for verb in verbs:
+        run_systemctl(node, verb, state)
+    if {"start", "restart"}.intersection(verbs) and not node.dry_run:
+        wait_for_start(node, state.name, MIN_UPTIME)
+
+
+def remove_unit(node: Node, state: UnitState) -> None:
+    """Stop and disable a unit, and remove its file. Without a file in /etc, the unit stays as it is."""
+    path = f"{UNIT_FOLDER}/{state.name}"
+    current = node.file_state(path)
+    has_own_file = current is not None and not current.link
+    if has_own_file:
+        for verb in systemctl_verbs(state, state="stopped", enabled=False, masked=None):
+            run_systemctl(node, verb, state)
+        if state.active_state == "failed":  # it would stay in the list of failed units
+            run_systemctl(node, "reset-failed", state)
+        node.remove_file(path)
+    load_unit(node, state, has_changed=has_own_file)
+
+
+def write_unit_file(node: Node, name: str, text: str) -> bool:
+    """Write a file below /etc/systemd/system, and let systemd read it. Return whether it changed. Nothing restarts.
+
+    This is for the fixed texts of the library, whose tasks decide themselves when a service may restart.
+    """
+    path = f"{UNIT_FOLDER}/{name}"
+    if "/" in name:
+        node.make_directory(path.rpartition("/")[0])
+    has_changed = node.write_file(path, text, ignore_pending=True)
+    if has_changed:
+        node.change("systemctl", "daemon-reload", idempotent=True)
+    return has_changed
