@@ -18,6 +18,7 @@ from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.sysctl import sysctl
+from nornir_stack.tasks.system.units import write_unit_file
 
 UNIT = "nornir-stack-virtual-address.service"
 _UNITS = "/etc/systemd/system"
@@ -97,10 +98,7 @@ def _write_unit(node: Node, unit: str, text: str) -> bool:
     if before is not None and before != text:
         # Stop the unit before its file changes. Afterwards systemd does not know the old address.
         node.change("systemctl", "stop", unit, idempotent=True)
-    is_new = node.write_file(path, text, ignore_pending=True)
-    if is_new:
-        node.change("systemctl", "daemon-reload", idempotent=True)
-    return is_new
+    return write_unit_file(node, unit, text)
 
 
 def remove_address(node: Node, unit: str) -> None:

@@ -16,6 +16,7 @@ from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.planning.given_up import merge_exclusions
 from nornir_stack.tasks.galera.planning.member import Exclusion
 from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.units import write_unit_file
 
 RECORD = "/var/lib/nornir-stack/galera-given-up.json"  # also in probe.sh
 UNIT = "nornir-stack-galera-given-up.service"
@@ -86,8 +87,7 @@ def _write_unit(node: Node, rules: Sequence[tuple[str, str]]) -> None:
     path = f"/etc/systemd/system/{UNIT}"
     if rules:
         commands = "\n".join(f"ExecStart=-{' '.join(_rule_command('add', *rule))}" for rule in rules)
-        if node.write_file(path, _UNIT_TEXT.format(commands=commands), ignore_pending=True):
-            node.change("systemctl", "daemon-reload", idempotent=True)
+        write_unit_file(node, UNIT, _UNIT_TEXT.format(commands=commands))
         node.run_task(service, unit=UNIT, enabled=True)
     elif node.read_file(path, ignore_pending=True) is not None:
         node.change("systemctl", "disable", UNIT, idempotent=True)

@@ -11,6 +11,7 @@ from nornir_stack import Node, Result
 from nornir_stack.tasks.galera.member.declared import has_one_vote
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
+from nornir_stack.tasks.system.units import write_unit_file
 
 _HEADER = "# Written by nornir_stack (galera.deploy)"
 _FLAG = f"{_HEADER}, while this member is the whole cluster.\n_WSREP_NEW_CLUSTER=--wsrep-new-cluster\n"
@@ -24,10 +25,7 @@ def bootstrap_at_each_start(task: Task) -> Result[None]:
     _, product = get_member_settings(node)
     if not has_one_vote(task.nornir.inventory) or product.bootstrap_unit:
         return node.result()
-    drop_in = f"/etc/systemd/system/{product.unit}.d/nornir-stack-lone-member.conf"
-    for path in (LONE_BOOTSTRAP, drop_in):
-        node.make_directory(path.rpartition("/")[0])
-    if node.write_file(drop_in, _DROP_IN, ignore_pending=True):
-        node.change("systemctl", "daemon-reload", idempotent=True)
+    node.make_directory(LONE_BOOTSTRAP.rpartition("/")[0])
+    write_unit_file(node, f"{product.unit}.d/nornir-stack-lone-member.conf", _DROP_IN)
     node.write_file(LONE_BOOTSTRAP, _FLAG, ignore_pending=True)
     return node.result()

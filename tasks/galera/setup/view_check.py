@@ -4,6 +4,7 @@ from shlex import quote
 
 from nornir_stack import Node, read_script
 from nornir_stack.tasks.galera.member.observe import get_member_settings
+from nornir_stack.tasks.system.units import write_unit_file
 
 SCRIPT = "/usr/local/sbin/galera-check-view"
 _HEADER = "# Written by nornir_stack (galera.deploy)."
@@ -15,8 +16,5 @@ def install_view_check(node: Node, state_folder: str) -> None:
     _, product = get_member_settings(node)
     script = f"#!/bin/sh\n{_HEADER}\nset -- {quote(product.config)} {quote(state_folder)}\n{_CHECK}"
     node.write_file(SCRIPT, script, mode="0755", ignore_pending=True)
-    folder = f"/etc/systemd/system/{product.unit}.d"
-    node.make_directory(folder)
     drop_in = f"{_HEADER}\n[Service]\nExecStartPre=/bin/sh {SCRIPT}\n"
-    if node.write_file(f"{folder}/nornir-stack-view.conf", drop_in, ignore_pending=True):
-        node.change("systemctl", "daemon-reload", idempotent=True)
+    write_unit_file(node, f"{product.unit}.d/nornir-stack-view.conf", drop_in)

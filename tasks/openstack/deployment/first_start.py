@@ -14,6 +14,7 @@ from nornir_stack.tasks.openstack.topology import Topology
 from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.units import write_unit_file
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
 _TOKEN_KEYS, _CREDENTIAL_KEYS = "/etc/keystone/fernet-keys", "/etc/keystone/credential-keys"
@@ -86,10 +87,7 @@ def _prepare_cinder(node: Node, topology: Topology) -> None:
 def _prepare_octavia(node: Node, topology: Topology) -> None:
     if topology.balancer_driver == "ovn":
         # The sockets of the driver agent are in /run/octavia. systemd would remove this folder when the API restarts.
-        folder = "/etc/systemd/system/octavia-api.service.d"
-        node.make_directory(folder)
-        if node.write_file(f"{folder}/nornir-stack.conf", "[Service]\nRuntimeDirectoryPreserve=yes\n", ignore_pending=True):
-            node.change("systemctl", "daemon-reload", idempotent=True)
+        write_unit_file(node, "octavia-api.service.d/nornir-stack.conf", "[Service]\nRuntimeDirectoryPreserve=yes\n")
     elif node.file_state(CERTIFICATES, ignore_pending=True) is None:
         passphrase = Secret(literal=f"{topology.lasting_password('octavia ca').reveal()}\n")
         script = sh(_CREATE_CERTIFICATES, CERTIFICATES, stdin=passphrase)

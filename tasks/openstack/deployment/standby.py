@@ -2,6 +2,7 @@
 
 from nornir_stack import Node, read_script
 from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.system.units import write_unit_file
 
 _PROGRAM = "/usr/local/sbin/while-address"
 _SCRIPT = read_script("while_address.sh")
@@ -22,11 +23,8 @@ def follow_virtual_ip(node: Node, topology: Topology, unit: str) -> list[str]:
     """Let a unit of Debian's OpenStack packages follow the virtual IP. Return the files after whose change it must restart."""
     if topology.virtual_ips is None:
         return []
-    folder = f"/etc/systemd/system/{unit}.service.d"
-    path = f"{folder}/nornir-stack-standby.conf"
+    drop_in = f"{unit}.service.d/nornir-stack-standby.conf"
     node.write_file(_PROGRAM, f"#!/bin/sh\n{_SCRIPT}", mode="0755", ignore_pending=True)
-    node.make_directory(folder)
     text = _DROP_IN.format(program=_PROGRAM, address=topology.virtual_ips.internal_address, unit=unit)
-    if node.write_file(path, text, ignore_pending=True):
-        node.change("systemctl", "daemon-reload", idempotent=True)
-    return [path]
+    write_unit_file(node, drop_in, text)
+    return [f"/etc/systemd/system/{drop_in}"]

@@ -11,6 +11,7 @@ from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.units import write_unit_file
 from nornir_stack.text import parse_pairs
 
 _READ_DEVICE = read_script("read_provider_device.sh")
@@ -84,8 +85,7 @@ def _join_linux_bridge(node: Node, bridge: str, linux_bridge: ProviderDevice) ->
         # A new port can change the MAC address and the MTU of the bridge, which may carry our connection.
         apply_with_rollback(node, [command("ip", "link", "set", bridge, "master", linux_bridge.name)])
     unit = f"nornir-stack-join-{bridge}.service"
-    if node.write_file(f"/etc/systemd/system/{unit}", join_unit(bridge, linux_bridge.name), ignore_pending=True):
-        node.change("systemctl", "daemon-reload", idempotent=True)
+    write_unit_file(node, unit, join_unit(bridge, linux_bridge.name))
     node.run_task(service, unit=unit, enabled=True)
 
 

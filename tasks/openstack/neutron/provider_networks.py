@@ -19,6 +19,7 @@ from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service, service_status
+from nornir_stack.tasks.system.units import write_unit_file
 from nornir_stack.text import did_you_mean
 
 L3_INI = AGENT_FILES[L3_AGENT]
@@ -61,8 +62,7 @@ def bridges(task: Task) -> Result[None]:
             node.run_task(ovs_bridge, bridge=network.bridge, ports=[network.nic])
             nics[network.bridge] = network.nic
     node.run_task(bridge_mappings, mappings=mappings)
-    if node.write_file(f"/etc/systemd/system/{_LINK_UP_UNIT}", link_up_unit(nics), ignore_pending=True):
-        node.change("systemctl", "daemon-reload", idempotent=True)
+    write_unit_file(node, _LINK_UP_UNIT, link_up_unit(nics))
     node.run_task(service, unit=_LINK_UP_UNIT, state="started", enabled=True)
     if options := single_network_options(node.read_file(L3_INI, ignore_pending=True) or ""):
         edit_config(node, L3_INI, {"DEFAULT": dict.fromkeys(options, "")})

@@ -15,6 +15,7 @@ from nornir_stack.tasks.openstack.topology import COMPUTE, address_of, get_topol
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.templates import render
+from nornir_stack.tasks.system.units import write_unit_file
 from nornir_stack.text import url_host
 
 UNIT = "nova-migration-sshd.service"
@@ -58,8 +59,7 @@ def migration_access(task: Task) -> Result[None]:
     }
     for path, text in files.items():
         node.write_file(path, text, mode="0644", ignore_pending=True)
-    if node.write_file(unit_file, _render("sshd.service", values), ignore_pending=True):
-        node.change("systemctl", "daemon-reload", idempotent=True)
+    write_unit_file(node, UNIT, _render("sshd.service", values))
     node.run_task(restart_if_stale, unit=UNIT, files=[server_config, unit_file, f"{FOLDER}/host_key"])
     return node.result()
 
