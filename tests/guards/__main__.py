@@ -91,6 +91,7 @@ def _measure(file: str, paths: Sequence[str]) -> _Reach | str:
     tests = [_COLLECTED[number] for number in numbers]
     meter = coverage.Coverage(data_file=None, config_file=False, include=[str(ROOT / path) for path in paths])
     meter.set_option("run:disable_warnings", ["no-data-collected"])  # some files only test shell scripts
+    meter.set_option("run:core", "ctrace")  # the default core cannot tell the tests apart
     seconds = {}
     with meter.collect():
         for number, test, following in zip(numbers, tests, [*tests[1:], None], strict=False):  # a file may have no tests
