@@ -5,9 +5,6 @@ dangerous:
   tasks/system/people/users.py:
     danger: Locks and removes users, and deletes their homes.
     tests: [tests/unit/system/test_people.py]
-  tasks/system/people/user_plan.py:
-    danger: Decides whether a user may be changed or removed.
-    tests: [tests/unit/system/test_people.py]
   tasks/system/people/groups.py:
     danger: Removes groups.
     tests: [tests/unit/system/test_people.py]

@@ -65,6 +65,7 @@ def site(scripted):
         (system.user, {"user": "kim", "present": False, "remove_home": True}, "home 0 directory", "does not belong"),
         (system.user, {"user": "kim", "present": False, "remove_home": True}, "home 1001 directory", "home of guest"),
         (system.group, {"group": "a b"}, "", "is not a name"),
+        (system.group, {"group": "dev", "gid": -1}, "", "is not a number"),
         (system.group, {"group": "dev", "gid": 27}, "", "sudo has the number"),
         (system.group, {"group": "adm", "gid": 5}, "", "its files would keep"),
         (system.group, {"group": "far", "present": False}, "", "Remove it there"),
@@ -163,3 +164,9 @@ def test_other_reads_do_not_trust_the_host_after_a_planned_change(site):
 
     assert site.run(create_and_ask, dry_run=True).exit_code == 3
     assert site["db1"].commands("id lee") == []
+
+
+def test_rules_that_do_not_exist_need_no_login(site):
+    """A second removal sends no timer."""
+    assert site.run(bind(system.sudoers, label="old", present=False)).exit_code == 0
+    assert list_verdicts(site) == []

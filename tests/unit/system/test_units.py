@@ -4,10 +4,11 @@ from importlib import import_module
 
 import pytest
 
-from nornir_stack import bind
+from nornir_stack import Node, bind
 from nornir_stack.tasks import system
 from nornir_stack.tasks.system.jobs.cron import format_crontab
 from nornir_stack.tasks.system.package_managers import dnf
+from nornir_stack.tasks.system.units import write_unit_file
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons
 
@@ -51,6 +52,7 @@ def site(scripted):
         (system.timer, {**JOB, "label": "a.b"}, "name of a job"),
         (system.timer, {**JOB, "command": "a\nb"}, "one line"),
         (system.timer, {**JOB, "user": "kim"}, "kim does not exist"),
+        (system.cron_job, {**JOB, "label": "a.b"}, "name of a job"),
         (system.cron_job, {**JOB, "user": "kim"}, "kim does not exist"),
         (system.cron_job, {**JOB, "label": "others"}, "others wrote"),
         (system.cron_job, {**JOB, "command": r"date +\%F"}, "without a backslash"),
@@ -180,3 +182,69 @@ def test_a_hold_stays_unless_it_is_named(site):
 def test_versions_of_rpm(wanted, matches):
     """The epoch and the release may be left out."""
     assert dnf.is_version("1:2.4-3", wanted) == matches
+
+
+@pytest.mark.parametrize("taken", ["report.timer", "report.service"])
+def test_a_job_hides_no_unit_of_others(site, taken):
+    """One of its two names suffices."""
+    site["web1"].answer(f"read the state of {taken}", f"Id={taken}\n{RUNNING}")
+    assert f"{taken} exists" in site.refusal(bind(system.timer, **JOB))
+
+
+def test_a_linked_unit_is_not_written(site):
+    """The write would replace the file of a package."""
+    state = "regular file|644|root:0|root:0|1|link|/var/lib/nornir-stack/files|||/usr/lib/shop.service\nx"
+    site["web1"].answer(FILE, state)
+    assert "is a link" in site.refusal(bind(system.unit, **SHOP))
+
+
+def test_a_unit_must_run_after_its_start(site):
+    """systemctl succeeds even if the program ends immediately."""
+    site["web1"].answer("journal of")
+    assert "inactive after its start" in reasons(site.run(bind(system.unit, start=True, **SHOP)))
+
+
+def test_the_dry_run_of_a_unit_without_changes_has_its_state(site):
+    """Only a changed unit has an unknown state."""
+    site["web1"].files[FILE] = SHOP["text"]
+    set_state(site["web1"], RUNNING)
+    assert site.run(bind(system.unit, **SHOP), dry_run=True).value(system.unit, "web1").running
+
+
+def test_systemd_reads_the_units_of_the_library_once(site):
+    """A second run changes nothing."""
+
+    def write(task):
+        write_unit_file(Node(task), "shop.service.d/own.conf", "[Service]\n")
+
+    assert site.run(write).ok
+    assert site.changes[-1] == "web1: systemctl daemon-reload"
+    assert site.run(write).changed == ()
+
+
+def test_a_cron_job_comes_and_goes(site):
+    """Its removal needs only the label."""
+    assert site.run(bind(system.cron_job, **JOB)).changed
+    assert site.run(bind(system.cron_job, label="report", present=False)).changed
+    assert "/etc/cron.d/report" not in site["web1"].files
+
+
+def test_a_dry_run_does_not_wait_for_a_boot(site):
+    """The old boot is no failure there."""
+    assert site.run(system.reboot, dry_run=True).exit_code == 3
+
+
+def test_a_local_host_does_not_reboot(site):
+    """A container may show another boot ID."""
+    site.nr.inventory.hosts["web1"].data["connection"] = "local"
+    assert "on this machine" in site.refusal(system.reboot)
+
+
+@pytest.mark.parametrize(("installed", "steps"), [("", ["install shop=2"]), ("ii \tshop\t1", ["turn", "install shop=2"])])
+def test_only_another_version_waits_for_its_turn(site, monkeypatch, installed, steps):
+    """A new package has no service that could have clients."""
+    monkeypatch.setattr(Node, "wait_for_turn", lambda _: site.changes.append("web1: turn"))
+    site["web1"].answer("read the state of packages", lambda _: "ii \tshop\t2" if site.changes else installed)
+    site["web1"].answer("simulate apt-get")
+    assert site.run(bind(system.packages, present=["shop=2"])).ok
+    assert site.changes == [f"web1: {step}" for step in steps]
