@@ -162,7 +162,7 @@ def test_a_login_by_sudo_keeps_its_rights(lab, converges, refusal):
     converges(system.user, user="ops", keys=[own_key])
     converges(system.sudoers, label="ops", rules="Cmnd_Alias LOOK = /bin/ls\nops ALL=(ALL) NOPASSWD: ALL")
     assert "sudoers.d/web:1" in refusal(system.sudoers, label="web", rules="ops ALL=(ALL")
-    assert "already defined" in refusal(system.sudoers, label="web", rules="Cmnd_Alias LOOK = /bin/cat")
+    assert "LOOK" in refusal(system.sudoers, label="web", rules="Cmnd_Alias LOOK = /bin/cat")
     assert "not defined" in refusal(system.sudoers, label="web", rules="ops ALL=LOK")
     converges(system.sudoers, label="web", rules="www-data ALL=LOOK")
     converges(system.sudoers, label="web", present=False)

@@ -149,12 +149,14 @@ def _with_planned[T](real: Mapping[str, T], planned: Mapping[str, T | None]) -> 
 
 def note_user(node: Node, name: str, user: User | None) -> None:
     """Tell the later tasks of a dry run how the user would be. None: removed."""
-    node.gate.planned.setdefault(_PLANNED_USERS, {})[name] = user
+    if node.dry_run:
+        node.gate.planned.setdefault(_PLANNED_USERS, {})[name] = user
 
 
 def note_group(node: Node, name: str, group: Group | None) -> None:
     """Tell the later tasks of a dry run how the group would be. None: removed."""
-    node.gate.planned.setdefault(_PLANNED_GROUPS, {})[name] = group
+    if node.dry_run:
+        node.gate.planned.setdefault(_PLANNED_GROUPS, {})[name] = group
 
 
 def find_planned_user(node: Node, name: str) -> User | None:
