@@ -16,11 +16,12 @@ if TYPE_CHECKING:
 MASK = "********"
 MIN_LENGTH = 4  # shorter values would hide half of every text
 _UNIQUE_LENGTH = 12  # a secret of this length is not in a file by chance
-_ORDINARY_WORD = re.compile(r"([A-Z]?[a-z_.-]*|[A-Z_]*)[\d.]*")  # such as admin, Debian, db-node1, ROOT or 3306
+# Such as admin, Debian, db-node1, ROOT or 3306, but not a word with a year.
+_ORDINARY_WORD = re.compile(r"([A-Z]?[a-z_.-]*|[A-Z_]*)(\d{0,3}(\.\d*)*)|[\d.]*")
 _LEADING_KEYWORD = r"(?i:pass(word|wd|phrase)?|secret|token)[ \t=:'\"]+"  # as in Redis's `requirepass WORD`
 _CONTEXT = 3
 _revealed: set[str] = set()
-# Lines of secrets that another process has revealed. A file may have them, because a line can be "-----END CERTIFICATE-----".
+# Texts that outputs hide, but that do not make a file secret: a line of a secret can be "-----END CERTIFICATE-----".
 _parts: set[str] = set()
 # A host's output could otherwise rewrite a terminal (ECMA-48), or show a line in another order than programs read it (Unicode's
 # bidirectional controls, CVE-2021-42574). Tabs and line ends stay.
@@ -44,9 +45,24 @@ _SEPARATOR = re.compile(r"[\s=:('\"]*")
 _URL_PASSWORD = re.compile(r"(://[^:/@\s]*:)\S+(@)")
 
 
+class SecretText(str):  # noqa: SLOT000  a subclass of str cannot have slots
+    """A text into which a secret went. `secret.trace_secrets` creates it.
+
+    Attributes:
+        shown: Its lines, with a mask in the place of all that depends on a secret.
+    """
+
+    shown: Sequence[str]
+
+
 def remember_secret(value: str) -> None:
     """Hide a value in all texts from now on, until the process ends."""
     _revealed.add(value)
+
+
+def hide_in_outputs(text: str) -> None:
+    """Hide a text like a secret. Unlike a revealed secret, it does not make a file private."""
+    _parts.add(text)
 
 
 def contains_secret(text: str) -> bool:
@@ -201,30 +217,58 @@ def redacted_diff(path: str, old: str | None, new: str | None) -> str:
     """Return a unified diff without secrets. A changed secret still shows as a changed line. None means: no file.
 
     The new secrets are known, but the old ones are not. An old secret is found by the name of its key, and by its place:
-    if a new line contains a secret, removed lines that begin with the same word are hidden after that word.
+    if a new line contains a secret, removed lines that begin with the same word are hidden after that word. If `new` is a
+    SecretText, the lines that its secrets replace are hidden however they begin.
     """
     if old == new:
         return ""
     before, after = (old or "").splitlines(), (new or "").splitlines()
     shown_before, shown_after = redact_lines(old or ""), redact_lines(new or "")
-    places = _secret_prefixes(after) if _hide_secrets(new or "") != new else frozenset()
+    traced = new.shown if isinstance(new, SecretText) else after
+    if traced != after:
+        shown_after = _redact_traced(after, traced, shown_after)
+    places = _secret_prefixes(after, traced) if traced != after or _hide_secrets(new or "") != new else frozenset()
     lines = [f"--- {path if old is not None else '/dev/null'}", f"+++ {path if new is not None else '/dev/null'}"]
     for group in difflib.SequenceMatcher(None, before, after).get_grouped_opcodes(_CONTEXT):
         lines.append(f"@@ -{_range(group[0][1], group[-1][2])} +{_range(group[0][3], group[-1][4])} @@")
         for kind, i1, i2, j1, j2 in group:
             gone = shown_before[i1:i2]
-            lines += _hunk(
-                kind, gone if kind == "equal" else [_redact_removed(places, line) for line in gone], shown_after[j1:j2]
-            )
+            if kind == "equal":
+                gone = gone if traced[j1:j2] == after[j1:j2] else shown_after[j1:j2]
+            else:
+                gone = [_redact_removed(places, line) for line in gone]
+                gone = _redact_replaced(gone, after[j1:j2], traced[j1:j2])
+            lines += _hunk(kind, gone, shown_after[j1:j2])
     if len(lines) == 2:  # noqa: PLR2004  the two header lines
         lines.append("only the line endings differ" if old and new else "empty")
     return "\n".join(lines) + "\n"
 
 
-def _secret_prefixes(lines: Sequence[str]) -> frozenset[str]:
+def _redact_traced(lines: Sequence[str], traced: Sequence[str], redacted: Sequence[str]) -> list[str]:
+    """Combine the masks of traced secrets with those that the names of keys give."""
+    shown = []
+    for line, by_origin, by_name in zip(lines, traced, redacted, strict=True):
+        is_hidden = by_origin == line or by_name.strip() == MASK
+        shown.append(by_name if is_hidden else redact_line(by_origin))
+    return shown
+
+
+def _redact_replaced(removed: list[str], added: Sequence[str], traced: Sequence[str]) -> list[str]:
+    """Hide the lines that lines with traced secrets replace, except those that begin like one of the added lines."""
+    if added == traced:
+        return removed
+    known = {_first_word(line) for line in traced}
+    return [line if not line.strip() or _first_word(line) in known else MASK for line in removed]
+
+
+def _secret_prefixes(lines: Sequence[str], traced: Sequence[str]) -> frozenset[str]:
     """Return the first words of the lines with a secret, and '' if a line is only a secret (a key in PEM format)."""
-    shown = ((line, _hide_secrets(line)) for line in lines)
-    return frozenset(_FIRST_WORD.match(masked.partition(MASK)[0])[0].strip() for line, masked in shown if masked != line)  # type: ignore[index]
+    shown = zip(lines, map(_hide_secrets, traced), strict=True)
+    return frozenset(_first_word(masked) for line, masked in shown if masked != line)
+
+
+def _first_word(line: str) -> str:
+    return _FIRST_WORD.match(line.partition(MASK)[0])[0].strip()  # type: ignore[index]
 
 
 def _redact_removed(places: Collection[str], line: str) -> str:

@@ -1,20 +1,26 @@
 """Secrets: references that are resolved when a task needs them, and values that are hidden everywhere."""
 
+import difflib
 import os
 import re
 import shlex
 import subprocess
 import threading
 import time
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
 
 from nornir_stack.errors import SecretError
-from nornir_stack.redaction import MASK, MIN_LENGTH, remember_secret
+from nornir_stack.redaction import MASK, MIN_LENGTH, SecretText, hide_in_outputs, remember_secret
 
 _COMMAND_SECONDS = 30
-_PLACEHOLDER = re.compile(rb"<unrevealed secret (?:env:|file:|cmd:|\*)")  # of Secret.__str__
+# Of Secret.__str__, also after a text was escaped for a URL, XML or JSON.
+_PLACEHOLDER = re.compile(rb"unrevealed(?: |%20|\+)secret(?: |%20|\+)(?:(?:env|file|cmd)(?::|%3A)|\*|%2A)")
+_UNREVEALED = "A secret was put into a text without its value. Write secret.reveal() there."
+_TRACE: ContextVar[Callable[[Secret], str] | None] = ContextVar("trace", default=None)  # replaces `reveal`
+_IS_SENDING = ContextVar("is_sending", default=False)
 _pipe_lock = threading.Lock()
 _pipes: dict[Path, str] = {}
 _command_lock = threading.Lock()
@@ -46,6 +52,10 @@ class Secret:
 
     def reveal(self) -> str:
         """Return the value. Raise SecretError with the reference and its place, never with a value."""
+        trace = _TRACE.get()
+        return trace(self) if trace else self._resolve()
+
+    def _resolve(self) -> str:
         name = ": ".join(filter(None, (self.where, f"secret {self.reference or '(literal)'}")))
         value = self._literal
         if value is None:
@@ -61,10 +71,14 @@ class Secret:
         return value
 
     def __repr__(self) -> str:
-        return f"Secret({self.reference or MASK!r})"
+        return repr(self.reveal()) if _TRACE.get() else f"<unrevealed secret {self.reference or MASK}>"
 
     def __str__(self) -> str:
-        return f"<unrevealed secret {self.reference or MASK}>"
+        if _TRACE.get():
+            return self.reveal()
+        if _IS_SENDING.get():
+            raise SecretError(_UNREVEALED)
+        return repr(self)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Secret) and (self.reference, self._literal) == (other.reference, other._literal)
@@ -90,7 +104,7 @@ def _from_file(path: str) -> str:
     except OSError as error:
         raise SecretError(str(error.strerror)) from None
     except ValueError, RuntimeError:
-        raise SecretError("it is not the path of a UTF-8 text file") from None
+        raise SecretError("it is not the path of a UTF-8 text file. Save the file as UTF-8") from None
 
 
 def _read_pipe(file: Path) -> str:
@@ -187,4 +201,80 @@ def require_no_placeholder(*values: object) -> None:
     """
     for value in values:
         if isinstance(value, (str, bytes)) and _PLACEHOLDER.search(reveal(value)):
-            raise SecretError("A secret was put into a text without its value. Write secret.reveal() there.")
+            raise SecretError(_UNREVEALED)
+
+
+@contextmanager
+def sending() -> Iterator[None]:
+    """Raise SecretError if a Secret is converted to text, because a client would send that text."""
+    token = _IS_SENDING.set(True)
+    try:
+        yield
+    finally:
+        _IS_SENDING.reset(token)
+
+
+def trace_secrets(build: Callable[[], str]) -> str:
+    """Return the text that `build` returns. It is a SecretText if a secret went into it, in whatever spelling.
+
+    Within `build`, a Secret converts to its value. If one does, `build` is called again with a mask for each secret. What differs
+    between both texts came from a secret.
+    """
+    values: dict[Secret, str] = {}
+
+    def get_value(secret: Secret) -> str:
+        if secret not in values:
+            values[secret] = secret._resolve()  # noqa: SLF001  of this module
+        return values[secret]
+
+    def get_mask(secret: Secret) -> str:
+        return re.sub(r"[^\r\n]+", MASK, values.get(secret, MASK))
+
+    if _TRACE.get():  # the outer call sees the secrets
+        return build()
+    text = _build_with(get_value, build)
+    if not values:
+        return text
+    try:
+        masked = _build_with(get_mask, build)
+    except Exception:  # noqa: BLE001  `build` takes the secret apart, so any line may have a part of it
+        masked = ""
+    if masked == text:
+        return text
+    traced = SecretText(text)
+    traced.shown = _mask_lines(text.splitlines(), masked.splitlines())
+    return traced
+
+
+def _build_with(get_text: Callable[[Secret], str], build: Callable[[], str]) -> str:
+    token = _TRACE.set(get_text)
+    try:
+        return build()
+    finally:
+        _TRACE.reset(token)
+
+
+def _mask_lines(lines: list[str], masked: list[str]) -> list[str]:
+    """Mask what differs from the lines that were built without secrets."""
+    if len(lines) == len(masked):
+        return list(map(_mask_line, lines, masked))
+    shown = [MASK] * len(lines)
+    for start, _, size in difflib.SequenceMatcher(None, lines, masked).get_matching_blocks():
+        shown[start : start + size] = lines[start : start + size]
+    return shown
+
+
+def _mask_line(line: str, masked: str) -> str:
+    """Mask the part of a line that differs. From now on, outputs hide this spelling of the secret too."""
+    if line == masked:
+        return line
+    start = _count_equal(line, masked)
+    end = len(line) - _count_equal(line[start:][::-1], masked[start:][::-1])
+    hide_in_outputs(line[start:end])
+    return f"{line[:start]}{MASK}{line[end:]}"
+
+
+def _count_equal(first: str, second: str) -> int:
+    """Count the characters at the start that two texts share."""
+    differing = (at for at, (left, right) in enumerate(zip(first, second, strict=False)) if left != right)
+    return next(differing, min(len(first), len(second)))

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from functools import partial
+from types import FunctionType
 from typing import TYPE_CHECKING, ClassVar
 
 from nornir_stack.command_log import send_logged
+from nornir_stack.secret import require_no_placeholder, sending
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from nornir.core.configuration import Config
     from nornir.core.inventory import Host
@@ -54,6 +58,7 @@ class Client[C]:
 
     def _read[T](self, description: str, read: Callable[[C, float | None], T], *, ignore_pending: bool = False) -> T:
         """Call `read` with the connection and the seconds that are left."""
+        require_no_placeholder(*_texts_in(read))
         return self._gate.read(
             description,
             lambda: self._send(description, read),
@@ -64,6 +69,7 @@ class Client[C]:
         self, description: str, change: Callable[[C, float | None], T], *, diff: str = "", idempotent: bool = False
     ) -> T | None:
         """Call `change` with the connection and the seconds that are left. In a dry run, only record it and return None."""
+        require_no_placeholder(*_texts_in(change))
         return self._gate.change(
             description,
             lambda: self._send(description, change),
@@ -74,4 +80,30 @@ class Client[C]:
 
     def _send[T](self, description: str, call: Callable[[C, float | None], T]) -> T:
         connection = self._checked_connection(description)
-        return send_logged(self._host.name, description, lambda: call(connection, self._gate.remaining(None)))
+        with sending():
+            return send_logged(self._host.name, description, lambda: call(connection, self._gate.remaining(None)))
+
+
+def _texts_in(call: object) -> Iterator[str]:
+    """Yield the texts that a function has captured, also those in lists, mappings and other functions. It may send any of them."""
+    waiting = [call]
+    visited: set[int] = set()
+    while waiting:
+        value = waiting.pop()
+        if id(value) in visited:
+            continue
+        visited.add(id(value))
+        match value:
+            case str():
+                yield value
+            case list() | tuple() | set():
+                waiting += value
+            case dict():
+                waiting += value.values()
+            case partial():
+                waiting += [value.func, value.args, value.keywords]
+            case FunctionType():
+                waiting += value.__defaults__ or ()
+                for cell in value.__closure__ or ():
+                    with suppress(ValueError):  # the variable has no value yet
+                        waiting.append(cell.cell_contents)

@@ -22,7 +22,7 @@ from nornir_stack.errors import (
     TimedOutError,
     UsageError,
 )
-from nornir_stack.secret import Secret, require_no_placeholder
+from nornir_stack.secret import Secret
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -194,7 +194,6 @@ class DeviceClient(Client["DeviceConnection"]):
             DeviceError: The device rejected a line. The later lines are not sent, and the session leaves configuration mode.
                 The earlier lines stay in effect, or in the candidate configuration if the device keeps one without a commit.
         """
-        require_no_placeholder(*lines)
         shown = "\n".join(f"+{line}" for line in lines)
         return self._change(
             description or "; ".join(lines),

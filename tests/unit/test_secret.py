@@ -70,7 +70,7 @@ def test_from_command() -> None:
             r"cmd:printf '\377secret'",
             r"secret cmd:printf '\377secret': it is not a valid command line, or its output is not UTF-8 text",
         ),
-        ("file:/bin/true", "secret file:/bin/true: it is not the path of a UTF-8 text file"),
+        ("file:/bin/true", "secret file:/bin/true: it is not the path of a UTF-8 text file. Save the file as UTF-8"),
     ],
 )
 def test_unresolved(reference: str, told: str) -> None:
@@ -135,7 +135,7 @@ def test_never_in_text() -> None:
     secret = Secret(literal=VALUE)
     for text in (repr(secret), str(secret), f"{secret}", f"{[secret]}", repr({"password": secret})):
         assert VALUE not in text
-    assert repr(Secret("env:X")) == "Secret('env:X')"
+    assert repr(Secret("env:X")) == "<unrevealed secret env:X>"
     with pytest.raises(TypeError):
         json.dumps(secret)
 
