@@ -15,10 +15,11 @@ from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
 from nornir_stack.errors import DryRunUnknownError, NornirStackError, RefusedError, TimedOutError, UsageError
 from nornir_stack.peers import require_no_peers
+from nornir_stack.redaction import SecretText
 from nornir_stack.remote_files import files, ini
 from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
-from nornir_stack.secret import Secret, reveal
+from nornir_stack.secret import Secret, reveal, trace_secrets
 from nornir_stack.unfiltered import unfiltered
 
 if TYPE_CHECKING:
@@ -401,7 +402,7 @@ class Node:
             path,
             now,
             files.after_write(now, path, wanted, mode=mode, owner=owner),
-            files.write_diff(path, now, wanted),
+            files.write_diff(path, now, content if isinstance(content, SecretText) else wanted),
         )
         return True
 
@@ -495,7 +496,7 @@ class Node:
         self,
         path: str,
         section: str,
-        values: Mapping[str, str | None],
+        values: Mapping[str, str | Secret | None],
         *,
         mode: str = "",
         owner: str = "",
@@ -508,13 +509,19 @@ class Node:
         Args:
             path: A file that does not exist is created, unless there are only keys to remove.
             section: Without brackets.
-            values: None removes a key.
+            values: None removes a key. A secret makes the file private, as for `write_file`.
             mode: As for `write_file`.
             owner: As for `write_file`.
             ignore_pending: See the class.
         """
-        wanted = {section: {key: () if value is None else (value,) for key, value in values.items()}}
-        return self._edit(path, lambda old: ini.edit_ini(old, wanted), mode=mode, owner=owner, ignore_pending=ignore_pending)
+
+        def edit(old: str) -> str:
+            wanted = {key: () if value is None else (str(value),) for key, value in values.items()}
+            return ini.edit_ini(old, {section: wanted})
+
+        return self._edit(
+            path, lambda old: trace_secrets(lambda: edit(old)), mode=mode, owner=owner, ignore_pending=ignore_pending
+        )
 
     # Results and other tasks
 

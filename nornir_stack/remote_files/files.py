@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.commands import Command, read_script, sh
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.paths import HOST_FOLDER
-from nornir_stack.redaction import contains_secret, redact_lines, redacted_diff
+from nornir_stack.redaction import SecretText, contains_secret, redact_lines, redacted_diff
 from nornir_stack.secret import Secret, reveal
 from nornir_stack.stored_formats import StoredFormat
 
@@ -153,7 +153,8 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
     """
     if not int(mode or (now.mode if now else "644"), 8) & _OTHERS:
         return mode
-    if not isinstance(content, Secret) and not contains_secret(reveal(content).decode("utf-8", "replace")):
+    is_secret = isinstance(content, Secret) or (isinstance(content, SecretText) and not mode)
+    if not is_secret and not contains_secret(reveal(content).decode("utf-8", "replace")):
         return mode
     if mode:
         raise UsageError(f"{path} has a secret, and mode {mode} lets all users read it. Use 0600, or 0640 with a group.")
@@ -216,21 +217,21 @@ def edit_lines(text: str, edit: Callable[[list[str]], list[str]]) -> str:
     return text if new == lines else "".join(f"{line}{end}" for line in new)
 
 
-def unified_diff(path: str, old: bytes | None, new: bytes | None) -> str:
+def unified_diff(path: str, old: bytes | None, new: bytes | SecretText | None) -> str:
     """Return a unified diff without secrets. None means: no file. Binary files have one line."""
-    if old == new:
+    before, after = old or b"", reveal(new)
+    if before == after and (old is None) == (new is None):
         return ""
-    before, after = old or b"", new or b""
     if b"\0" in before or b"\0" in after:
         return f"--- {path}\n+++ {path}\nbinary: {len(before)} bytes before, {len(after)} after\n"
-    text = [None if side is None else side.decode("utf-8", "replace") for side in (old, new)]
+    text = [side.decode("utf-8", "replace") if isinstance(side, bytes) else side for side in (old, new)]
     return redacted_diff(path, *text) or f"--- {path}\n+++ {path}\nonly bytes that are not UTF-8 text differ\n"
 
 
-def write_diff(path: str, now: FileState | None, content: bytes) -> str:
+def write_diff(path: str, now: FileState | None, content: bytes | SecretText) -> str:
     """Return the diff of a file that is replaced. Of a large file only the size is known."""
     if now is not None and now.content is None:
-        return f"--- {path}\n+++ {path}\n{now.size} bytes before, {len(content)} after\n"
+        return f"--- {path}\n+++ {path}\n{now.size} bytes before, {len(reveal(content))} after\n"
     return unified_diff(path, now.content if now else None, content)
 
 

@@ -3,7 +3,8 @@
 import json
 import re
 import traceback
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import wraps
 from typing import Any
 
 from jinja2 import Environment, FunctionLoader, StrictUndefined, Template, TemplateError, TemplateSyntaxError
@@ -11,9 +12,11 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret, UsageError
 from nornir_stack.caching import shared_cache
+from nornir_stack.secret import trace_secrets
 
 # YAML does not allow these characters, or reads them as the end of a line.
 _NOT_IN_YAML = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
+_PASSING_FILTERS = {"default", "d", "attr"}  # they do not read the text of their argument
 
 
 def template(
@@ -29,7 +32,8 @@ def template(
 ) -> Result[bool]:
     """Write a file from a Jinja2 template. Return whether the file changed.
 
-    An undefined variable is an error with the line of the template. Secrets are redacted in the diff.
+    An undefined variable is an error with the line of the template. A secret gives its value, also to filters. The file is then
+    private unless `mode` is given, and the diff masks the value in any spelling.
     The newline after a `{% ... %}` tag is removed, as in Ansible. To keep it, end the tag with `+%}`.
 
     Args:
@@ -56,15 +60,36 @@ def _compile(name: str, text: str) -> Template:
         trim_blocks=True,
         lstrip_blocks=True,
         autoescape=False,  # noqa: S701  configuration files, not HTML
-        finalize=lambda value: value.reveal() if isinstance(value, Secret) else value,
     )
+    _accept_secrets(environment)
     return environment.get_template(name)
+
+
+def _accept_secrets(environment: Environment) -> None:
+    """Give filters the value of a secret. Secrets that a template does not use are not resolved."""
+    for name in environment.filters.keys() - _PASSING_FILTERS:
+        environment.filters[name] = _revealing(environment.filters[name])
+    environment.policies["json.dumps_kwargs"] = {"sort_keys": True, "default": _secret_as_json}
+
+
+def _revealing(function: Callable[..., Any]) -> Callable[..., Any]:
+    @wraps(function)
+    def call(*values: Any, **options: Any) -> Any:
+        return function(*(value.reveal() if isinstance(value, Secret) else value for value in values), **options)
+
+    return call
+
+
+def _secret_as_json(value: object) -> str:
+    if not isinstance(value, Secret):
+        raise TypeError(f"JSON has no form for a {type(value).__name__}")
+    return value.reveal()
 
 
 def render(name: str, text: str, values: Mapping[str, Any]) -> str:
     """Render a template. An error names the place: `haproxy.cfg.j2:12: 'port' is undefined`."""
     try:
-        return _compile(name, text).render(values)
+        return trace_secrets(lambda: _compile(name, text).render(values))
     except TemplateSyntaxError as error:
         raise UsageError(f"{name}:{error.lineno}: {error.message}") from None
     except (TemplateError, TypeError, ValueError, ArithmeticError, LookupError, AttributeError) as error:

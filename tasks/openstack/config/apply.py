@@ -8,6 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, RefusedError, Result, Selector, Stage, bind, read_script, refuse, settings_of, sh
 from nornir_stack.remote_files.ini import edit_ini, get_values, syntax_problems
+from nornir_stack.secret import trace_secrets
 from nornir_stack.settings import raw_settings
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Plain, Sections
 from nornir_stack.tasks.openstack.config.values import format_values
@@ -111,7 +112,7 @@ def _read_and_edit(node: Node, path: str, sections: Sections) -> tuple[str, str]
     dialect = dialect_of(path)
     if problems := syntax_problems(old, dialect=dialect):
         raise RefusedError(f"{node.name}: the service cannot read {path}: {'; '.join(problems)}. Correct the file by hand.")
-    return old, edit_ini(old, format_values(old, sections, dialect=dialect), dialect=dialect)
+    return old, trace_secrets(lambda: edit_ini(old, format_values(old, sections, dialect=dialect), dialect=dialect))
 
 
 def list_later_files(files: Collection[str], running: Iterable[RunningUnit]) -> tuple[str, ...]:
