@@ -5,9 +5,9 @@ from __future__ import annotations
 import difflib
 import json
 import re
+import threading
 from collections.abc import Mapping
-from functools import cache, lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote, quote_plus
 
 if TYPE_CHECKING:
@@ -20,6 +20,7 @@ _UNIQUE_LENGTH = 12  # a secret of this length is not in a file by chance
 _ORDINARY_WORD = re.compile(r"([A-Z]?[a-z_.-]*|[A-Z_]*)(\d{0,3}(\.\d*)*)|[\d.]*")
 _LEADING_KEYWORD = r"(?i:pass(word|wd|phrase)?|secret|token)[ \t=:'\"]+"  # as in Redis's `requirepass WORD`
 _CONTEXT = 3
+_FEW_SECRETS = 200  # up to here, a search for each one is faster than the index
 _revealed: set[str] = set()
 # Texts that outputs hide, but that do not make a file secret: a line of a secret can be "-----END CERTIFICATE-----".
 _parts: set[str] = set()
@@ -84,7 +85,7 @@ def contains_secret(text: str) -> bool:
 
 def find_secrets(data: bytes) -> tuple[set[str], set[str]]:
     """Return the revealed secrets that occur in pickled data, and the lines and escaped forms of secrets that do."""
-    found = {value for value in _hidden_values() if value.encode("utf-8", "surrogatepass") in data}
+    found = {value for value in _index.update().values if value.encode("utf-8", "surrogatepass") in data}
     return found & _revealed, found - _revealed
 
 
@@ -94,18 +95,51 @@ def remember_found(secrets: set[str], parts: set[str]) -> None:
     _parts.update(parts)
 
 
-def _hidden_values() -> tuple[str, ...]:
-    return _secret_lines(frozenset(_revealed | _parts))
+class _Index:
+    """The secrets, their lines and their escaped forms. Each host may have its own, so a short text is not searched for all."""
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()  # a signal handler can redact a text too
+        self._clear()
+
+    def _clear(self) -> None:
+        self._sources, self._count = (_revealed, _parts), 0
+        self._known: set[str] = set()
+        self._by_start: dict[str, set[str]] = {}
+        self.values: list[str] = []
+
+    def update(self) -> Self:
+        """Add the secrets that became known since the last call."""
+        with self._lock:
+            if self._sources[0] is not _revealed or self._sources[1] is not _parts:
+                self._clear()
+            count = len(_revealed) + len(_parts)
+            if count != self._count:
+                for secret in (_revealed - self._known) | (_parts - self._known):
+                    self._add(secret)
+                self._count = count
+        return self
+
+    def _add(self, secret: str) -> None:
+        for value in {secret, *secret.splitlines(), *_escaped(secret)}:
+            if len(value) >= MIN_LENGTH:
+                self._by_start.setdefault(value[:MIN_LENGTH], set()).add(value)
+                self.values.append(value)
+        self._known.add(secret)
+
+    def find(self, text: str) -> list[str]:
+        """List the values that a text has, the longest first."""
+        candidates: Collection[str] = self.values
+        if len(candidates) > _FEW_SECRETS:
+            pieces = (text[at : at + MIN_LENGTH] for at in range(len(text)))
+            starts = {piece for piece in pieces if piece in self._by_start}
+            candidates = set().union(*map(self._by_start.__getitem__, starts))
+        return sorted((value for value in candidates if value in text), key=lambda value: (-len(value), value))
 
 
-@lru_cache(maxsize=1)
-def _secret_lines(secrets: frozenset[str]) -> tuple[str, ...]:
-    """List secrets, their lines and their escaped forms, the longest first."""
-    lines = {line for value in secrets for line in (value, *value.splitlines(), *_escaped(value)) if len(line) >= MIN_LENGTH}
-    return tuple(sorted(lines, key=len, reverse=True))
+_index = _Index()
 
 
-@cache
 def _escaped(value: str) -> tuple[str, ...]:
     """List the forms of a value in a URL, in JSON and in an error of Python."""
     data = value.encode("utf-8", "replace")
@@ -129,9 +163,8 @@ def redact(text: str) -> str:
 
 def _hide_secrets(text: str) -> str:
     """Hide revealed secrets. Each line of a secret with several lines is hidden."""
-    for value in _hidden_values():
-        if value in text:
-            text = text.replace(value, MASK)
+    for value in _index.update().find(text):
+        text = text.replace(value, MASK)
     return text
 
 

@@ -16,6 +16,7 @@ from nornir_stack.cli.formats import format_report
 from nornir_stack.cli.output import print_error, print_result
 from nornir_stack.commands import sh
 from nornir_stack.errors import Interrupted, LockedError, UsageError
+from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.node import Node
 from nornir_stack.redaction import redact, redact_lines
 from nornir_stack.rollback.apply import apply_with_rollback
@@ -72,6 +73,7 @@ def _print(report: Report, kind: str) -> int:
 def _run(args: Namespace, nr: Nornir) -> Report:
     chosen = parse_selection(args.limit, nr.inventory) if args.limit is not None else shell_hosts
     chain = Chain("exec", Stage("command", [_task(args)], chosen))
+    hide_declared_secrets(nr.inventory, run_commands=True)
     with show_run(args.verbose) as listener:
         # The outputs have the results, so only a terminal shows progress, and nothing of it stays. With -vv all lines stay.
         listeners = [lambda event: None if event.kind == "part-end" else listener(event)] if sys.stderr.isatty() else []

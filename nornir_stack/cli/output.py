@@ -6,6 +6,7 @@ import io
 import os
 import sys
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,6 +15,8 @@ lazy from nornir_stack.redaction import redact
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+PRIVATE = 0o600  # of reports, which show the configuration of hosts
 
 
 def print_error(message: str) -> None:
@@ -78,14 +81,15 @@ def print_result(run: str, show: Callable[[], object]) -> bool:
     return True
 
 
-def write_file(path: str, text: str) -> None:
-    """Write a file in UTF-8.
+def write_file(path: str, text: str, *, mode: int = PRIVATE) -> None:
+    """Write a file in UTF-8. A new file gets `mode`, and an old one keeps its own.
 
     Raises:
         UsageError: The file cannot be written.
     """
     try:
-        Path(path).write_text(text, encoding="utf-8", errors="backslashreplace")
+        with open(path, "w", encoding="utf-8", errors="backslashreplace", opener=partial(os.open, mode=mode)) as file:
+            file.write(text)
     except OSError as error:
         raise UsageError(f"Cannot write {path}: {error.strerror}") from None
 
@@ -102,7 +106,7 @@ def create_folder(path: str) -> None:
         raise UsageError(f"Cannot create the folder {path}: {error.strerror}") from None
 
 
-def write_changed_file(path: str, text: str) -> None:
+def write_changed_file(path: str, text: str, *, mode: int = PRIVATE) -> None:
     """Write a file and its folder, unless the file has this text. Raise UsageError as `write_file`."""
     there = Path(path)
     with suppress(OSError, UnicodeDecodeError):
@@ -110,7 +114,7 @@ def write_changed_file(path: str, text: str) -> None:
             return
     with suppress(OSError):  # then the next line fails, too
         there.parent.mkdir(parents=True, exist_ok=True)
-    write_file(path, text)
+    write_file(path, text, mode=mode)
 
 
 def check_writable(path: str) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 lazy import sys
 
-from nornir_stack.cli.output import create_folder, print_line, write_changed_file, write_file
+from nornir_stack.cli.output import PRIVATE, create_folder, print_line, write_changed_file, write_file
 from nornir_stack.errors import UsageError
 from nornir_stack.execution import history
 from nornir_stack.paths import state_folder
@@ -62,8 +62,10 @@ def _write_site(folder: str, known: list[str]) -> int:
     """Write the history as pages. Files that are up to date are not written."""
     reported = [run for run in known if _has_report(run)]
     create_folder(folder)
+    index = Path(folder, "index.html")
+    mode = index.stat().st_mode & 0o666 if index.is_file() else PRIVATE  # the operator may have published the pages
     for path, text in build_pages(map(history.read_report, reported), [run for run in known if run not in reported]):
-        write_changed_file(f"{folder}/{path}", text)
+        write_changed_file(f"{folder}/{path}", text, mode=mode)
     print_line(f"Wrote {folder}/index.html.")
     return 0
 

@@ -20,6 +20,7 @@ from nornir_stack.errors import InventoryError
 from nornir_stack.inventory.address_checks import check_addresses
 from nornir_stack.inventory.checks import check_hostnames, check_names, check_settings
 from nornir_stack.inventory.common_keys import check_data, data_keys
+from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.inventory.hosts_and_groups import (
     FILE_NAMES,
     DataKeys,
@@ -175,6 +176,7 @@ class LoadedInventory:
         """
         self.require()
         register_connections()
+        hide_declared_secrets(self.inventory)
         given = self.config_file.config if self.config_file else Config(runner=RunnerConfig("threaded", {}))
         plugin, options = given.runner.plugin, dict(given.runner.options)
         if plugin == "stack" or (workers and plugin == "serial"):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.inventory.loader import load
 
 if TYPE_CHECKING:
@@ -30,4 +31,6 @@ class StackInventory:
         Raises:
             InventoryError: The files have errors. The exception lists all of them.
         """
-        return load(self.path, roles=self.roles).require().inventory
+        inventory = load(self.path, roles=self.roles).require().inventory
+        hide_declared_secrets(inventory)
+        return inventory

@@ -138,3 +138,9 @@ def test_a_file_that_goes_and_one_that_is_empty() -> None:
     """Secrets in a removed file are redacted by their option names. The diff of a new, empty file says `empty`."""
     assert redacted_diff("/x", "password = OLD\n", None) == "--- /x\n+++ /dev/null\n@@ -1 +0,0 @@\n-password = ********\n"
     assert redacted_diff("/x", None, "") == "--- /dev/null\n+++ /x\nempty\n"
+
+
+def test_many_secrets_are_all_hidden():
+    """Above some hundred secrets, an index finds them."""
+    values = [Secret(literal=f"{number:x}-of-host-{number}.").reveal() for number in range(500)]
+    assert redact_data(f"a {values[0]} b{values[499]}") == f"a {MASK} b{MASK}"

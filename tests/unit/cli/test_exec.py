@@ -135,3 +135,27 @@ def test_a_second_limit_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit, match="2"):
         main(["exec", "true", "--limit=-db2", "--limit", "member"])
     assert "--limit is given twice. Write one list: --limit=-db2,member" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("reference", ["env:SHOP", "file:{file}", "cmd:cat {file}"])
+def test_a_declared_secret_is_hidden_before_any_task_used_it(place, capsys, monkeypatch, reference):
+    """Secrets that cannot be read do not stop the command."""
+    file = place / "word"
+    file.write_text("Fig-93-lantern\n")
+    monkeypatch.setenv("SHOP", "Fig-93-lantern")
+    secrets = f"[!secret '{reference.format(file=file)}', !secret 'env:NOT_SET', !secret 'cmd:false']"
+    (place / "inventory/groups.yaml").write_text(f"member: {{}}\ngate: {{data: {{shop: {secrets}}}}}\n")
+    assert printed(capsys, f"echo login $(cat {file})", "--limit", "db1") == (0, "db1\nlogin ********\n")
+
+
+def test_report_files_are_private_until_the_operator_publishes_them(place, capsys):
+    printed(capsys, "true")
+    main(["report", "--html", str(place / "run.html")])
+    main(["report", "--site", str(place / "site")])
+    files = [place / "run.html", *(place / "site").rglob("*.html")]
+    assert {file.stat().st_mode & 0o777 for file in files} == {0o600}
+    (place / "site/index.html").chmod(0o640)
+    printed(capsys, "true")
+    main(["report", "--site", str(place / "site")])
+    new = set((place / "site").rglob("*.html")) - set(files)
+    assert {file.stat().st_mode & 0o777 for file in new} == {0o640}
