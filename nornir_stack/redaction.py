@@ -206,7 +206,12 @@ def redact_line(line: str) -> str:
 
 
 def _is_secret(key: str, value: str) -> bool:
-    return bool(_SECRET_KEY.search(key.strip("'\""))) and not is_harmless_value(value)
+    return is_secret_key(key.strip("'\"")) and not is_harmless_value(value)
+
+
+def is_secret_key(key: object) -> bool:
+    """Return whether the name of a key suggests that its value is a secret."""
+    return bool(_SECRET_KEY.search(str(key)))
 
 
 def is_harmless_value(value: str) -> bool:

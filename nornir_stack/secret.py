@@ -257,7 +257,7 @@ def _build_with(get_text: Callable[[Secret], str], build: Callable[[], str]) -> 
 def _mask_lines(lines: list[str], masked: list[str]) -> list[str]:
     """Mask what differs from the lines that were built without secrets."""
     if len(lines) == len(masked):
-        return list(map(_mask_line, lines, masked))
+        return list(map(_mask_line, lines, masked, strict=True))
     shown = [MASK] * len(lines)
     for start, _, size in difflib.SequenceMatcher(None, lines, masked).get_matching_blocks():
         shown[start : start + size] = lines[start : start + size]

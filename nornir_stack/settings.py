@@ -25,10 +25,12 @@ Import the types of the fields outside of `if TYPE_CHECKING`, since they are eva
 
 from __future__ import annotations
 
+import math
 import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from fractions import Fraction
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Protocol
 
@@ -79,6 +81,10 @@ def _address(value: Any) -> Any:
         raise ValueError(f"expected an IP address, found {value!r}") from None
 
 
+def _fraction_as_text(value: Any) -> Any:
+    return str(value) if isinstance(value, float) and math.isfinite(value) and not value.is_integer() else value
+
+
 @dataclass(frozen=True)
 class _Matching(AfterValidator):
     """A validator that also appears in the JSON schema for editors."""
@@ -120,6 +126,8 @@ Port = Annotated[int, Strict(), Field(ge=1, le=65535)]
 _LINE = matching(r"[^\x00-\x1f\x7f\x85\u2028\u2029]*", "one line of text")
 Line = Annotated[str, _LINE]
 Text = Annotated[str, StringConstraints(min_length=1), _LINE]
+# Of a program's option. A fraction reaches its file as text.
+OptionValue = Annotated[Line | int, BeforeValidator(_fraction_as_text, json_schema_input_type=Line | float)]
 # A blank, a quote, `$`, `;`, `=`, `%` or `#` has a meaning in some of these files: shells, exports(5), haproxy.cfg, systemd units,
 # Galera's provider options.
 AbsolutePath = Annotated[str, matching(r"/[\w./+:@~-]*", "an absolute path (letters, digits and _ . / + : @ ~ -)")]
@@ -197,7 +205,7 @@ def raw_settings(host: Host, cls: type[Settings]) -> Any:
     for layer in reversed(list(data_layers(host))):
         if cls.key in layer:
             merged = merge_data(merged, layer[cls.key])
-    return merged
+    return dict(known(host) if known else {}) if merged is None else merged
 
 
 def data_layers(host: Host) -> Iterator[Mapping[str, Any]]:
@@ -220,7 +228,9 @@ def join_path(*path: str | int) -> str:
     return ".".join(str(step) for step in path)
 
 
-_SIZE = re.compile(r"([0-9]+)([KMGTkmgt]?)")
+_SIZE = re.compile(r"([0-9]{1,30}(?:\.[0-9]{1,2})?) ?(?:([KMGTkmgt])(?:i|iB)?|B)?")
+_DECIMAL_SIZE = re.compile(r"([0-9.]+) ?([KMGT])B", re.IGNORECASE)
+_SMALLEST_BARE_SIZE = 1 << 20
 _UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 
 
@@ -229,13 +239,24 @@ class Size(int):
 
     @classmethod
     def parse(cls, value: str | int) -> Size:
-        """Parse a number of bytes, or text such as `20M` or `1G`."""
+        """Parse a number of bytes, or text such as `20M`, `1.5G` or `4 GiB`."""
         if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
             return cls(value)
         found = _SIZE.fullmatch(value.strip()) if isinstance(value, str) else None
-        if found is None:
+        if found is None and (decimal := _DECIMAL_SIZE.fullmatch(str(value).strip())):
+            raise ValueError(f"{value!r} can mean powers of 1000 or 1024. For 1024, write {decimal[1]}{decimal[2].upper()}")
+        count = Fraction(found[1]) * _UNITS[(found[2] or "").upper()] if found else None
+        if count is None or not count.is_integer():
             raise ValueError(f"expected a size such as 512M (units: K, M, G, T), found {value!r}")
-        return cls(int(found[1]) * _UNITS[found[2].upper()])
+        return cls(count)
+
+    @classmethod
+    def parse_large(cls, value: str | int) -> Size:
+        """Parse the size of a memory or a disk. A small number without a unit is refused, because nobody means bytes there."""
+        size = cls.parse(value)
+        if not isinstance(value, Size) and str(value).strip().isdecimal() and 0 < size < _SMALLEST_BARE_SIZE:
+            raise ValueError(f"{int(size)} without a unit would be bytes. Write {int(size)}M or {int(size)}G")
+        return size
 
     def __str__(self) -> str:
         for unit, factor in reversed(_UNITS.items()):
@@ -253,3 +274,6 @@ class Size(int):
     @classmethod
     def __get_pydantic_json_schema__(cls, schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         return {"anyOf": [{"type": "integer", "minimum": 0}, {"type": "string", "pattern": f"^{_SIZE.pattern}$"}]}
+
+
+LargeSize = Annotated[Size, BeforeValidator(Size.parse_large)]

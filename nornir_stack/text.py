@@ -6,17 +6,16 @@ import difflib
 import hashlib
 import re
 from collections import defaultdict
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import RefusedError, UsageError
+from nornir_stack.values import parse_time
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_DATE = re.compile(r"(\d{4})-(\d{2})-(\d{2})(?:[T ](\d{2}):(\d{2})(?::(\d{2})(?:\.\d+)?)?)?(?:Z|\+00:00)?")
-_AGE = re.compile(r"(\d+)d")
-_MONTHS = 12
+_AGE = re.compile(r"([0-9]{1,5})d")
 
 _SLIP = 0.8  # difflib's ratio for one wrong letter of five
 
@@ -32,15 +31,10 @@ def parse_cutoff(text: str, now: datetime) -> datetime:
     """
     if age := _AGE.fullmatch(text):
         return now - timedelta(days=int(age[1]))
-    found = _DATE.fullmatch(text)
-    if not found:
-        raise UsageError(f"{text!r} is not a date. Write 2016-03-18 or 2016-03-18T19:30:07Z (UTC), or an age such as 90d.")
-    year, month, day, hour, minute, second = (int(part or 0) for part in found.groups())
     try:
-        when = datetime(year, month, day, hour, minute, second, tzinfo=UTC)
-    except ValueError as why:
-        swapped = f". Did you mean {year:04}-{day:02}-{month:02}?" if month > _MONTHS and 1 <= day <= _MONTHS else ""
-        raise UsageError(f"{text!r} is not a date ({why}){swapped}") from None
+        when = parse_time(text)
+    except ValueError as error:
+        raise UsageError(f"{error} An age such as 90d works too.") from None
     if when >= now:
         raise UsageError(f"{text!r} is in the future, so everything is older. Give a date in the past.")
     return when

@@ -13,6 +13,7 @@ from nornir_stack.arguments import type_of_default
 from nornir_stack.cli.registry import import_object, search_current_folder
 from nornir_stack.cluster import Cluster
 from nornir_stack.errors import SecretError, UsageError
+from nornir_stack.redaction import redact_line
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Size
 from nornir_stack.signatures import alternatives, signature_of, types_of, without_alias
@@ -178,7 +179,9 @@ def _one(name: str, annotation: Any, text: str) -> Any:
     except ValidationError as error:
         first = error.errors()[0]
         if first["type"] not in _ONLY_PYTHON:
-            raise UsageError(f"{name}={text}: {first['msg'].lower()}. Expected: {type_name(annotation)}") from None
+            raise UsageError(
+                f"{redact_line(f'{name}={text}')}: {first['msg'].lower()}. Expected: {type_name(annotation)}"
+            ) from None
     except PydanticSchemaGenerationError, PydanticUserError:
         pass  # a type that pydantic does not support
     raise UsageError(f"{name}: only Python code can pass a {type_name(annotation)}")
@@ -194,7 +197,7 @@ def _cluster(name: str, text: str) -> Cluster:
 
 def _size(name: str, text: str) -> Size:
     try:
-        return Size.parse(text)
+        return Size.parse_large(text)
     except ValueError as error:
         raise UsageError(f"{name}={text}: {error}") from None
 

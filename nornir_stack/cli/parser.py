@@ -18,6 +18,7 @@ from nornir_stack.cli.completion import (
     complete_parameters,
     complete_runs,
 )
+lazy from nornir_stack.values import parse_duration
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -350,11 +351,11 @@ def _add_output(parser: argparse.ArgumentParser) -> None:
 
 def _seconds(text: str) -> float:
     try:
-        seconds = float(text)
+        seconds = parse_duration(text, bare_unit="s")
     except ValueError:
         seconds = 0.0
-    if not 0 < seconds < float("inf"):
-        raise argparse.ArgumentTypeError(f"'{text}' is not a number of seconds, such as 90")
+    if not seconds:
+        raise argparse.ArgumentTypeError(f"'{text}' is not a number of seconds, such as 90, or a duration such as 5m")
     return seconds
 
 

@@ -10,6 +10,7 @@ from nornir_stack import Secret, UsageError, role, settings_of
 from nornir_stack.settings import (
     Address,
     AddressClaim,
+    LargeSize,
     SettingsProblem,
     Size,
     Text,
@@ -40,8 +41,8 @@ class Ceph:
     address: Address  # IPv4 address for clients and other hosts; by default the hostname
     network: Text = "data"
     disks: tuple[DiskPath, ...] = ()  # each becomes an OSD
-    file_size: Size | None = None  # of an OSD in a file below /var/lib/ceph, for a host without a spare disk. It can grow
-    osd_memory: Size = _OSD_MEMORY  # of each OSD. More is faster; Ceph's own default is 4G
+    file_size: LargeSize | None = None  # of an OSD in a file below /var/lib/ceph, for a host without a spare disk. It can grow
+    osd_memory: LargeSize = _OSD_MEMORY  # of each OSD. More is faster; Ceph's own default is 4G
 
     def __post_init__(self) -> None:
         if self.address.version != _IPV4:

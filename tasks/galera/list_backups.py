@@ -30,8 +30,8 @@ from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.text import join_words
+from nornir_stack.values import parse_duration
 
-_UNITS = {"m": 60, "h": 3600, "d": 86400}
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs
 
 
@@ -128,9 +128,10 @@ def damage_problems(stores: Survey[BackupStore]) -> list[str]:
 
 def parse_age(text: str) -> int:
     """Parse an age such as `90m`, `26h` or `2d` into seconds."""
-    if not text[:-1].isdigit() or text[-1:] not in _UNITS:
-        raise UsageError(f"{text!r} is not an age. Use a number with m, h or d, such as 26h.")
-    return int(text[:-1]) * _UNITS[text[-1]]
+    try:
+        return int(parse_duration(text))
+    except ValueError as error:
+        raise UsageError(str(error)) from None
 
 
 def local_backups(task: Task) -> Result[BackupStore]:

@@ -13,8 +13,10 @@ from nornir_stack.settings import (
     AbsolutePath,
     Address,
     AddressClaim,
+    LargeSize,
     Line,
     NonNegativeInt,
+    OptionValue,
     PositiveInt,
     SettingsProblem,
     Size,
@@ -137,15 +139,15 @@ class Galera:
     release: Release | None = None  # None: the release in the repositories of the hosts
     datadir: AbsolutePath = "/var/lib/mysql/mysql_data"
     data_mount: AbsolutePath | None = None  # a mount point above datadir, which must be mounted before the server starts
-    buffer_pool_size: Literal["auto"] | Size = "auto"  # auto: from the memory of the host
-    log_file_size: Size = _LOG_FILE_SIZE
+    buffer_pool_size: Literal["auto"] | LargeSize = "auto"  # auto: from the memory of the host
+    log_file_size: LargeSize = _LOG_FILE_SIZE
     # 1: each commit is written to disk. 0 and 2 are faster, but a power cut of all members loses the last second of commits.
     innodb_flush_log_at_trx_commit: Literal[0, 1, 2] = 1
     flush_method: Literal["O_DIRECT", "O_DIRECT_NO_FSYNC", "fsync", "O_DSYNC"] = "O_DIRECT"
     applier_threads: Literal["auto"] | PositiveInt = "auto"  # auto: from the number of processors
     max_connections: PositiveInt = 500
     binlog_expire_days: NonNegativeInt = 7
-    gcache_size: Size = _GCACHE_SIZE  # the write sets that a member can miss and still join by IST
+    gcache_size: LargeSize = _GCACHE_SIZE  # the write sets that a member can miss and still join by IST
     sst_method: Literal["rsync", "mariabackup", "xtrabackup-v2"] = "mariabackup"  # needs no password
     join_timeout: PositiveInt = STUCK_SECONDS  # seconds that a joining member may go without a change in its data folder
     tls: Tls | Literal[False] | None = None  # None: certificates of this library. A running cluster keeps its mode
@@ -154,7 +156,7 @@ class Galera:
     users: tuple[User, ...] = ()
     backup_bucket: BackupBucket | None = None  # galera.backup copies each backup to it
     backup_password: Secret | None = None  # encrypts all backups. Without it they are lost
-    server_options: Mapping[Setting, Line | int] = field(default_factory=dict)  # more options for [mysqld]
+    server_options: Mapping[Setting, OptionValue] = field(default_factory=dict)  # more options for [mysqld]
     provider_options: Mapping[ProviderOption, int | float | ProviderValue] = field(
         default_factory=dict
     )  # more wsrep_provider_options

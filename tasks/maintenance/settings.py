@@ -7,7 +7,18 @@ from typing import Annotated, ClassVar
 from nornir.core.inventory import Inventory
 from pydantic import AfterValidator, Field
 
-from nornir_stack.settings import AbsolutePath, PathPattern, Port, PositiveInt, SettingsProblem, Size, Text, join_path, matching
+from nornir_stack.settings import (
+    AbsolutePath,
+    LargeSize,
+    PathPattern,
+    Port,
+    PositiveInt,
+    SettingsProblem,
+    Size,
+    Text,
+    join_path,
+    matching,
+)
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.text import did_you_mean
 
@@ -82,7 +93,7 @@ class Rotation:
     """Logs (shell patterns) that are rotated every hour if they are larger than `largest`. `keep` old logs stay."""
 
     paths: tuple[PathPattern, ...]
-    largest: Size = _LARGEST
+    largest: LargeSize = _LARGEST
     keep: PositiveInt = 5
 
 
@@ -106,8 +117,8 @@ _PATHS = (
 class Logs:
     """Limits of logs. The journal uses at most `journal`, and leaves `keep_free` free on its disk."""
 
-    journal: Size = _JOURNAL
-    keep_free: Size = _JOURNAL
+    journal: LargeSize = _JOURNAL
+    keep_free: LargeSize = _JOURNAL
     rotations: Mapping[RotationLabel, Rotation] = field(default_factory=lambda: {"services": Rotation(paths=_PATHS)})
 
 
@@ -120,7 +131,7 @@ class Care:
     disk_used: Most = (85, 95)  # percent of a file system
     inodes_used: Most = (85, 95)  # percent
     full_in: Least = (14, 3)  # days until a disk is full, by its recorded growth
-    log_size: tuple[Size, Size] = _LOG_SIZE  # one file below /var/log
+    log_size: tuple[LargeSize, LargeSize] = _LOG_SIZE  # one file below /var/log
     memory_free: Least = (10, 3)  # percent
     memory_pressure: Most = (10, 40)  # percent of the last five minutes in which a process waited for memory
     swap_used: Most = (50, 90)  # percent

@@ -66,7 +66,7 @@ def logical_volume(task: Task, *, group: str, volume: str, size: Size | str) -> 
     Args:
         size: Such as `10G`. It is rounded up to whole extents of 4 MiB.
     """
-    wanted = Size.parse(size)
+    wanted = Size.parse_large(size)
     node = Node(task)
     current = _read_lvm(node)
     if group not in current.free_bytes:

@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar
 from pydantic import AfterValidator
 
 from nornir_stack import role
-from nornir_stack.settings import AbsolutePath, Size, matching
+from nornir_stack.settings import AbsolutePath, LargeSize, matching
 
 STORAGE = role("storage")
 
@@ -45,7 +45,7 @@ class VolumeGroup:
     """A volume group: its devices, and its logical volumes by name and size."""
 
     devices: tuple[AbsolutePath, ...]
-    volumes: Mapping[GroupName, Size] = field(default_factory=dict)
+    volumes: Mapping[GroupName, LargeSize] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         if not self.devices:

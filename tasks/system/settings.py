@@ -9,7 +9,7 @@ from typing import Annotated, ClassVar
 
 from pydantic import AfterValidator, BeforeValidator
 
-from nornir_stack.settings import Address, Line, Text, matching
+from nornir_stack.settings import Address, OptionValue, Text, matching
 
 # No quote, because apt's files have the URL in quotes.
 _URL_PATH = r"/[\w.~:/?\[\]@!$&()*+,;=%-]*"
@@ -72,4 +72,4 @@ class System:
     package_mirror: Url | None = None  # replaces the servers of the distribution
     package_proxy: Url | None = None
     ntp_servers: tuple[TimeServer, ...] = ()
-    sysctl: Mapping[SysctlKey, Line | int] = field(default_factory=dict)
+    sysctl: Mapping[SysctlKey, OptionValue] = field(default_factory=dict)

@@ -126,7 +126,7 @@ def attach_disk(task: Task, *, vm: str, disk: str, size: Size | str, pool: str =
     if disk in RESERVED_DISKS:
         raise UsageError(f"disk={disk}: every VM has a disk of this name already. Choose another name.")
     try:
-        parsed_size = Size.parse(size)
+        parsed_size = Size.parse_large(size)
     except ValueError as error:
         raise UsageError(f"size={size}: {error}") from None
     virt = LibvirtClient(node)

@@ -14,6 +14,7 @@ from nornir_stack.settings import (
     Address,
     AddressClaim,
     Domain,
+    LargeSize,
     PositiveInt,
     Route,
     SettingsProblem,
@@ -123,7 +124,7 @@ class HypervisorSettings:
     images: Mapping[Name, Image] = field(default_factory=dict)
     image_pool: Name = "default"
     accelerator: Literal["auto", "kvm", "emulated"] = "auto"
-    reserved: Size = field(default=Size(1 << 30))
+    reserved: LargeSize = field(default=Size(1 << 30))
     open_to_instances: tuple[IPv4Network, ...] = ()
 
     @staticmethod
@@ -161,9 +162,9 @@ class VmSettings:
     image: Name = "debian"
     pool: Name = "default"
     cpus: PositiveInt | None = None
-    memory: Size | None = None
-    disk: Size | None = None
-    disks: Mapping[DiskName, Size] = field(default_factory=dict)
+    memory: LargeSize | None = None
+    disk: LargeSize | None = None
+    disks: Mapping[DiskName, LargeSize] = field(default_factory=dict)
     disk_pools: Mapping[DiskName, Name] = field(default_factory=dict)
     networks: Mapping[Name, Address | None]
     authorized_keys: tuple[PublicKey, ...]

@@ -113,7 +113,7 @@ def test_a_placeholder_is_found_in_any_spelling(text):
 class Mailbox(Client):
     """A user's own client, without a check of its own."""
 
-    def _connect(self, host, config):
+    def _connect(self, host, _config):
         return host.data.setdefault("sent", [])
 
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from nornir_stack import UsageError
+from nornir_stack.values import parse_time as parse_datetime
 
 LATEST = "latest"
 _POSITION = re.compile(r"(?:([0-9a-f-]{36}):)?([0-9]{1,18})")
@@ -50,12 +51,9 @@ def parse_target(text: str) -> Target:
 def parse_time(text: str) -> int:
     """Parse a time such as `2026-11-24 18:00:00` into seconds since 1970. Without an offset such as +01:00 it is UTC."""
     try:
-        when = datetime.fromisoformat(text.removesuffix("Z") + ("+00:00" if text.endswith("Z") else ""))
-    except ValueError:
-        raise UsageError(
-            f"{text!r} is not a time, a position or '{LATEST}'. Use UTC, such as 2026-11-24 18:00:00, or add an offset (+01:00)."
-        ) from None
-    return int((when if when.tzinfo else when.replace(tzinfo=UTC)).timestamp())
+        return int(parse_datetime(text).timestamp())
+    except ValueError as error:
+        raise UsageError(f"until: {error} A position or '{LATEST}' works too.") from None
 
 
 def format_time(when: int) -> str:

@@ -8,8 +8,8 @@ from nornir_stack import Secret
 from nornir_stack.settings import AbsolutePath, Text
 
 # The value of an option: one value, several (MultiOpt), or null, which removes the option so that its default applies.
-Plain = bool | int | str | tuple[str, ...] | None
-Value = Secret | bool | int | str | tuple[str, ...] | None
+Plain = bool | int | float | str | tuple[str, ...] | None
+Value = Secret | bool | int | float | str | tuple[str, ...] | None
 Sections = Mapping[Text, Mapping[Text, Value]]
 
 

@@ -17,7 +17,7 @@ _REFERENCE = re.compile(r"\$(?:(?P<escaped>\$)|\{(?P<braced>[_a-z][._a-z0-9]*)\}
 def format_values(text: str, sections: Sections, *, dialect: Dialect) -> dict[str, dict[str, tuple[str, ...]]]:
     """Return the options as `edit_ini` needs them.
 
-    A switch that the file `text` writes differently, such as `True` for `true`, stays as it is.
+    A value that the file `text` writes differently, such as `True` for `true` or `16` for `16.0`, stays as it is.
     """
     current = parse_ini(text, dialect=dialect)
     return {
@@ -46,6 +46,8 @@ def _format_value(value: Value, current: tuple[str, ...], dialect: Dialect) -> t
     if isinstance(value, bool):
         same = _TRUE if value else _FALSE
         return current if len(current) == 1 and current[0].lower() in same else (str(value).lower(),)
+    if isinstance(value, float) and value.is_integer() and current == (str(int(value)),):
+        return current
     return (str(value),)
 
 

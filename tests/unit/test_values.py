@@ -1,0 +1,77 @@
+"""Each kind of value has one parser. It gives what the writer meant, or names the right spelling."""
+
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta, timezone
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from nornir_stack import UsageError
+from nornir_stack.settings import Size
+from nornir_stack.tasks.galera.backups.target import parse_target
+from nornir_stack.values import parse_duration, parse_mode, parse_switch, parse_time
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["2031-05-09 14:45", "2031-05-09t14:45:00z", " 2031-05-09 14:45:00 UTC ", "2031-05-09 16:45 +0200", "20310509T144500"],
+)
+def test_spellings_of_a_time(text):
+    assert parse_time(text) == datetime(2031, 5, 9, 14, 45, tzinfo=UTC)
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"),
+    [
+        ("2031-05-09 14.45", "2031-05-09 14:45"),
+        ("2031-05-09 14,45", "2031-05-09 14:45"),
+        ("2031-05-09 14:45.30", "such as"),
+        ("2031-05-09+02:00", "such as"),
+        ("2031-05-09 14:00-15:00", "not a range"),
+        ("03/04/2027", "day and month"),
+        ("2031-25-09", "Did you mean 2031-09-25"),
+    ],
+)
+def test_a_restore_refuses_a_doubtful_time(text, advice):
+    with pytest.raises(UsageError, match=advice):
+        parse_target(text)
+
+
+@pytest.mark.parametrize(("text", "count"), [("1.5G", 3 << 29), ("4 GiB", 4 << 30), ("512Mi", 1 << 29), ("100B", 100), (0, 0)])
+def test_spellings_of_a_size(text, count):
+    assert Size.parse_large(text) == count
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"), [(4096, "4096M or 4096G"), ("20", "20M"), ("4GB", "write 4G"), ("1.500G", "512M"), ("1,5G", "512M")]
+)
+def test_an_ambiguous_size_is_refused(text, advice):
+    with pytest.raises(ValueError, match=advice):
+        Size.parse_large(text)
+
+
+@pytest.mark.parametrize("text", ["90", "1M", "1,5h", "-1h", "infs", "²h"])
+def test_an_ambiguous_duration_is_refused(text):
+    with pytest.raises(ValueError, match="26h"):
+        parse_duration(text)
+
+
+@given(st.datetimes(datetime(1971, 1, 1), datetime(9000, 1, 1)), st.integers(-48, 56), st.sampled_from("T "))  # noqa: DTZ001
+def test_a_time_survives_its_text(when, quarters, separator):
+    when = when.replace(tzinfo=timezone(timedelta(minutes=15 * quarters)))
+    assert parse_time(when.isoformat(separator)) == when
+
+
+@given(st.integers(0, 1 << 60), st.integers(0, 0o7777))
+def test_numbers_survive_their_text(count, mode):
+    assert Size.parse(str(Size(count))) == count
+    assert parse_mode(f"{mode:04o}") == mode
+    assert parse_duration(f"{mode}m") == mode * 60
+
+
+@given(st.text("0123456789-+:., TZMGBhms²٣\n", max_size=25))
+def test_parsers_raise_only_value_errors(text):
+    for parse in (parse_time, parse_duration, parse_mode, parse_switch, Size.parse, Size.parse_large):
+        with suppress(ValueError):
+            parse(text)
