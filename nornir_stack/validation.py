@@ -3,12 +3,12 @@
 import dataclasses
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cache
+from functools import cache, reduce
 from typing import Any, NamedTuple, cast, get_args, get_type_hints
 
 from pydantic import BaseModel, ConfigDict, ValidationError, create_model
 
-from nornir_stack.redaction import MIN_LENGTH
+from nornir_stack.redaction import MASK, MIN_LENGTH, is_secret_key, redact_line
 from nornir_stack.secret import Secret, is_reference
 from nornir_stack.signatures import without_alias
 from nornir_stack.text import did_you_mean
@@ -17,12 +17,14 @@ DataPath = tuple[str | int, ...]
 _MAX_LISTED_KEYS = 12
 _REFERENCE_SYNTAX = "Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`."
 PLAIN_SECRET = f"a password in plain text. {_REFERENCE_SYNTAX}"
+MISSING = "missing"
 _EXPECTED = {
     "int_type": "expected a whole number",
     "int_parsing": "expected a whole number",
     "int_from_float": "expected a whole number",
     "float_type": "expected a number",
     "float_parsing": "expected a number",
+    "finite_number": "expected a number",
     "bool_type": "expected true or false",
     "bool_parsing": "expected true or false",
     "string_type": "expected text",
@@ -40,7 +42,7 @@ _LIMITS = {
     "string_too_long": "at most {max_length} characters",
     "string_pattern_mismatch": "text like {pattern}",
 }
-_COMPLETE_SENTENCES = {"missing": "missing", "string_too_short": "must not be empty"}
+_COMPLETE_SENTENCES = {"missing": MISSING, "string_too_short": "must not be empty"}
 
 
 class ValidationProblem(NamedTuple):
@@ -61,10 +63,13 @@ class ValidationProblem(NamedTuple):
 def validate[S](cls: type[S], data: Any) -> tuple[S | None, list[ValidationProblem]]:
     """Convert data to a dataclass, which may contain others. Return None and all problems if the data are wrong.
 
-    An unknown key is a problem. So is a ValueError from a `__post_init__`. Text in the place of a secret becomes a secret, and
+    An unknown key is a problem. So is a ValueError from a `__post_init__`. A key with null counts as absent, unless its type
+    allows None. Text in the place of a secret becomes a secret, and
     is redacted from now on. The list has such a place with the text `PLAIN_SECRET`, even if the data are correct.
     """
     value, problems = _validate(cls, data)
+    if nulls := [problem.path for problem in problems if _is_refused_null(data, problem)]:
+        return validate(cls, reduce(_without, nulls, data))
     plain = [problem for problem in problems if problem.is_warning]
     if not plain:
         return value, problems
@@ -72,6 +77,34 @@ def validate[S](cls: type[S], data: Any) -> tuple[S | None, list[ValidationProbl
         data = _with_secret(data, problem.path)
     value, problems = _validate(cls, data)
     return value, [*plain, *problems]
+
+
+def with_parsed_values(cls: type, data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of data with switches and numbers in the place of their texts. For data that are used without the dataclass."""
+    parsed = dict(data)
+    for name in data.keys() & list_keys(cls, ()):
+        settings: object = _validate(cls, {name: data[name]})[0] if isinstance(data[name], str) else None
+        if isinstance(value := getattr(settings, name, None), (bool, int, float)):
+            parsed[name] = value
+    return parsed
+
+
+def _is_refused_null(data: Any, problem: ValidationProblem) -> bool:
+    if not problem.path or problem.text.startswith(("unknown key", "wrong key")):
+        return False
+    for step in problem.path[:-1]:
+        data = data[step]
+    return isinstance(data, Mapping) and data.get(problem.path[-1], "") is None
+
+
+def _without(data: Any, path: DataPath) -> Any:
+    """Return a copy of the data without the key at `path`."""
+    copy: Any = dict(data) if isinstance(data, Mapping) else list(data)
+    if path[1:]:
+        copy[path[0]] = _without(data[path[0]], path[1:])
+    else:
+        del copy[path[0]]
+    return copy
 
 
 def _with_secret(data: Any, path: DataPath) -> Any:
@@ -97,7 +130,7 @@ def _validate[S](cls: type[S], data: Any) -> tuple[S | None, list[ValidationProb
 @cache
 def _model(cls: Any) -> type[BaseModel]:
     # The configuration also applies to the plain dataclasses in the model.
-    strict = ConfigDict(extra="forbid", arbitrary_types_allowed=True)
+    strict = ConfigDict(extra="forbid", arbitrary_types_allowed=True, allow_inf_nan=False)
     return create_model("Settings", __config__=strict, it=(cls, ...))
 
 
@@ -106,12 +139,20 @@ def _problems(cls: type, data: Any, error: ValidationError) -> list[ValidationPr
     for one in error.errors(include_url=False):
         kind, loc = one["type"], one["loc"][1:]
         path = _data_path(data, loc, whole=kind in {"missing", "unexpected_keyword_argument"})
-        text = _describe_error(cls, path, kind, one)
+        text = _hide_value(_describe_error(cls, path, kind, one), one["input"], path)
         if loc[-1:] == ("[key]",):
             text = f"wrong key: {text}"
         if text not in found.setdefault(path, []):
             found[path].append(text)
     return [ValidationProblem(path, " or ".join(_join_alternatives(texts))) for path, texts in found.items()]
+
+
+def _hide_value(text: str, value: object, path: DataPath) -> str:
+    """Mask a value that a message quotes, if it may be a password or have one."""
+    if not isinstance(value, str):
+        return text
+    is_secret = any(map(is_secret_key, path[-1:])) and not value.startswith("/")
+    return text.replace(repr(value), MASK if is_secret else repr(redact_line(value)))
 
 
 def _join_alternatives(texts: list[str]) -> list[str]:

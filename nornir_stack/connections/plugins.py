@@ -18,6 +18,7 @@ from nornir.core.plugins.connections import CONNECTIONS_PLUGIN_PATH, ConnectionP
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
 from nornir_stack.signatures import signature_of
+from nornir_stack.values import parse_switch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -66,6 +67,11 @@ class Plugin[C]:
             raise UsageError(
                 f"Unknown option '{unknown[0]}' of the connection '{self.name}'. Valid options: {', '.join(options)}."
             )
+        if isinstance(extras.get("sudo"), str):  # from another inventory plugin, which has not parsed it
+            try:
+                extras["sudo"] = parse_switch(extras["sudo"])
+            except ValueError as error:
+                raise UsageError(f"Option 'sudo' of the connection '{self.name}': {error}.") from None
         self.connection = self.connect(Login(hostname, username, password, port), **extras)
 
     def default_extras(self, configuration: Config | None) -> dict[str, Any]:

@@ -170,6 +170,7 @@ def check_data(problems: ProblemList, roles: Roles) -> None:
         _check(problems, sources.hosts, (name, "data"), host.data, (HostData, hint_for, sections))
     for name, group in inventory.groups.items():
         _check(problems, sources.groups, (name, "data"), group.data, (GroupData, hint_for, sections))
+        group.data.update(schema.with_parsed_values(GroupData, group.data))
         if name in ALWAYS_PEERS and group.data.get("take_turns") is False:
             text = f"the hosts of the role '{name}' always take turns, because they replace each other. Remove the key"
             problems.add_at(sources.groups, (name, "data", "take_turns"), text)

@@ -9,9 +9,11 @@ from pydantic import Field
 
 from nornir_stack import validation as schema
 from nornir_stack.entry_points import entry_points
+from nornir_stack.redaction import is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Port, Text
 from nornir_stack.text import near_miss
+from nornir_stack.values import parse_switch
 
 Seconds = Annotated[float, Field(gt=0)]
 
@@ -93,6 +95,21 @@ def option_problems(options: Mapping[str, Any]) -> Iterator[schema.ValidationPro
             yield from (problem.below(name, "extras") for problem in problems if not problem.is_warning)
         elif name not in (known := _plugins()) and (hint := near_miss(name, known)):
             yield schema.ValidationProblem((name,), f"unknown plugin{hint}")
+
+
+def convert_extras(plugin: str, extras: dict[str, Any] | None) -> dict[str, Any] | None:
+    """Return the `extras` as the plugin needs them: `sudo: no` is text in YAML, and any text is true in Python."""
+    if not extras:
+        return extras
+    if plugin in EXTRAS:
+        return schema.with_parsed_values(EXTRAS[plugin], extras)
+    if plugin == "netmiko":
+        return {key: parse_switch(value) if _is_switch(key, value) else value for key, value in extras.items()}
+    return extras
+
+
+def _is_switch(key: str, value: object) -> bool:
+    return isinstance(value, str) and value.lower() in {"yes", "no", "on", "off"} and not is_secret_key(key)
 
 
 def _plugins() -> set[str]:

@@ -8,6 +8,9 @@ from pathlib import Path
 from nornir.core.inventory import Inventory
 
 from nornir_stack.errors import SecretError
+from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.spelling import is_invisible
+from nornir_stack.inventory.yaml_source import Problem
 from nornir_stack.redaction import hide_in_outputs
 from nornir_stack.secret import Secret, resolve_reference
 
@@ -30,11 +33,28 @@ def hide_declared_secrets(inventory: Inventory, *, run_commands: bool = False) -
             hide_in_outputs(value)
 
 
+def check_declared_secrets(problems: ProblemList) -> None:
+    """Warn about secrets with characters that nobody sees. They are never removed: passwords and keys may derive from them."""
+    for secret in declared_secrets(problems.inventory):
+        value = peek(secret)
+        file, _, line = secret.where.rpartition(":")
+        has_margin = value != value.strip() and "\n" not in value.strip()
+        if line.isdecimal() and (has_margin or "\0" in value or any(map(is_invisible, value))):
+            text = (
+                f"the secret {secret.reference} has a space at one end, or an invisible character, which is a part of it."
+                " If it is new, delete that and save it as UTF-8. If hosts or backups use it already, keep it as it is."
+            )
+            problems.warnings.append(Problem(file, int(line), text))
+
+
 def declared_secrets(inventory: Inventory) -> list[Secret]:
     """List the references of an inventory, each once."""
     owners = (*inventory.hosts.values(), *inventory.groups.values(), inventory.defaults)
-    secrets = (secret for owner in owners for secret in _secrets_in(owner.dict()))
-    return list(dict.fromkeys(secrets))
+    places: list[object] = []
+    for owner in owners:
+        places += [owner.data, object.__getattribute__(owner, "password")]  # without the slow search in its groups
+        places += [[options.password, options.extras] for options in owner.connection_options.values()]
+    return list(dict.fromkeys(_secrets_in(places)))
 
 
 def _secrets_in(data: object) -> Iterator[Secret]:

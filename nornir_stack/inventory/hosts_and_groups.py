@@ -1,5 +1,6 @@
 """Read the entries of hosts.yaml, groups.yaml and defaults.yaml, and build Nornir's inventory."""
 
+import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from ipaddress import ip_address
@@ -12,8 +13,10 @@ from pydantic import AfterValidator, BeforeValidator
 from nornir_stack import validation as schema
 from nornir_stack.connections.passwords import StackHost, plain_passwords
 from nornir_stack.connections.routes import RoutedDefaults
-from nornir_stack.inventory.connection_options import option_problems
-from nornir_stack.inventory.yaml_source import Source, read_source
+from nornir_stack.inventory.connection_options import convert_extras, option_problems
+from nornir_stack.inventory.limits import MAX_DEPTH, MAX_INHERITED_GROUPS, find_overgrown_group
+from nornir_stack.inventory.spelling import similar_files
+from nornir_stack.inventory.yaml_source import Problem, Source, read_source
 from nornir_stack.redaction import MIN_LENGTH
 from nornir_stack.secret import Secret, is_reference
 from nornir_stack.selection import DeclaredGroups
@@ -40,6 +43,23 @@ def _check_password(value: Any) -> Any:
     raise ValueError(schema.describe_secret(value))  # pydantic's own error would show the value
 
 
+def _check_username(value: str) -> str:
+    if value != value.strip():
+        raise ValueError(f"{value!r} begins or ends with a space")
+    return value
+
+
+def _number_as_text(value: Any) -> Any:
+    return str(value) if type(value) is int else value
+
+
+def _text_as_number(value: Any) -> Any:
+    return int(value) if isinstance(value, str) and re.fullmatch(r"[1-9][0-9]{0,4}", value) else value
+
+
+# Nornir takes `port: "22"` and `username: 1001` too.
+Username = Annotated[Text, AfterValidator(_check_username), BeforeValidator(_number_as_text)]
+LoginPort = Annotated[Port, BeforeValidator(_text_as_number)]
 Hostname = Annotated[Text, AfterValidator(_unmistakable)]
 Password = Annotated[Secret | str, BeforeValidator(_check_password)]  # text stays text, as scripts for Nornir expect it
 
@@ -49,8 +69,8 @@ class Login:
     """Login data of a host."""
 
     hostname: Hostname | None = None  # the address or DNS name at which this machine reaches the host
-    port: Port | None = None  # of SSH
-    username: Text | None = None  # root, or a user with sudo
+    port: LoginPort | None = None  # of SSH
+    username: Username | None = None  # root, or a user with sudo
     password: Password | None = None  # for a login without a key
     platform: Text | None = None  # the device type, for netmiko
 
@@ -100,7 +120,14 @@ def read_sources(files: Sequence[Path], own_keys: DataKeys) -> Sources:
     if not host_file.exists():
         hosts = Source(str(host_file.parent), problems=hosts.problems)
         hosts.add_problem((), f"the folder has no {host_file.name}")
-    return Sources(hosts, read_source(group_file, is_foreign_in_entry), read_source(defaults_file, is_foreign))
+    sources = Sources(hosts, read_source(group_file, is_foreign_in_entry), read_source(defaults_file, is_foreign))
+    for file, source in zip(files, (sources.hosts, sources.groups, sources.defaults), strict=True):
+        reported = {problem.file for problem in source.problems}
+        for other in similar_files(file):
+            if other not in files and str(other) not in reported:
+                text = f"this file is not read. Move its content to {file.name}, or give it a name of its own."
+                source.near_misses.append(Problem(str(other), 0, text))
+    return sources
 
 
 def read_entries(source: Source, data_keys: DataKeys) -> dict[str, Entry]:
@@ -173,6 +200,11 @@ def build(sources: Sources, hosts: Mapping[str, Entry], groups: Mapping[str, Ent
     made_hosts = Hosts({name: StackHost(name=name, defaults=made_defaults, **_attributes(e)) for name, e in hosts.items()})
     for name, entry in groups.items():
         made_groups[name].groups = _parents(sources.groups, name, entry, made_groups, child=name)
+    if overgrown := find_overgrown_group(made_groups):
+        text = f"groups can be nested {MAX_DEPTH} levels deep, and inherit in {MAX_INHERITED_GROUPS} ways. Use fewer levels."
+        sources.groups.add_problem((overgrown,), text, overgrown)
+        for group in made_groups.values():
+            group.groups = ParentGroups()
     for name, entry in hosts.items():
         made_hosts[name].groups = _parents(sources.hosts, name, entry, made_groups)
     made_groups.declared = dict(made_hosts)
@@ -194,12 +226,18 @@ def _parents(source: Source, name: str, entry: Entry, groups: Groups, *, child: 
 
 
 def _within(group: Group, name: str) -> bool:
-    return group.name == name or any(_within(parent, name) for parent in group.groups)
+    """Tell whether a group is the one with this name, or inherits from it."""
+    visited, level = set[str](), {group}
+    while level and name not in visited:
+        visited |= {child.name for child in level}
+        level = {parent for child in level for parent in child.groups if parent.name not in visited}
+    return name in visited
 
 
 def _attributes(entry: DefaultsEntry) -> dict[str, Any]:
     options = {
-        name: ConnectionOptions(**_login(option), extras=option.extras) for name, option in entry.connection_options.items()
+        name: ConnectionOptions(**_login(option), extras=convert_extras(name, option.extras))
+        for name, option in entry.connection_options.items()
     }
     return {**_login(entry), "data": entry.data, "connection_options": options}
 

@@ -20,7 +20,7 @@ from nornir_stack.errors import InventoryError
 from nornir_stack.inventory.address_checks import check_addresses
 from nornir_stack.inventory.checks import check_hostnames, check_names, check_settings
 from nornir_stack.inventory.common_keys import check_data, data_keys
-from nornir_stack.inventory.declared_secrets import hide_declared_secrets
+from nornir_stack.inventory.declared_secrets import check_declared_secrets, hide_declared_secrets
 from nornir_stack.inventory.hosts_and_groups import (
     FILE_NAMES,
     DataKeys,
@@ -37,6 +37,7 @@ from nornir_stack.inventory.plain_secrets import check_plain_secrets
 from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import ExtraSettings, InstalledRoles, Roles, add_hostnames
 from nornir_stack.inventory.routes import add_routes
+from nornir_stack.inventory.unused_roles import check_unused_roles
 from nornir_stack.inventory.yaml_source import Problem
 lazy from nornir_stack.execution.dask.runner import DaskRunner
 lazy from nornir_stack.execution.runner import StackRunner
@@ -90,14 +91,15 @@ def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
         return LoadedInventory(str(path), empty, (*_import_problems(place, known), *error.found), (), {}, known)
     errors += [problem for source in files for problem in source.problems]
     warnings = [warning for source in files for warning in source.warnings]
+    near_misses = [warning for source in files for warning in source.near_misses]
     return LoadedInventory(
         path=str(path),
         inventory=problems.inventory,
         problems=merge_duplicates([*_import_problems(place, known), *errors, *problems.problems]),
-        warnings=merge_duplicates([*warnings, *problems.warnings]),
+        warnings=merge_duplicates([*warnings, *near_misses, *problems.warnings]),
         networks=networks,
         roles=known,
-        near_misses=merge_duplicates(problems.near_misses),
+        near_misses=merge_duplicates([*near_misses, *problems.near_misses]),
         config_file=config_file,
     )
 
@@ -120,6 +122,7 @@ def _check(problems: ProblemList, roles: Roles) -> dict[str, Network]:
     """Run all checks, and return the declared networks."""
     check_names(problems, roles)
     check_data(problems, roles)
+    check_unused_roles(problems, roles)
     add_hostnames(problems.inventory, roles)
     networks, found = read_networks(problems.inventory.defaults.data)
     for problem in found:
@@ -129,6 +132,7 @@ def _check(problems: ProblemList, roles: Roles) -> dict[str, Network]:
     check_hostnames(problems)
     add_routes(problems, settings_by_host)
     check_plain_secrets(problems)
+    check_declared_secrets(problems)
     return networks
 
 
@@ -205,14 +209,14 @@ class LoadedInventory:
 
 def merge_duplicates(problems: Iterable[Problem]) -> tuple[Problem, ...]:
     """Merge equal problems of several hosts. Sort them by file (hosts, groups, defaults) and line."""
-    hosts: dict[tuple[str, int, str], list[str]] = {}
+    hosts: dict[tuple[str, int, str], dict[str, None]] = {}
     found: dict[tuple[str, int, str], Problem] = {}
     for problem in problems:
         key = (problem.file, problem.line, problem.text)
         found.setdefault(key, problem)
-        if problem.host and problem.host not in hosts.setdefault(key, []):
-            hosts[key].append(problem.host)
-    merged = [_of(problem, hosts.get(key, [])) for key, problem in found.items()]
+        if problem.host:
+            hosts.setdefault(key, {})[problem.host] = None
+    merged = [_of(problem, list(hosts.get(key, ()))) for key, problem in found.items()]
     return tuple(sorted(merged, key=lambda problem: (_ORDER.get(Path(problem.file).name, 0), problem.file, problem.line)))
 
 

@@ -7,7 +7,6 @@ This module reads the nodes of ruamel.yaml instead of its data, because ruamel.y
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
@@ -17,8 +16,11 @@ from ruamel.yaml.nodes import MappingNode, ScalarNode, SequenceNode
 from ruamel.yaml.resolver import VersionedResolver
 
 from nornir_stack.errors import LaterFormatError, SecretError
+from nornir_stack.inventory import limits, spelling
+from nornir_stack.redaction import MASK, is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.text import format_size
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -30,13 +32,20 @@ if TYPE_CHECKING:
 
 _MERGE = "tag:yaml.org,2002:merge"
 _CORE = "tag:yaml.org,2002:"
+_NULL = "tag:yaml.org,2002:null"
 _TEXT = "tag:yaml.org,2002:str"
 # ruamel.yaml notices these errors only some lines after their cause. Their context begins at the cause.
 _LATE_ERRORS = ("while scanning a simple key", "while scanning a quoted scalar", "while parsing a flow")
 # YAML 1.2 reads 0660 as 660, and YAML 1.1 as 432. As text it reaches the host as written. Settings for numbers refuse it.
 _LEADING_ZERO = re.compile(r"0[0-9]+")
+# As a number, version 2.10 would be 2.1. Settings for numbers take this text too.
+_TRAILING_ZERO = re.compile(r"[0-9]+\.[0-9]*[1-9]0+")
+_NO_SPACE = re.compile(r"[a-z_]+:[^:]")
+_LOST_PASSWORD = re.compile(r"['\"]?\s*:\s+[#&]\S")
+_QUOTED = re.compile(r"'.{2,}'|\".{2,}\"")
+_USE_QUOTES = "If it is a password, put it in quotes."
 _KEY = re.compile(r"[^#]*:(\s|$)")
-_MAY_BE_SECRET = re.compile(r"pass|pw|secret|token|key|auth|credential|\S{40}", re.IGNORECASE)
+_MAY_BE_SECRET = re.compile(r"pass|pw|secret|token|key|auth|credential|community|://\S*@|\S{40}", re.IGNORECASE)
 INVENTORY_FORMAT = StoredFormat("the inventory")
 
 
@@ -61,13 +70,14 @@ class Problem:
 
 @dataclass
 class Source:
-    """A file as read. `lines` has the line of each key and list item by its path."""
+    """A file as read. `lines` has the line of each key and list item by its path. Runs show the warnings in `near_misses` too."""
 
     file: str
     data: dict[str, Any] = field(default_factory=dict)
     lines: dict[DataPath, int] = field(default_factory=dict)
     problems: list[Problem] = field(default_factory=list)
     warnings: list[Problem] = field(default_factory=list)
+    near_misses: list[Problem] = field(default_factory=list)
     unreadable: bool = False
 
     def line(self, path: DataPath) -> int:
@@ -95,19 +105,39 @@ def read_source(path: Path, is_foreign: Callable[[DataPath], bool] = lambda _: F
         return source
     text = ""
     try:
-        text = path.read_text(encoding="utf-8")
+        text = _read_text(path)
         INVENTORY_FORMAT.parse_text(text, where=path.name)
         root = _compose(text)
-    except MarkedYAMLError as error:
-        return _unreadable(source, *describe_yaml_error(error, text.splitlines()))
-    except (OSError, ValueError, YAMLError, LaterFormatError) as error:  # ValueError: bytes that are not UTF-8
-        return _unreadable(source, 0, f"cannot read the file: {error}")
-    if root is None:
+    except (OSError, ValueError, YAMLError, LaterFormatError) as error:
+        return _unreadable(source, *_describe_error(error, text))
+    if root is None or root.tag == _NULL:  # only comments, or `---`
         return source
     if not isinstance(root, MappingNode):
         return _unreadable(source, root.start_mark.line + 1, "expected a mapping")
-    source.data = _Reader(source, is_foreign).value(root, ())
+    source.data = _Reader(source, is_foreign, text).value(root, ())
     return source
+
+
+def _describe_error(error: Exception, text: str) -> tuple[int, str]:
+    match error:
+        case limits.LimitError():
+            return error.problem_mark.line + 1, error.problem
+        case UnicodeError():
+            return 0, "the file is not UTF-8 text. Save it as UTF-8, not as UTF-16, Unicode or ANSI."
+        case MarkedYAMLError():
+            return describe_yaml_error(error, text.splitlines())
+        case _:
+            return 0, f"cannot read the file: {error}"
+
+
+def _read_text(path: Path) -> str:
+    with path.open(encoding="utf-8-sig") as file:
+        text = file.read(limits.MAX_FILE_BYTES + 1)
+    if len(text) > limits.MAX_FILE_BYTES:
+        raise ValueError(f"it is larger than {format_size(limits.MAX_FILE_BYTES)}. Keep large data in files of their own.")
+    if "\0" in text:  # UTF-16 without a byte order mark
+        raise UnicodeError
+    return text
 
 
 class _Yaml12(VersionedResolver):
@@ -123,11 +153,21 @@ def _compose(text: str) -> Node | None:
     for the version.
     """
     if "%YAML" not in text:
-        fast = YAML(typ="safe")
-        fast.Resolver = _Yaml12
-        with suppress(YAMLError):
-            return cast("Node | None", fast.compose(text))
+        try:
+            limits.check_yaml(_fast_parser(), text)
+            return cast("Node | None", _fast_parser().compose(text))
+        except limits.LimitError:
+            raise
+        except YAMLError:
+            pass
+    limits.check_yaml(YAML(typ="safe", pure=True), text)
     return cast("Node | None", YAML(typ="safe", pure=True).compose(text))
+
+
+def _fast_parser() -> YAML:
+    parser = YAML(typ="safe")
+    parser.Resolver = _Yaml12
+    return parser
 
 
 def describe_yaml_error(error: MarkedYAMLError, lines: Sequence[str]) -> tuple[int, str]:
@@ -146,8 +186,11 @@ def describe_yaml_error(error: MarkedYAMLError, lines: Sequence[str]) -> tuple[i
     shown = lines[number].strip() if number >= 0 else ""
     # A line without a key can continue the value above it.
     above = "" if _KEY.match(shown) else next((line for line in reversed(lines[: max(number, 0)]) if _KEY.match(line)), "")
-    hint = f" in: {shown}" if shown and not _MAY_BE_SECRET.search(above + shown) else ""
-    return number + 1, f"YAML: {', '.join(filter(None, what))}{hint}"
+    text = ", ".join(filter(None, what))
+    if _MAY_BE_SECRET.search(above + shown):
+        # The parser quotes the name of an alias or a tag, as which it reads a password that begins with * or !.
+        return number + 1, f"YAML: {_QUOTED.sub(MASK, text) if re.search('alias|tag', text) else text}"
+    return number + 1, f"YAML: {text} in: {shown}" if shown else f"YAML: {text}"
 
 
 def _unreadable(source: Source, line: int, text: str) -> Source:
@@ -159,8 +202,9 @@ def _unreadable(source: Source, line: int, text: str) -> Source:
 class _Reader:
     """Convert nodes into plain data. Collect lines and errors."""
 
-    def __init__(self, source: Source, is_foreign: Callable[[DataPath], bool]) -> None:
+    def __init__(self, source: Source, is_foreign: Callable[[DataPath], bool], text: str) -> None:
         self.source = source
+        self.text = text.split("\n")
         self.is_foreign = is_foreign
         self.constructor = YAML(typ="safe", pure=True).constructor
         self.open: list[int] = []  # the parent nodes: an alias can point to one of them
@@ -181,20 +225,59 @@ class _Reader:
         if tag == "!secret":
             return self._secret(node)
         if not tag.startswith(_CORE):
-            self.add_problem(node, f"unknown tag {tag}. Only !secret is allowed.")
+            self.add_problem(node, f"a value that begins with ! is a tag, and only !secret is allowed. {_USE_QUOTES}")
             return None
         if isinstance(node, MappingNode):
             return self._mapping(node, path)
         if isinstance(node, SequenceNode):
             return [self.value(item, (*path, index)) for index, item in enumerate(node.value)]
-        if tag == _TEXT or (_LEADING_ZERO.fullmatch(node.value) and not self.is_foreign(path)):
+        return self._leaf(node, path)
+
+    def _leaf(self, node: Node, path: DataPath) -> Any:
+        if node.tag == _TEXT:
+            self._check_text(node, path)
+            return node.value
+        if (_LEADING_ZERO.fullmatch(node.value) or _TRAILING_ZERO.fullmatch(node.value)) and not self.is_foreign(path):
             return node.value
         return self._scalar(node)
+
+    def _check_text(self, node: Node, path: DataPath) -> None:
+        if spelling.is_quoted_secret(node.value):
+            self.add_problem(node, spelling.QUOTED_REFERENCE)
+        elif not node.value.isascii():
+            written = "".join(self.text[node.start_mark.line : node.end_mark.line + 1])
+            if problem := spelling.describe_pasted(node.value, written):
+                # Hosts may have a password with exactly these bytes already.
+                may_be_meant = self.is_foreign(path) or any(map(is_secret_key, path[-1:]))
+                self.add_problem(node, problem, warning=may_be_meant)
+
+    def _is_torn(self, node: MappingNode, number: int, path: DataPath) -> bool:
+        """Report a key without a value, if it is the rest of the value before it, or if its value was lost."""
+        key, value = node.value[number]
+        if value.tag != _NULL or value.value or not isinstance(key, ScalarNode):
+            return False
+        rest_of_line = "".join(self.text[key.end_mark.line : key.end_mark.line + 1])[key.end_mark.column :]
+        if is_secret_key(key.value) and _LOST_PASSWORD.match(rest_of_line):
+            self.add_problem(key, f"YAML drops a value that begins with # or &. {_USE_QUOTES}", warning=True)
+        if not node.flow_style or rest_of_line.lstrip().startswith(":"):
+            return False
+        key_before, value_before = node.value[number - 1]
+        is_ours = not self.is_foreign((*path, key.value))
+        follows_closely = number and value_before.end_mark.index + 1 == key.start_mark.index
+        if follows_closely and value_before.value and (is_ours or is_secret_key(key_before.value)):
+            self.add_problem(key, "between { and }, a comma ends the value. Put the value in quotes, and write 1,5 as 1.5")
+            return True
+        if is_ours and _NO_SPACE.match(key.value):
+            self.add_problem(key, f"write a space after '{key.value.partition(':')[0]}:'")
+            return True
+        return False
 
     def _mapping(self, node: MappingNode, path: DataPath) -> dict[str, Any]:
         result: dict[str, Any] = {}
         merged: dict[str, Any] = {}
-        for key_node, value_node in node.value:
+        for number, (key_node, value_node) in enumerate(node.value):
+            if self._is_torn(node, number, path):
+                continue
             if key_node.tag == _MERGE:
                 for part in self._merged(value_node, path):
                     merged = {**part, **merged}
@@ -223,13 +306,14 @@ class _Reader:
             return "?"
         if str(node.tag) != _TEXT and self.is_foreign(path):
             return self._scalar(node)
+        self._check_text(node, path)
         return str(node.value)
 
     def _scalar(self, node: Node) -> Any:
         try:
             return self.constructor.construct_object(node, deep=True)
-        except ValueError, YAMLError:
-            self.add_problem(node, f"{node.value!r} is not a valid {str(node.tag).removeprefix(_CORE)}")
+        except ValueError, LookupError, AttributeError, YAMLError:  # a tag such as !!bool accepts any text
+            self.add_problem(node, "YAML reads this as a date, a number or a tag, but it is not a valid one. Put it in quotes.")
             return None
 
     def _secret(self, node: Node) -> Secret | None:
@@ -241,5 +325,6 @@ class _Reader:
             self.add_problem(node, "!secret: expected env:NAME, file:PATH or cmd:COMMAND")
             return None
 
-    def add_problem(self, node: Node, text: str) -> None:
-        self.source.problems.append(Problem(self.source.file, node.start_mark.line + 1, text))
+    def add_problem(self, node: Node, text: str, *, warning: bool = False) -> None:
+        problems = self.source.near_misses if warning else self.source.problems
+        problems.append(Problem(self.source.file, node.start_mark.line + 1, text))

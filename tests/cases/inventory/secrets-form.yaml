@@ -7,4 +7,4 @@ hosts: |
 problems:
   - 'hosts.yaml:1: !secret: expected env:NAME, file:PATH or cmd:COMMAND'
   - 'hosts.yaml:2: !secret: expected env:NAME, file:PATH or cmd:COMMAND'
-  - 'hosts.yaml:3: unknown tag !vault. Only !secret is allowed.'
+  - 'hosts.yaml:3: a value that begins with ! is a tag, and only !secret is allowed. If it is a password, put it in quotes.'

@@ -1,0 +1,56 @@
+"""Find what YAML accepts, but reads differently than its writer meant. No message repeats a value, which may be a password."""
+
+import re
+import unicodedata
+from collections.abc import Iterator
+from pathlib import Path
+
+from nornir_stack.text import near_miss
+
+_QUOTED_SECRET = re.compile(r"\s*!?\s*secret\s+['\"]?(env|file|cmd):", re.IGNORECASE)
+_TYPOGRAPHIC_QUOTES = re.compile("[\u201c\u201e\u2018\u201a\u00ab].*[\u201c\u201d\u2018\u2019\u00bb]")
+_INVISIBLE = {"Zs", "Zl", "Zp", "Cf"}  # Unicode's spaces, and its marks without a width
+_YAML_SUFFIX = re.compile(r"(\.(ya?ml|txt))*$", re.IGNORECASE)
+QUOTED_REFERENCE = 'this text would itself become the password. Write `!secret` before the quotes: !secret "env:NAME"'
+
+
+def is_quoted_secret(text: str) -> bool:
+    """Tell whether a text was meant as the reference of a secret."""
+    return bool(_QUOTED_SECRET.match(text))
+
+
+def describe_pasted(text: str, written: str) -> str:
+    """Describe the characters of a web page or word processor at the ends of a text, or return ''.
+
+    Args:
+        text: The value.
+        written: Its lines in the file. A character that they have as an escape is meant.
+    """
+    if text.isascii():
+        return ""
+    for character in (text[0], text[-1]):
+        if is_invisible(character) and character in written:
+            code = f"{ord(character):04x}"
+            name = unicodedata.name(character).lower()
+            return f'the text begins or ends with an invisible {name}. Delete it. If it is meant, write "\\u{code}" in quotes'
+    if _TYPOGRAPHIC_QUOTES.fullmatch(text) and f'"{text}"' not in written and f"'{text}'" not in written:
+        return 'typographic quotes are a part of the text. Replace them by " or, if they are meant, put " around them'
+    return ""
+
+
+def is_invisible(character: str) -> bool:
+    """Tell whether a character looks like a space, or like nothing, without being a space of ASCII."""
+    return not character.isascii() and unicodedata.category(character) in _INVISIBLE
+
+
+def similar_files(path: Path) -> Iterator[Path]:
+    """Find the files that were probably meant to be `path`, such as `default.yaml` and `defaults.yaml.txt`."""
+    try:
+        others = sorted(path.parent.iterdir())
+    except OSError:
+        return
+    for other in others:
+        stem = _YAML_SUFFIX.sub("", other.name).strip().lower()
+        is_copy = stem.startswith((path.stem, ".")) and stem not in {path.stem, f"{path.stem}s"}  # hosts2.yaml, hosts.yaml~
+        if other.name != path.name and not is_copy and near_miss(stem, [path.stem]) and other.is_file():
+            yield other

@@ -1,0 +1,208 @@
+"""Inventories as people, editors and Windows write them. None is misread in silence, and none crashes."""
+
+import json
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from nornir_stack import Secret, settings_of
+from nornir_stack.connections.local import LocalPlugin
+from nornir_stack.inventory import load
+from nornir_stack.inventory.limits import MAX_DEPTH
+from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.openstack.config.settings import ConfigSettings
+from nornir_stack.tasks.openstack.config.values import format_values
+
+ELM = "elm: {hostname: 192.0.2.5}\n"
+NETWORK = "data: {networks: {data: {cidr: 192.0.2.0/24}}}"
+
+
+def read(folder, hosts=ELM, **others):
+    for name, text in {"hosts": hosts, **others}.items():
+        (folder / f"{name}.yaml").write_text(text)
+    return load(folder)
+
+
+def texts(problems):
+    return "\n".join(problem.text for problem in problems)
+
+
+def member(folder, settings):
+    hosts = f"elm: {{hostname: 192.0.2.5, groups: [db], data: {{galera: {settings}}}}}"
+    groups = "db: {data: {galera: {cluster_name: orchard, max_connections: 900}}}"
+    return read(folder, hosts, groups=groups, defaults=NETWORK)
+
+
+def test_no_means_no(tmp_path):
+    options = "{ssh: {extras: {sudo: no, connect_timeout: '5'}}, netmiko: {extras: {fast_cli: Off, secret: 'no'}}}"
+    hosts = f"elm: {{hostname: 192.0.2.5, connection_options: {options}}}"
+    inventory = read(tmp_path, hosts, groups="shop: {data: {take_turns: no}}").require().inventory
+    options = inventory.hosts["elm"].connection_options
+    assert options["ssh"].extras == {"sudo": False, "connect_timeout": 5.0}
+    assert options["netmiko"].extras == {"fast_cli": False, "secret": "no"}
+    assert inventory.groups["shop"].data["take_turns"] is False
+
+
+def test_no_means_no_with_another_inventory_plugin():
+    plugin = LocalPlugin()
+    plugin.open(None, None, None, None, None, {"sudo": "no"})
+    plugin.close()
+    assert not plugin.connection.by_sudo
+
+
+@pytest.mark.parametrize(
+    ("value", "present", "written"),
+    [("1.0", "3", "1.0"), ("0.0", "3", "0.0"), ("1.5", "3", "1.5"), ("2.10", "3", "2.10"), ("16.0", "16", "16")],
+)
+def test_a_number_stays_a_number(tmp_path, value, present, written):
+    loaded = read(tmp_path, f"elm: {{data: {{config: {{files: {{/a.conf: {{DEFAULT: {{ratio: {value}}}}}}}}}}}}}")
+    sections = settings_of(loaded.require().inventory.hosts["elm"], ConfigSettings).files["/a.conf"]
+    assert format_values(f"[DEFAULT]\nratio = {present}\n", sections, dialect="oslo") == {"DEFAULT": {"ratio": (written,)}}
+
+
+def test_a_server_option_can_be_a_fraction(tmp_path):
+    host = member(tmp_path, "{server_options: {long_query_time: 0.5}}").require().inventory.hosts["elm"]
+    assert settings_of(host, Galera).server_options == {"long_query_time": "0.5"}
+
+
+def test_null_removes_an_inherited_value(tmp_path):
+    host = member(tmp_path, "{max_connections: null}").require().inventory.hosts["elm"]
+    assert settings_of(host, Galera).max_connections == 500
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ("{cluster_name: null}", "cluster_name: missing"),
+        ("{max_conections: null}", "unknown key"),
+        ("{buffer_pool_size: 4096}", "4096M"),
+        ("{buffer_pool_size: 1,5G}", "a comma ends the value"),
+        ("{max_connections:10}", "write a space"),
+        ('{backup_password: "!secret env:APP"}', "before the quotes"),
+        ("{cluster_name: orchard\u00a0}", "no-break space"),
+        ("{cluster_name\u200b: orchard}", "zero width space"),
+        ("{cluster_name: \u201corchard\u201d}", "typographic quotes"),
+    ],
+)
+def test_the_message_names_the_cause(tmp_path, settings, message):
+    assert message in texts(member(tmp_path, settings).problems)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *(f"password: {text}" for text in ("!Plum7", "!!Plum7", "!a!Plum7", "*Plum7", "&Plum7", "#Plum7", "[Plum7", "@Plum7")),
+        "connection_options: {ssh: {password: ab,Plum7}}",
+        "connection_options: {ssh: {password:Plum7}}",
+        "connection_options: password:Plum7",
+        "data: {url: 'mysql://app:Plum7@db' x}",
+        "data: {connection: 'ssh://app:Plum7@db'}",
+    ],
+)
+def test_no_message_repeats_a_password(tmp_path, line):
+    loaded = read(tmp_path, f"elm:\n  hostname: 192.0.2.5\n  {line}\n")
+    messages = texts([*loaded.problems, *loaded.near_misses])
+    assert messages
+    assert "Plum7" not in messages
+
+
+def test_a_doubtful_secret_keeps_its_bytes(tmp_path):
+    (tmp_path / "word").write_text("sesame \n")
+    hosts = f"elm: {{hostname: 192.0.2.5, password: open\u00a0, data: {{word: !secret 'file:{tmp_path}/word'}}}}"
+    loaded = read(tmp_path, hosts).require()
+    assert "a space at one end" in texts(loaded.warnings)
+    assert "no-break space" in texts(loaded.warnings)
+    assert loaded.inventory.hosts["elm"].password == "open\u00a0"
+    assert Secret(f"file:{tmp_path}/word").reveal() == "sesame "
+
+
+@pytest.mark.parametrize("text", ["---\n", "---\n# later\n...\n", "\ufeff---\r\n", "null"])
+def test_a_file_can_be_empty(tmp_path, text):
+    assert not read(tmp_path, groups=text, defaults=text).problems
+
+
+def test_a_login_as_nornir_takes_it(tmp_path):
+    host = read(tmp_path, "elm: {hostname: 192.0.2.5, port: '2222', username: 1001}").require().inventory.hosts["elm"]
+    assert (host.port, host.username) == (2222, "1001")
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "cp1252"])
+def test_another_encoding_is_named(tmp_path, encoding):
+    (tmp_path / "hosts.yaml").write_text(ELM + "# Zürich" * (encoding == "cp1252"), encoding)
+    assert "Save it as UTF-8" in texts(load(tmp_path).problems)
+
+
+@pytest.mark.parametrize("name", ["default.yaml", "Defaults.yaml", "group.yml", "groups.yaml.txt", "groups", "hosts.yml"])
+def test_a_file_with_nearly_the_right_name_is_reported(tmp_path, name):
+    (tmp_path / name).touch()
+    assert [Path(problem.file).name for problem in read(tmp_path).near_misses] == [name]
+
+
+@pytest.mark.parametrize("name", ["hosts.yaml~", "hosts.yaml.bak", "hosts2.yaml", "clouds.yaml", "known_hosts", "config.yaml"])
+def test_other_files_are_not_reported(tmp_path, name):
+    (tmp_path / name).touch()
+    assert not read(tmp_path).warnings
+
+
+@pytest.mark.parametrize(
+    ("group", "data", "message"),
+    [
+        ("DB", "{}", "Did you mean 'db'?"),
+        ("load_balancer", "{}", "Did you mean 'loadbalancer'?"),
+        ("databases", "{galera: {cluster_name: orchard}}", "no host of the group has the role 'db'"),
+    ],
+)
+def test_a_group_that_gives_no_role_is_reported(tmp_path, group, data, message):
+    loaded = read(tmp_path, f"elm: {{hostname: 192.0.2.5, groups: [{group}]}}", groups=f"{group}: {{data: {data}}}")
+    assert message in texts(loaded.require().near_misses)
+
+
+def test_settings_of_a_role_without_hosts_are_checked(tmp_path):
+    loaded = read(tmp_path, defaults="data: {galera: {bufer_pool_size: 1G}}", groups="db: {data: {galera: {gcache_size: x}}}")
+    keys = [problem.text.partition(":")[0] for problem in loaded.require().warnings]
+    assert keys == ["galera.gcache_size", "galera.bufer_pool_size"]
+
+
+def _aliases(wrap):
+    return "r0: &r0 [a]\n" + "".join(f"r{level}: &r{level} {wrap(f'*r{level - 1}')}\n" for level in range(1, 100))
+
+
+@pytest.mark.parametrize(
+    ("groups", "message"),
+    [
+        ("a: " + "[" * 200_000, "levels deep"),
+        ("%YAML 1.1\n---\na: " + "{a: " * 400, "levels deep"),
+        ("a:\n" + "- " * 400, "levels deep"),
+        (_aliases(lambda alias: f"[{alias}]"), "levels deep"),
+        (_aliases(lambda alias: f"[{', '.join([alias] * 8)}]"), "aliases"),
+        ("g0: {}\n" + "".join(f"g{n + 1}: {{groups: [g{n}]}}\n" for n in range(MAX_DEPTH)), "groups can be nested"),
+        ("g0: {}\ng1: {}\n" + "".join(f"g{n + 2}: {{groups: [g{n}, g{n + 1}]}}\n" for n in range(50)), "groups can be nested"),
+    ],
+    ids=["lists", "directive", "block", "deep aliases", "wide aliases", "deep groups", "wide groups"],
+)
+def test_limits(tmp_path, groups, message):
+    assert message in texts(read(tmp_path, groups=groups).problems)
+
+
+def test_a_file_without_an_end_is_refused(tmp_path):
+    (tmp_path / "hosts.yaml").symlink_to("/dev/zero")
+    assert "larger than 32M" in texts(load(tmp_path).problems)
+
+
+def test_many_hosts_can_share_an_anchor(tmp_path):
+    shared = json.dumps({f"key{number}": number for number in range(100)})
+    hosts = "".join(f"h{number}: {{data: *all}}\n" for number in range(600))
+    assert not read(tmp_path, f"first: {{data: &all {shared}}}\n{hosts}").problems
+
+
+PIECES = [*"{}[],:#&*!|>'\"\t\u00a0", "\n", "\n  ", "- ", "? ", ": ", "<<: ", "!!int ", "!!bool ", "!secret ", "null", "1.10"]
+KEYS = ["elm: ", "data: ", "groups: ", "password: ", "port: ", "system: ", "connection_options: ", "ssh: ", "extras: "]
+
+
+@given(st.lists(st.sampled_from([*PIECES, *KEYS]), max_size=14).map("".join))
+def test_any_text_gives_an_inventory_or_problems(text):
+    with TemporaryDirectory() as folder:
+        read(Path(folder), f"elm:\n  {text}", defaults=text)
