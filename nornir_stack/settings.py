@@ -131,10 +131,10 @@ OptionValue = Annotated[Line | int, BeforeValidator(_fraction_as_text, json_sche
 # A blank, a quote, `$`, `;`, `=`, `%` or `#` has a meaning in some of these files: shells, exports(5), haproxy.cfg, systemd units,
 # Galera's provider options.
 AbsolutePath = Annotated[str, matching(r"/[\w./+:@~-]*", "an absolute path (letters, digits and _ . / + : @ ~ -)")]
-# Of a file on this machine.
+# Of a file on this machine. It reaches no file of a host, so its folders can have any name.
 LocalPath = Annotated[
     str,
-    matching(r"~?/[\w./+:@~-]*", "an absolute path, or one that begins with ~/ (letters, digits and _ . / + : @ ~ -)"),
+    matching(r"~?/[^\x00-\x1f\x7f\x85\u2028\u2029]*", "an absolute path, or one that begins with ~/"),
     AfterValidator(os.path.expanduser),
 ]
 PathPattern = Annotated[str, matching(r"/[\w./+:@~*?\[\]-]*", "an absolute path, also with the wildcards * ? [ ]")]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import dataclass
 from ipaddress import IPv4Address
@@ -30,6 +31,8 @@ _TEMPLATES = Environment(
 )
 # In the folder itself, so that it also holds if the root of the repository is further up.
 _IGNORE_ALL = "\n# Passwords and keys do not belong in git. Keep a copy in another place.\n*\n"
+_PLAIN = re.compile(r"([A-Za-z/]|~/)[\w./+@=~-]*([ :][\w./+@=~-]+)*", re.ASCII)
+_YAML_WORDS = {"null", "true", "false", "yes", "no", "on", "off"}  # openstacksdk reads YAML 1.1, which has the last four
 _NAME_SERVER = "9.9.9.9"
 _DNS_NAME = re.compile(r"([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]{2,63}")
 
@@ -41,6 +44,15 @@ class Sizes:
     memory: str
     buffer_pool: str
     workers: int
+
+
+def _quoted(text: str) -> str:
+    """Quote a text, unless YAML reads it as this text at any place. A folder can be called `a, b` or `#1`, and a cloud `null`."""
+    is_plain = _PLAIN.fullmatch(text) and text.lower() not in _YAML_WORDS
+    return text if is_plain else json.dumps(text, ensure_ascii=False)
+
+
+_TEMPLATES.filters["quoted"] = _quoted
 
 
 def sizes_for(memory: int) -> Sizes:

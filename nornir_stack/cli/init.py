@@ -68,6 +68,8 @@ def command(args: Namespace) -> int:
     folder = Path(args.folder).expanduser().absolute()
     if given := [option for option in (*QUESTIONS, "uplink") if getattr(args, option) is not None and not args.cloud]:
         raise UsageError(f"--{given[0].replace('_', '-')} is only valid with --cloud")
+    if not str(folder).isprintable():
+        raise UsageError(f"The path {str(folder)!r} has an invisible character, or is not UTF-8. Choose another folder.")
     if args.cloud:
         return _write_cloud(args, folder)
     found = _read_source(args)
