@@ -46,6 +46,7 @@ from .errors import LaterFormatError as LaterFormatError
 from .errors import LibvirtError as LibvirtError
 from .errors import LockedError as LockedError
 from .errors import NornirStackError as NornirStackError
+from .errors import OutputTooLongError as OutputTooLongError
 from .errors import RefusedError as RefusedError
 from .errors import RollbackError as RollbackError
 from .errors import RolledBackError as RolledBackError

@@ -12,6 +12,7 @@ from nornir_stack.secret import Secret, require_no_placeholder
 
 _MAX_LINE = 2000  # of a command in an error. The cause follows it
 _MAX_SUMMARY = 2000
+MAX_OUTPUT = 64 << 20  # a report holds several copies of an output, for each host
 
 
 @dataclass(frozen=True)
@@ -28,6 +29,7 @@ class Command:
     stdin: str | bytes | Secret | None = field(default=None, repr=False)
     label: str = ""
     secret_output: bool = False
+    max_output: int | None = MAX_OUTPUT  # bytes. A command that prints more is ended
 
     def __post_init__(self) -> None:
         words: tuple[object, ...] = self.argv

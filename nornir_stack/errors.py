@@ -166,6 +166,10 @@ class CommandError(NornirStackError):
         self.output = output
 
 
+class OutputTooLongError(NornirStackError):
+    """A command printed more than its limit, and was ended."""
+
+
 class DatabaseError(NornirStackError):
     """A database server answered with an error, or did not answer although its host does. `code` is the number of the error."""
 

@@ -96,7 +96,7 @@ def read_command(path: str, limit: int | None = None, *, checksum: bool = False,
     if not path.startswith("/"):
         raise UsageError(f"The path of a file on a host must be absolute: {path!r}")
     words = ("" if limit is None else str(limit), "yes" if checksum else "", "yes" if any_link else "")
-    return sh(_READ_STATE, path, HOST_FOLDER, *words, label=f"read {path}")
+    return replace(sh(_READ_STATE, path, HOST_FOLDER, *words, label=f"read {path}"), max_output=None)
 
 
 def check_output(host: str, output: Output) -> Output:

@@ -18,9 +18,11 @@ from nornir_stack.errors import (
     ConnectionLostError,
     ConnectReason,
     NornirStackError,
+    OutputTooLongError,
     TimedOutError,
 )
 from nornir_stack.secret import reveal
+from nornir_stack.text import format_size
 
 if TYPE_CHECKING:
     import socket
@@ -75,6 +77,7 @@ class ShellConnection:
 
         Raises:
             TimedOutError: The message says whether the command was ended. The connection stays usable.
+            OutputTooLongError: The output exceeds `max_output` of the command.
             CancelledError: `interrupt` was called.
             ConnectionLostError: The command may still run on the host.
         """
@@ -89,6 +92,7 @@ class ShellConnection:
                 timeout=None if timeout is None else max(timeout - (time.monotonic() - started), 0.0),
                 line=command.line,
                 before=before,
+                limit=command.max_output,
             )
             if reply.has_background_writers:
                 self._replace_session()
@@ -181,11 +185,12 @@ class ShellConnection:
         timeout: float | None,
         line: str,
         before: Callable[[], None] | None = None,
+        limit: int | None = None,
     ) -> Reply:
         session = self._ready_session()
         if before is not None:
             before()
-        pending, reply = session.exchange(script, mark, stdin)
+        pending, reply = session.exchange(script, mark, stdin, limit=limit)
         self._running = pending
         if self._interrupted:
             pending.woken.set()
@@ -197,7 +202,7 @@ class ShellConnection:
         finally:
             self._running = None
         interrupted, self._interrupted = self._interrupted, False  # the exchanges that end the command are not interrupted
-        if pending.done:
+        if pending.done and not reply.is_too_long:
             return reply
         name = self._transport.name
         if session.ended:
@@ -206,6 +211,11 @@ class ShellConnection:
             raise ConnectionLostError(f"{name}: {reason} while `{line}` ran. The command may still run on the host.")
         ended = self._end_command(session, pending, reply)
         outcome = "The command was ended." if ended else "The command could not be ended and may still run on the host."
+        if reply.is_too_long:
+            raise OutputTooLongError(
+                f"{name}: `{line}` printed more than {format_size(limit or 0)}. {outcome} Filter its output, or redirect it to a"
+                " file on the host."
+            )
         if interrupted:
             raise CancelledError(f"{name}: `{line}` was interrupted. {outcome}")
         raise TimedOutError(f"{name}: `{line}` did not end within {timeout:.3g} s. {outcome}")
@@ -235,7 +245,7 @@ class ShellConnection:
 
     def _end_command(self, session: Session, pending: PendingReply, reply: Reply) -> bool:
         """End the running command through a second shell. Return whether the first shell confirmed its end."""
-        if self.alive and not session.ended:
+        if self.alive and not session.ended and not pending.done:
             with suppress(NornirStackError):  # for example, sudo's password cannot be read
                 second = Session(self._transport, self._sudo)
                 args = (str(session.pid), "1" if pending.streamed else "")

@@ -76,9 +76,12 @@ class Reply:
     Args:
         mark: The mark in the command's script.
         streamed: The command has a long stdin, which it waits for. `began` then says when to write it.
+        limit: The most bytes to keep. After more, `is_too_long` is true, and only the end of the command is looked for.
     """
 
-    def __init__(self, mark: str, *, streamed: bool = False) -> None:
+    def __init__(self, mark: str, *, streamed: bool = False, limit: int | None = None) -> None:
+        self.limit = limit
+        self.is_too_long = False
         self._begin, self._end = f"{mark}b\n".encode(), f"{mark}e".encode()
         self._buffers = (bytearray(), bytearray())
         self._searched = [0, 0]
@@ -95,7 +98,17 @@ class Reply:
                 self._seek_end_of_stderr()
             elif self.began or self._seek_begin():
                 self._seek_end_of_stdout()
+            self._limit_length()
         return all(self._ended)
+
+    def _limit_length(self) -> None:
+        # What follows the searched part of a stream may be its mark.
+        lengths = [len(self._buffers[stream]) if self._ended[stream] else self._searched[stream] for stream in (0, 1)]
+        self.is_too_long |= self.limit is not None and sum(lengths) > self.limit
+        if self.is_too_long:
+            for buffer, length in zip(self._buffers, lengths, strict=True):
+                del buffer[:length]
+            self._searched = [0, 0]
 
     @property
     def out(self) -> bytes:

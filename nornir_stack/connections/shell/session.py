@@ -125,9 +125,9 @@ class Session:
             ConnectReason.SUDO,
         )
 
-    def exchange(self, script: bytes, mark: str, stdin: bytes = b"") -> tuple[PendingReply, Reply]:
-        """Send a script. The reply is complete when the PendingReply is woken and done."""
-        reply = Reply(mark, streamed=bool(stdin))
+    def exchange(self, script: bytes, mark: str, stdin: bytes = b"", *, limit: int | None = None) -> tuple[PendingReply, Reply]:
+        """Send a script. The reply is complete when the PendingReply is woken and done. An output above `limit` wakes it too."""
+        reply = Reply(mark, streamed=bool(stdin), limit=limit)
         pending = PendingReply(lambda data, stderr: self._feed(reply, data, stderr=stderr), stdin)
         self._pending = pending
         self._process.write(script)
@@ -155,7 +155,10 @@ class Session:
         return not self._pending.done
 
     def _feed(self, reply: Reply, data: bytes, *, stderr: bool) -> bool:
+        was_too_long = reply.is_too_long
         done = reply.feed(data, stderr=stderr)
+        if reply.is_too_long and not was_too_long and not done:
+            self._pending.woken.set()
         if reply.began and self._pending.stdin:
             stdin, self._pending.stdin = self._pending.stdin, b""
             for at in range(0, len(stdin), _PIECE):

@@ -26,6 +26,7 @@ from nornir_stack.errors import (
     ConnectionLostError,
     ConnectReason,
     LockedError,
+    OutputTooLongError,
     SecretError,
     TimedOutError,
 )
@@ -197,6 +198,13 @@ def test_fifty_megabytes_with_both_streams(shell: ShellConnection) -> None:
     output = shell.run(sh("head -c 50000000 /dev/zero & head -c 3000000 /dev/zero >&2; wait"), timeout=60)
     assert (len(output.out), len(output.err)) == (50_000_000, 3_000_000)
     assert answers(shell)
+
+
+@pytest.mark.parametrize("script", ["yes", "yes >&2", "head -c 100001 /dev/zero"])
+def test_too_much_output_ends_the_command_and_not_the_connection(shell, script):
+    with pytest.raises(OutputTooLongError, match=r"printed more than 98K\. The command was ended"):
+        shell.run(Command(("sh", "-c", script), max_output=100_000), timeout=60)
+    assert len(shell.run(Command(("head", "-c", "100000", "/dev/zero"), max_output=100_000)).out) == 100_000
 
 
 def test_the_environment_does_not_depend_on_the_login(monkeypatch: pytest.MonkeyPatch) -> None:
