@@ -187,7 +187,8 @@ def _known_hosts_files(options: asyncssh.SSHClientConnectionOptions) -> list[str
     if not isinstance(known, (str, list)):
         return []
     if known:
-        return [known] if isinstance(known, str) else known
+        # As in OpenSSH, a file that ssh_config lists need not exist.
+        return [known] if isinstance(known, str) else [name for name in known if Path(name).expanduser().exists()]
     file = Path("~/.ssh/known_hosts").expanduser()
     return [str(file)] if os.access(file, os.R_OK) else []
 
@@ -203,7 +204,7 @@ def _parse_known_hosts(states: tuple[tuple[str, int, int, int], ...]) -> asyncss
     """Parse the files. Skip damaged lines, as OpenSSH does: asyncssh would refuse all hosts."""
     known = asyncssh.SSHKnownHosts()
     for name, *_ in states:
-        for line in Path(name).expanduser().read_text("utf-8", "replace").splitlines():
+        for line in Path(name).expanduser().read_text("utf-8-sig", "replace").splitlines():
             with contextlib.suppress(ValueError):
                 known.load(line)
     return known

@@ -206,6 +206,14 @@ def test_the_host_key_check_cannot_be_disabled(server: SshServer, tmp_path: Path
         opened(server, known_hosts=None, config=[str(config)])
 
 
+def test_files_of_ssh_config_need_not_exist(server, tmp_path):
+    """OpenSSH skips them too."""
+    config = tmp_path / "config"
+    keys = f"IdentityFile {tmp_path}/retired\nIdentityFile {server.client_key}\n"
+    config.write_text(f"{keys}UserKnownHostsFile {tmp_path}/gone {server.known_hosts}\n")
+    opened(server, known_hosts=None, client_keys=None, config=[str(config)]).close()
+
+
 def test_ssh_config_is_read(server: SshServer, tmp_path: Path) -> None:
     """An alias with another address, port and user works as a hostname."""
     config = tmp_path / "config"
