@@ -27,7 +27,7 @@ _parts: set[str] = set()
 # A host's output could otherwise rewrite a terminal (ECMA-48), or show a line in another order than programs read it (Unicode's
 # bidirectional controls, CVE-2021-42574). Tabs and line ends stay.
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)")
-_ASSIGNMENT = re.compile(r"(?P<before>\s*(?:[#;]\s*)?(?P<key>[^=:\s#;][^=:]*?)\s*[=:]\s*)(?P<value>.*)")
+_ASSIGNMENT = re.compile(r"(?P<before>\s*(?:[#;]\s*)?(?P<key>[^=:\s#;][^=:]*+)[=:]\s*)(?P<value>.*)")
 # HAProxy and keepalived: the password is the last word of a line
 _PASSWORD_DIRECTIVE = re.compile(
     r"(?P<before>\s*(?:#\s*)?(?:stats\s+auth\s+[^:\s]+:|user\s+\S+\s+(?:insecure-)?password\s+|auth_pass\s+)).+"
@@ -202,11 +202,11 @@ def redact_line(line: str) -> str:
         found = _PASSWORD_DIRECTIVE.fullmatch(line)
     if found:
         return f"{found['before']}{MASK}"
-    return _URL_PASSWORD.sub(rf"\1{MASK}\2", line)
+    return _URL_PASSWORD.sub(rf"\1{MASK}\2", line) if "@" in line else line
 
 
 def _is_secret(key: str, value: str) -> bool:
-    return is_secret_key(key.strip("'\"")) and not is_harmless_value(value)
+    return is_secret_key(key.rstrip().strip("'\"")) and not is_harmless_value(value)
 
 
 def is_secret_key(key: object) -> bool:

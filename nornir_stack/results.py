@@ -25,6 +25,7 @@ from nornir_stack.redaction import redact, redact_data, redact_fields
 from nornir_stack.stored_formats import StoredFormat
 lazy from nornir_stack.reports.html import render_fragment, render_survey
 lazy from nornir_stack.reports.notebook import is_shown
+lazy from nornir_stack.reports.summary import summary_line
 lazy from nornir_stack.reports.terminal import report_text
 lazy from nornir_stack.reports.values import short_text
 
@@ -541,6 +542,11 @@ def unreached_hosts(stages: Sequence[StageReport]) -> tuple[str, ...]:
                 reasons.setdefault(host.reason, []).append(host.host)
         found += [f"{', '.join(hosts)} not reached in {stage.name}: {reason}" for reason, hosts in reasons.items()]
     return tuple(found)
+
+
+def summarize(report: Report) -> str:
+    """Return the line that lists a run in the history."""
+    return summary_line(report).plain
 
 
 def function_name(task: Callable[..., Any]) -> str:

@@ -29,8 +29,9 @@ def command(args: Namespace) -> int:
     if args.list:
         if args.json or args.output != "table":
             raise UsageError("--list prints only a table. For other formats, name a run: nornir-stack report RUN --output json")
+        summaries = history.read_summaries(known)
         for run in known:
-            print_line(_line(run))
+            print_line(f"{run}  {summaries[run]}" if run in summaries else _line(run))
         return 0
     if args.site:
         return _write_site(args.site, known)

@@ -9,7 +9,7 @@ import shutil
 import threading
 import time
 import weakref
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -19,17 +19,18 @@ from pydantic_core import to_jsonable_python
 
 from nornir_stack.errors import UsageError
 from nornir_stack.paths import state_folder
-from nornir_stack.results import Report
+from nornir_stack.results import Report, summarize
 from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from nornir_stack.execution.events import Event
 
 MAX_RUNS = 500  # and as many dry runs, and as many runs of each scheduled job
 _CHAIN_BYTES = 100  # the name of a folder has at most 255 bytes, with the time and the job
 _INVENTORY = "inventory"  # the file with the folder of the inventory
+_SUMMARY = "summary"  # the file with the line of a run in lists, which would otherwise read each report
 _EVENT_FORMAT = StoredFormat("an event")
 _STAMP = re.compile(r"\d{8}T\d{6}")  # the start of a run's name
 _KIND = re.compile(r"-[0-9a-f]{4}((?:-dry)?(?:@[^@]*)?)$")  # the end of a run's name, after its token
@@ -69,6 +70,7 @@ class RunRecord:
         with self.tolerate_disk_errors("the report"):
             part.write_text(report.to_json(indent=None), encoding="utf-8")
             part.replace(self.folder / "report.json")
+            (self.folder / _SUMMARY).write_text(f"{summarize(report)}\n", encoding="utf-8", errors="backslashreplace")
 
     @contextmanager
     def tolerate_disk_errors(self, what: str) -> Iterator[None]:
@@ -123,14 +125,28 @@ def list_runs(inventory: str = "") -> list[str]:
         inventory: Only runs of the inventory in this folder, and those without a known inventory.
     """
     folder = state_folder() / "runs"
-    found = sorted(path for path in folder.iterdir() if _STAMP.match(path.name)) if folder.is_dir() else []
+    names = sorted(path.name for path in folder.iterdir() if _STAMP.match(path.name)) if folder.is_dir() else []
     wanted = str(Path(inventory).expanduser().resolve()) if inventory else ""
-    return [path.name for path in found if not wanted or _inventory_of(path) in {wanted, ""}]
+    return [name for name in names if not wanted or _read_note(f"{folder}/{name}/{_INVENTORY}") in {wanted, ""}]
 
 
-def _inventory_of(folder: Path) -> str:
+def read_summaries(runs: Iterable[str]) -> dict[str, str]:
+    """Map runs to their lines in a list. Runs without a complete line or a report are left out."""
+    folder = state_folder() / "runs"
+    summaries = {}
+    for run in runs:
+        line = _read_note(f"{folder}/{run}/{_SUMMARY}")
+        with suppress(OSError):
+            if line.endswith("\n") and os.stat(f"{folder}/{run}/report.json").st_size:  # noqa: PTH116  as in _read_note
+                summaries[run] = line.removesuffix("\n")
+    return summaries
+
+
+def _read_note(path: str) -> str:
+    """Read a small file, or return ''. With pathlib, a list of runs takes twice as long."""
     try:
-        return (folder / _INVENTORY).read_text(encoding="utf-8")
+        with open(path, "rb", buffering=0) as file:  # noqa: PTH123
+            return file.read().decode("utf-8", "replace")
     except OSError:
         return ""
 

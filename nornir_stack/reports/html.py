@@ -6,6 +6,7 @@ Everything can be read without scripts. The page has a script that filters, and 
 from __future__ import annotations
 
 import re
+from collections import Counter, defaultdict
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -215,24 +216,24 @@ def _cell(status: Status, now: str, title: str = "", *, dry_run: bool) -> dict[s
 
 def _details(stage: StageReport, *, dry_run: bool) -> list[dict[str, Any]]:
     """List what the tasks of a stage did. Hosts on which a task did the same share an entry."""
-    entries: list[dict[str, Any]] = []
-    names: list[list[str]] = []
+    entries: dict[str, dict[str, Any]] = {}
     for host in stage.hosts:
         for entry in [_entry(task, dry_run=dry_run) for task in host.tasks] or _reason(host):
-            if entry not in entries:
-                entries.append(entry)
-                names.append([])
-            names[entries.index(entry)].append(host.host)
-    return [{**entry, "hosts": hosts} for entry, hosts in zip(entries, names, strict=True)]
+            entries.setdefault(repr(entry), {**entry, "hosts": []})["hosts"].append(host.host)
+    return list(entries.values())
 
 
 def _add_anchors(stages: list[dict[str, Any]]) -> None:
     """Give each stage and each of its entries an address in the page. It is the same in each run of a chain."""
     used: set[str] = set()
+    counts: Counter[str] = Counter()
 
     def anchor(*words: str) -> str:
         name = re.sub(r"[^a-z0-9]+", "-", " ".join(words).lower()).strip("-")
-        free = next(one for one in (name, *(f"{name}-{number}" for number in range(2, len(used) + 3))) if one not in used)
+        free = name
+        while free in used:
+            counts[name] += 1
+            free = f"{name}-{counts[name] + 1}"
         used.add(free)
         return free
 
@@ -244,11 +245,16 @@ def _add_anchors(stages: list[dict[str, Any]]) -> None:
 
 def _by_host(report: Report, stages: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """List what each host did, in all stages."""
+    steps = defaultdict(list)
+    for stage in stages:
+        for entry in stage["details"]:
+            for host in dict.fromkeys(entry["hosts"]):
+                steps[host].append((stage, entry))
     return [
         {
             "name": host,
             "cell": _cell(status, "", dry_run=report.dry_run),
-            "steps": [(stage, entry) for stage in stages for entry in stage["details"] if host in entry["hosts"]],
+            "steps": steps[host],
         }
         for host, status in report.hosts.items()
     ]

@@ -142,7 +142,7 @@ def _stages(report: Report, encoding: str) -> Table:
         status = Text(f"{symbol} {word}", style=style)
         counts = count_hosts(stage.status, hosts, dry_run=report.dry_run) or "none"
         spent = format_duration(stage.duration) if stage.duration else ""
-        table.add_row(stage.name, status, counts, str(changes) if changes else "", spent)
+        table.add_row(Text(stage.name), status, Text(counts), str(changes) if changes else "", spent)
     return table
 
 

@@ -159,3 +159,15 @@ def test_report_files_are_private_until_the_operator_publishes_them(place, capsy
     main(["report", "--site", str(place / "site")])
     new = set((place / "site").rglob("*.html")) - set(files)
     assert {file.stat().st_mode & 0o777 for file in new} == {0o640}
+
+
+def test_the_list_of_runs_does_not_read_their_reports(place, capsys, monkeypatch):
+    """A run without a stored summary has the same line."""
+    printed(capsys, "true")
+    with monkeypatch.context() as patch:
+        patch.delattr("nornir_stack.execution.history.read_report")
+        main(["report", "--list"])
+    listed = capsys.readouterr().out
+    next((place / "state").rglob("summary")).unlink()
+    main(["report", "--list"])
+    assert capsys.readouterr().out == listed
