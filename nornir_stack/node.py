@@ -368,7 +368,7 @@ class Node:
 
         A file with a secret is never readable by all users. A new one gets the mode 0600, or 0640 if `owner` has a group. An old one
         loses the rights of others. If that would leave only root, the write is refused unless `mode` or `owner` is given.
-        A weak secret, such as `admin` or `node1`, counts only after a word such as `password`. Give `mode` for it.
+        In plain text, a weak secret such as `admin` counts only after a word such as `password`. Pass a Secret, or give `mode`.
 
         Args:
             path: Absolute.

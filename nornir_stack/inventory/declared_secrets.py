@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from nornir.core.inventory import Inventory
+from nornir.core.inventory import Defaults, Host, Inventory
 
 from nornir_stack.errors import SecretError
 from nornir_stack.inventory.problems import ProblemList
@@ -49,7 +49,7 @@ def check_declared_secrets(problems: ProblemList) -> None:
 
 def declared_secrets(inventory: Inventory) -> list[Secret]:
     """List the references of an inventory, each once."""
-    owners = (*inventory.hosts.values(), *inventory.groups.values(), inventory.defaults)
+    owners: list[Host | Defaults] = [*inventory.hosts.values(), *inventory.groups.values(), inventory.defaults]
     places: list[object] = []
     for owner in owners:
         places += [owner.data, object.__getattribute__(owner, "password")]  # without the slow search in its groups

@@ -69,7 +69,7 @@ class Login:
     """Login data of a host."""
 
     hostname: Hostname | None = None  # the address or DNS name at which this machine reaches the host
-    port: LoginPort | None = None  # of SSH
+    port: LoginPort | None = None  # of SSH, by default 22
     username: Username | None = None  # root, or a user with sudo
     password: Password | None = None  # for a login without a key
     platform: Text | None = None  # the device type, for netmiko
