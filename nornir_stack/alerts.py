@@ -21,10 +21,9 @@ from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.notifications import notify
 from nornir_stack.paths import state_folder
 from nornir_stack.redaction import redact_fields
-from nornir_stack.reports.formatting import format_duration
 from nornir_stack.results import Report, Status
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.text import join_words
+from nornir_stack.text import format_duration, join_words
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence

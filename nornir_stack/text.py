@@ -15,6 +15,7 @@ from nornir_stack.values import parse_time
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+_MINUTE, _HOUR, _DAY = 60, 3600, 86400
 _AGE = re.compile(r"([0-9]{1,5})d")
 
 _SLIP = 0.8  # difflib's ratio for one wrong letter of five
@@ -143,16 +144,41 @@ def format_size(count: float) -> str:
     return f"{count:.0f} bytes"
 
 
+def format_duration(seconds: float, *, roughly: bool = False) -> str:
+    """Format a duration: `41.2 s`, `3 min 05 s`, `1 h 02 min`, `3 d 04 h`. Roughly, it is whole minutes, hours or days.
+
+    >>> format_duration(185.2), format_duration(185.2, roughly=True)
+    ('3 min 05 s', '3 minutes')
+    """
+    if roughly:
+        return _format_roughly(seconds)
+    if round(seconds, 1) < _MINUTE:
+        return f"{seconds:.1f} s"
+    whole = round(seconds)
+    if whole < _HOUR:
+        return f"{whole // _MINUTE} min {whole % _MINUTE:02d} s"
+    if whole < 2 * _DAY:
+        return f"{whole // _HOUR} h {whole % _HOUR // _MINUTE:02d} min"
+    return f"{whole // _DAY} d {whole % _DAY // _HOUR:02d} h"
+
+
+def _format_roughly(seconds: float) -> str:
+    unit, length = "minute", _MINUTE
+    if seconds >= _DAY:
+        unit, length = "day", _DAY
+    elif seconds >= 2 * _HOUR:
+        unit, length = "hour", _HOUR
+    count = max(round(seconds / length), 1)
+    return f"1 {unit}" if count == 1 else f"{count} {unit}s"
+
+
 def format_days(count: float) -> str:
     """Format a number of days.
 
     >>> format_days(12.2), format_days(1), format_days(0.2)
     ('12 days', '1 day', '5 hours')
     """
-    if count < 1:
-        hours = max(round(count * 24), 1)
-        return f"{hours} hour{'s' if hours > 1 else ''}"
-    return f"{round(count)} day{'s' if round(count) > 1 else ''}"
+    return format_duration(count * _DAY, roughly=True)
 
 
 def format_diff(title: str, removed: Iterable[str] = (), added: Iterable[str] = ()) -> str:

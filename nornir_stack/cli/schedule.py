@@ -33,7 +33,6 @@ from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
 from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.notifications import ping
-from nornir_stack.reports.formatting import format_duration
 from nornir_stack.scheduler.files import (
     CRONTABS,
     UNITS,
@@ -48,7 +47,7 @@ from nornir_stack.scheduler.files import (
     unit_name,
 )
 from nornir_stack.scheduler.jobs import fitting_jobs
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import did_you_mean, format_duration
 lazy from nornir_stack.cli.parser import build
 
 if TYPE_CHECKING:

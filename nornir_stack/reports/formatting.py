@@ -10,7 +10,7 @@ from rich.text import Text
 
 from nornir_stack.redaction import MASK
 from nornir_stack.results import Status
-from nornir_stack.text import format_size
+from nornir_stack.text import format_duration, format_size
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -50,18 +50,6 @@ def escape_unencodable(text: str, encoding: str | None) -> str:
     """
     encoding = encoding or "utf-8"
     return text.encode(encoding, "backslashreplace").decode(encoding)
-
-
-def format_duration(seconds: float) -> str:
-    """Format a duration: `0.4 s`, `41.2 s`, `3 min 05 s`, `1 h 02 min`.
-
-    >>> format_duration(185.2)
-    '3 min 05 s'
-    """
-    if seconds < 59.95:  # noqa: PLR2004  above, it would become 60.0 s
-        return f"{seconds:.1f} s"
-    minutes, rest = divmod(round(seconds), 60)
-    return f"{minutes} min {rest:02d} s" if minutes < 60 else f"{minutes // 60} h {minutes % 60:02d} min"  # noqa: PLR2004
 
 
 def format_transfer(*, done_bytes: int, total_bytes: int, bytes_per_second: float) -> str:

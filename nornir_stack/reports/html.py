@@ -14,13 +14,14 @@ from typing import TYPE_CHECKING, Any
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
 
-from nornir_stack.reports.formatting import format_duration, status_symbol, status_text
+from nornir_stack.reports.formatting import status_symbol, status_text
 from nornir_stack.reports.headline import advice, answer_of, headline, short_summary
 from nornir_stack.reports.summary import summary_line
 from nornir_stack.reports.terminal import count_changes, format_start_time, sections
 from nornir_stack.reports.timeline import build_timeline
 from nornir_stack.reports.values import answer_table, cell_style, final_values, rows_by_field, split_table, value_fields
 from nornir_stack.results import Status, to_plain_data
+from nornir_stack.text import format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

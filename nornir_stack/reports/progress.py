@@ -18,13 +18,13 @@ from nornir_stack.reports.formatting import (
     ABORTING,
     count_hosts,
     escape_unencodable,
-    format_duration,
     format_transfer,
     stage_status,
 )
 from nornir_stack.reports.kernel import notebook_shell
 from nornir_stack.reports.tree import Tree
 from nornir_stack.results import Status
+from nornir_stack.text import format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -7,9 +7,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
-from nornir_stack.reports.formatting import format_duration, status_symbol, status_text
+from nornir_stack.reports.formatting import status_symbol, status_text
 from nornir_stack.reports.headline import Failure, find_failures, headline
 from nornir_stack.reports.html import render_page, render_table, verdict
+from nornir_stack.text import format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping

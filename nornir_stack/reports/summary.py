@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from nornir_stack.reports.formatting import count_statuses, format_duration, format_hosts
+from nornir_stack.reports.formatting import count_statuses, format_hosts
 from nornir_stack.reports.grouped_changes import group_changes
 from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, next_step
 from nornir_stack.reports.values import answer_table, cell_style, final_values
 from nornir_stack.results import Status, unreached_hosts
-from nornir_stack.text import advised_chain, shorten_list
+from nornir_stack.text import advised_chain, format_duration, shorten_list
 
 if TYPE_CHECKING:
     from nornir_stack.results import Report, StageReport

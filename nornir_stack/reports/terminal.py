@@ -16,7 +16,6 @@ from nornir_stack.reports.formatting import (
     color_diff,
     count_hosts,
     escape_unencodable,
-    format_duration,
     stage_status,
     status_style,
 )
@@ -26,6 +25,7 @@ from nornir_stack.reports.summary import summary_line, summary_lines
 from nornir_stack.reports.tree import tree_lines
 from nornir_stack.reports.values import value_rows
 from nornir_stack.results import Status, unreached_hosts
+from nornir_stack.text import format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

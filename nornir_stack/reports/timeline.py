@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from nornir_stack.reports.formatting import format_duration
+from nornir_stack.text import format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from nornir_stack.reports.formatting import format_duration, on_hosts, stage_status
+from nornir_stack.reports.formatting import on_hosts, stage_status
 from nornir_stack.results import Status
+from nornir_stack.text import format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -29,7 +29,7 @@ from nornir_stack.tasks.galera.backups.windows import describe_windows, find_win
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.text import join_words
+from nornir_stack.text import format_duration, join_words
 from nornir_stack.values import parse_duration
 
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs
@@ -170,7 +170,7 @@ def describe_backups(survey: Survey[BackupStore], password: str = "", members: C
     """
     rows = sorted(((one, host) for host, store in survey.items() for one in store.backups), key=lambda row: row[0].label)
     lines = [
-        f"{host} {one.label}: {one.kind} backup of {one.cluster} from {one.member}, {format_age(survey[host].now - one.finished)}"
+        f"{host} {one.label}: {one.kind} backup of {one.cluster} from {one.member}, {format_duration(survey[host].now - one.finished)}"
         f" old, {format_size(one.size)}, {one.uuid}:{one.seqno}, {_restorability(one, survey[host], password, members)}."
         for one, host in reversed(rows)
     ]
@@ -201,7 +201,9 @@ def age_problems(survey: Survey[BackupStore], max_seconds: int) -> list[str]:
     age = survey[host].now - one.finished
     if age <= max_seconds:
         return stream_problems(survey, one.label)
-    return [f"The newest backup ({one.label} on {host}) is {format_age(age)} old. The limit is {format_age(max_seconds)}."]
+    return [
+        f"The newest backup ({one.label} on {host}) is {format_duration(age)} old. The limit is {format_duration(max_seconds)}."
+    ]
 
 
 def stream_problems(survey: Survey[BackupStore], newest: str = "") -> list[str]:
@@ -215,17 +217,5 @@ def stream_problems(survey: Survey[BackupStore], newest: str = "") -> list[str]:
     label, time, age = max(found, default=("", 0, 0))
     if age <= _STREAM_SECONDS:
         return []
-    problem = f"The binary logs after {label} are stored only up to {format_time(time)} UTC, {format_age(age)} ago."
+    problem = f"The binary logs after {label} are stored only up to {format_time(time)} UTC, {format_duration(age)} ago."
     return [f"{problem} Make a new backup in the same place."]
-
-
-def format_age(seconds: int) -> str:
-    """Format seconds in a suitable unit.
-
-    >>> format_age(93600)
-    '26.0 h'
-    """
-    for unit, size in (("d", 86400), ("h", 3600), ("min", 60)):
-        if seconds >= 2 * size:
-            return f"{seconds / size:.1f} {unit}"
-    return f"{seconds} s"

@@ -20,7 +20,7 @@ from nornir_stack.tasks.galera.setup.certificates import (
     with_library_tls,
 )
 from nornir_stack.tasks.galera.steps.checks import members_except
-from nornir_stack.text import join_words, parse_lists
+from nornir_stack.text import format_duration, join_words, parse_lists
 
 WARNING_SECONDS = 14 * 86400
 READ_CERTIFICATE = read_script("tls_check.sh")
@@ -200,11 +200,12 @@ def _certificate_problems(host: str, one: TlsState) -> list[str]:
     if not certificate.issuer and one.authorities:
         problems.append(f"{host}: no CA in the member's CA file signed its certificate. Add the CA to the file.")
     if one.now < certificate.begins:
-        problems.append(
-            f"{host}: the certificate is valid only in {_days(certificate.begins - one.now)}. Check the host's clock."
-        )
+        wait = format_duration(certificate.begins - one.now, roughly=True)
+        problems.append(f"{host}: the certificate is valid only in {wait}. Check the host's clock.")
     if one.now >= certificate.ends:
-        problems.append(f"{host}: the certificate expired {_days(one.now - certificate.ends)} ago. Renew it.")
+        problems.append(
+            f"{host}: the certificate expired {format_duration(one.now - certificate.ends, roughly=True)} ago. Renew it."
+        )
     if one.sst_method == "mariabackup" and certificate.common_name != one.address:
         problems.append(
             f"{host}: the certificate's common name is {certificate.common_name or 'empty'}. It must be the member's address"
@@ -262,8 +263,8 @@ def _untrusted_issuers(survey: Survey[TlsState]) -> list[str]:
 def expiring_certificates(survey: Survey[TlsState]) -> list[str]:
     """Find certificates that expire soon. After that, a restarted member cannot join."""
     found = [(host, one.certificate.ends - one.now) for host, one in survey.items() if one.tls and one.certificate]
-    return [f"{host}: the certificate expires in {_days(left)}. Renew it." for host, left in found if left < WARNING_SECONDS]
-
-
-def _days(seconds: int) -> str:
-    return f"{seconds / 86400:.0f} days" if seconds >= 2 * 86400 else f"{seconds / 3600:.0f} hours"
+    return [
+        f"{host}: the certificate expires in {format_duration(left, roughly=True)}. Renew it."
+        for host, left in found
+        if left < WARNING_SECONDS
+    ]

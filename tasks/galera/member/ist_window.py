@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from nornir_stack.settings import Size
 from nornir_stack.tasks.galera.member.metrics import Counters
-from nornir_stack.text import format_days
+from nornir_stack.text import format_duration
 
 _SHORTEST = 600  # A reboot with updates takes up to ten minutes.
 _MEASURED = 3600  # The average of a shorter time may only show the import of a dump.
@@ -22,15 +22,9 @@ def describe_ist_window(members: Iterable[Counters]) -> tuple[str, bool]:
     rate = longest.written / longest.uptime
     seconds = min(one.gcache_size for one in known) / rate
     if seconds >= _SHORTEST or longest.uptime < _MEASURED:
-        return f"A member can be away for about {_format_duration(seconds)} and catch up by IST.", False
+        return f"A member can be away for about {format_duration(seconds, roughly=True)} and catch up by IST.", False
     enough = Size(1 << int(rate * 3600).bit_length())
     return (
-        f"A member can be away for only about {_format_duration(seconds)}. After that it needs a complete copy (SST)."
+        f"A member can be away for only about {format_duration(seconds, roughly=True)}. After that it needs a complete copy (SST)."
         f" For one hour, set galera.gcache_size to {enough}."
     ), True
-
-
-def _format_duration(seconds: float) -> str:
-    """Format seconds as minutes, hours or days."""
-    minutes = max(round(seconds / 60), 1)
-    return f"{minutes} minute{'s' * (minutes > 1)}" if minutes < 120 else format_days(seconds / 86_400)  # noqa: PLR2004  two hours

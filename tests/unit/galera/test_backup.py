@@ -46,7 +46,6 @@ from nornir_stack.tasks.galera.backups.verify import build_manifest
 from nornir_stack.tasks.galera.list_backups import (
     age_problems,
     describe_backups,
-    format_age,
     parse_age,
     place_problems,
 )
@@ -397,13 +396,12 @@ def test_backup_age() -> None:
     """The newest restorable backup counts, on any host. Without a restorable backup there is a problem."""
     assert newest_backup(rows_of(FULL, TWO)) == ("store", FULL)
     assert age_problems(rows_of(FULL, now=NOW + 3600), 7200) == []
-    assert "3.0 h old. The limit is 2.0 h" in age_problems(rows_of(FULL, now=NOW + 3 * 3600), 7200)[0]
+    assert "3 h 00 min old. The limit is 2 h 00 min" in age_problems(rows_of(FULL, now=NOW + 3 * 3600), 7200)[0]
     assert age_problems(rows_of(TWO), 7200) == ["There is no restorable backup."]
     said = " ".join(describe_backups(Survey({"db1": shelf(FULL, TWO)}, {"db2": "unreachable"})))
     assert "verified" in said
     assert "not restorable" in said
     assert (parse_age("26h"), parse_age("90m"), parse_age("2d")) == (93600, 5400, 172800)
-    assert [format_age(one) for one in (30, 180, 7200, 3 * DAY)] == ["30 s", "3.0 min", "2.0 h", "3.0 d"]
     for wrong in ("26", "h", "", "1w"):
         with pytest.raises(UsageError):
             parse_age(wrong)

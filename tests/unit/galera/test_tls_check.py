@@ -56,7 +56,7 @@ def test_compatible_members() -> None:
         (other(2, matches_key=False), "the private key does not belong to the certificate"),
         (other(2, issuer=""), "no CA in the member's CA file signed its certificate"),
         (other(2, begins=NOW + 3 * 86400), "the certificate is valid only in 3 days"),
-        (other(2, ends=NOW), "the certificate expired 0 hours ago"),
+        (other(2, ends=NOW), "the certificate expired 1 minute ago"),
         (other(2, common_name="db2.example"), "common name is db2.example. It must be the member's address 10.0.0.2"),
         (other(2, common_name=""), "common name is empty"),
         (other(2, issuer="BB:BB", authorities=("BB:BB",)), "db1 and db3 cannot verify its certificate"),

@@ -14,10 +14,10 @@ import pytest
 from rich.console import Console
 
 from nornir_stack.execution.events import Event
-from nornir_stack.reports.formatting import format_duration
 from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.progress import LiveProgress, PlainProgress, show_progress
 from nornir_stack.results import Status
+from nornir_stack.text import format_duration
 from tests.unit import made_up
 from tests.unit.fleets import fleet
 
@@ -66,7 +66,15 @@ def part_end(status: Status, problems: tuple[str, ...] = (), **hosts: Status) ->
 
 @pytest.mark.parametrize(
     ("seconds", "text"),
-    [(0, "0.0 s"), (41.23, "41.2 s"), (59.94, "59.9 s"), (59.96, "1 min 00 s"), (185.2, "3 min 05 s"), (3725, "1 h 02 min")],
+    [
+        (0, "0.0 s"),
+        (41.23, "41.2 s"),
+        (59.94, "59.9 s"),
+        (59.96, "1 min 00 s"),
+        (185.2, "3 min 05 s"),
+        (3725, "1 h 02 min"),
+        (273_600, "3 d 04 h"),
+    ],
 )
 def test_durations(seconds: float, text: str) -> None:
     """60 seconds are a minute, even after rounding."""
