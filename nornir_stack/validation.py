@@ -189,6 +189,8 @@ def _describe_error(cls: type, path: DataPath, kind: str, error: Any) -> str:
         return describe_secret(value)
     if kind == "value_error":
         return str(context["error"])
+    if kind == "int_type" and isinstance(value, str) and re.fullmatch("[1-9][0-9]*", value):
+        return f"expected a whole number, found the text {value!r}. Remove the quotes"
     return _COMPLETE_SENTENCES.get(kind) or f"{_describe_expected(kind, error, context)}{_describe_found(value)}"
 
 

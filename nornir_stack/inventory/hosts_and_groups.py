@@ -46,6 +46,8 @@ def _check_password(value: Any) -> Any:
 def _check_username(value: str) -> str:
     if value != value.strip():
         raise ValueError(f"{value!r} begins or ends with a space")
+    if " #" in value:  # an ini file of Ansible keeps it as a part of the value
+        raise ValueError(f"{value!r} ends with a comment. Remove it")
     return value
 
 

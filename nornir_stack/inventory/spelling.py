@@ -10,6 +10,7 @@ from nornir_stack.text import near_miss
 _QUOTED_SECRET = re.compile(r"\s*!?\s*secret\s+['\"]?(env|file|cmd):", re.IGNORECASE)
 _TYPOGRAPHIC_QUOTES = re.compile("[\u201c\u201e\u2018\u201a\u00ab].*[\u201c\u201d\u2018\u2019\u00bb]")
 _INVISIBLE = {"Zs", "Zl", "Zp", "Cf"}  # Unicode's spaces, and its marks without a width
+_SPACES_OF_SYNTAX = re.compile(r"^\s+|[:-]\s")
 _YAML_SUFFIX = re.compile(r"(\.(ya?ml|txt))*$", re.IGNORECASE)
 QUOTED_REFERENCE = 'this text would itself become the password. Write `!secret` before the quotes: !secret "env:NAME"'
 
@@ -35,6 +36,16 @@ def describe_pasted(text: str, written: str) -> str:
             return f'the text begins or ends with an invisible {name}. Delete it. If it is meant, write "\\u{code}" in quotes'
     if _TYPOGRAPHIC_QUOTES.fullmatch(text) and f'"{text}"' not in written and f"'{text}'" not in written:
         return 'typographic quotes are a part of the text. Replace them by " or, if they are meant, put " around them'
+    return ""
+
+
+def describe_wrong_space(line: str) -> str:
+    """Describe a character that looks like the spaces of YAML's syntax, but is none. Return '' if the line has none."""
+    if "\t" in line[: len(line) - len(line.lstrip())] and line.strip():
+        return "the line is indented with a tab. Use spaces."
+    for space in _SPACES_OF_SYNTAX.findall(line):
+        if character := next(filter(is_invisible, space), ""):
+            return f"the line has a {unicodedata.name(character).lower()}. Replace it by a normal space."
     return ""
 
 

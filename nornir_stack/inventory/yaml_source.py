@@ -187,6 +187,9 @@ def describe_yaml_error(error: MarkedYAMLError, lines: Sequence[str]) -> tuple[i
     # A line without a key can continue the value above it.
     above = "" if _KEY.match(shown) else next((line for line in reversed(lines[: max(number, 0)]) if _KEY.match(line)), "")
     text = ", ".join(filter(None, what))
+    for near in range(max(number - 1, 0), number + 1):  # the parser often notices them one line later
+        if cause := spelling.describe_wrong_space(lines[near]):
+            return near + 1, f"YAML: {cause}"
     if _MAY_BE_SECRET.search(above + shown):
         # The parser quotes the name of an alias or a tag, as which it reads a password that begins with * or !.
         return number + 1, f"YAML: {_QUOTED.sub(MASK, text) if re.search('alias|tag', text) else text}"

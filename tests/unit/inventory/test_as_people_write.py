@@ -80,6 +80,7 @@ def test_null_removes_an_inherited_value(tmp_path):
         ("{max_conections: null}", "unknown key"),
         ("{buffer_pool_size: 4096}", "4096M"),
         ("{buffer_pool_size: 1,5G}", "a comma ends the value"),
+        ("{max_connections: '10'}", "Remove the quotes"),
         ("{max_connections:10}", "write a space"),
         ('{backup_password: "!secret env:APP"}', "before the quotes"),
         ("{cluster_name: orchard\u00a0}", "no-break space"),
@@ -107,6 +108,15 @@ def test_no_message_repeats_a_password(tmp_path, line):
     messages = texts([*loaded.problems, *loaded.near_misses])
     assert messages
     assert "Plum7" not in messages
+
+
+@pytest.mark.parametrize(
+    ("lines", "message"),
+    [("  hostname:\u00a0elm\n  port: 22", "no-break space"), ("\tport: 22", "a tab"), ("  username: 'ann # new'", "a comment")],
+)
+def test_a_line_that_looks_right_is_explained(tmp_path, lines, message):
+    (problem,) = read(tmp_path, f"elm:\n{lines}\n").problems
+    assert (problem.line, message in problem.text) == (2, True)
 
 
 def test_a_doubtful_secret_keeps_its_bytes(tmp_path):
