@@ -159,6 +159,8 @@ def _client_options(
     )
     try:
         options = create()
+    except UnicodeDecodeError:
+        raise UsageError(f"{', '.join(config or ())} or a file that it includes is not UTF-8 text. Save it as UTF-8.") from None
     except asyncssh.KeyImportError:
         if not (agent := os.environ.get("SSH_AUTH_SOCK")):
             raise
@@ -206,7 +208,7 @@ def _parse_known_hosts(states: tuple[tuple[str, int, int, int], ...]) -> asyncss
     for name, *_ in states:
         for line in Path(name).expanduser().read_text("utf-8-sig", "replace").splitlines():
             with contextlib.suppress(ValueError):
-                known.load(line)
+                known.load(line.encode("ascii", "backslashreplace").decode())  # it refuses a comment with an umlaut
     return known
 
 

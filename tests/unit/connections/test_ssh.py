@@ -581,3 +581,24 @@ def test_the_remedy_for_a_missing_key(tmp_path: Path, key: str, remedy: str) -> 
     with pytest.raises(AuthenticationError) as raised:
         SshPlugin().open("127.0.0.1", USER, None, 22, None, {"client_keys": [str(tmp_path / key)], "config": []})
     assert str(raised.value).endswith(remedy)
+
+
+@pytest.mark.parametrize("end", [" J\u00fcrgen's laptop".encode(), b" J\xfcrgen", b" # new\r", b"\t"])
+def test_a_host_key_can_have_any_comment(server, end):
+    file = Path(server.known_hosts)
+    file.write_bytes(b" ".join(file.read_bytes().split()[:3]) + end + b"\n")
+    opened(server).close()
+
+
+@pytest.mark.parametrize("line", ["# J\u00fcrgen".encode(), b"Compression no # slow\r", b"Include /nowhere/*"])
+def test_ssh_config_as_openssh_takes_it(server, tmp_path, line):
+    config = tmp_path / "config"
+    config.write_bytes(line + b"\n")
+    opened(server, config=[str(config)]).close()
+
+
+def test_ssh_config_in_another_encoding_is_named(server, tmp_path):
+    config = tmp_path / "config"
+    config.write_bytes(b"# J\xfcrgen\n")
+    with pytest.raises(UsageError, match=r"/config or a file .* Save it as UTF-8"):
+        opened(server, config=[str(config)])
