@@ -38,7 +38,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, Strict, StringConst
 from pydantic_core import core_schema
 
 from nornir_stack.errors import InventoryError
-from nornir_stack.validation import validate
+from nornir_stack.validation import DataPath, ValidationProblem, list_keys, validate
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -189,11 +189,31 @@ def settings_of[S: Settings](host: Host, cls: type[S]) -> S:
     Raises:
         InventoryError: The data have errors, such as `db1: galera.buffer_pool_size: expected ...`.
     """
-    value, problems = validate(cls, raw_settings(host, cls))
+    value, problems = validate_settings(host, cls)
     if value is None:
         errors = [problem for problem in problems if not problem.is_warning]
         raise InventoryError([f"{host.name}: {join_path(cls.key, *error.path)}: {error.text}" for error in errors])
     return value
+
+
+def validate_settings[S: Settings](host: Host, cls: type[S]) -> tuple[S | None, list[ValidationProblem]]:
+    """Return the settings of a host, or None, and their problems.
+
+    Null restores the default of a setting, and removes an inherited entry. A new entry without a value, such as the name of a user
+    alone, stays an error.
+    """
+
+    def can_remove(path: DataPath) -> bool:
+        is_inherited = any(_has_value(layer, (cls.key, *path)) for layer in data_layers(host))
+        return is_inherited or path[-1] in list_keys(cls, path[:-1])
+
+    return validate(cls, raw_settings(host, cls), can_remove=can_remove)
+
+
+def _has_value(data: Any, path: DataPath) -> bool:
+    for step in path:
+        data = data.get(step) if isinstance(data, Mapping) else None
+    return data is not None
 
 
 def raw_settings(host: Host, cls: type[Settings]) -> Any:

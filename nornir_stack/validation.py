@@ -2,7 +2,7 @@
 
 import dataclasses
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache, reduce
 from typing import Any, NamedTuple, cast, get_args, get_type_hints
 
@@ -60,15 +60,17 @@ class ValidationProblem(NamedTuple):
         return ValidationProblem((*above, *self.path), self.text)
 
 
-def validate[S](cls: type[S], data: Any) -> tuple[S | None, list[ValidationProblem]]:
+def validate[S](
+    cls: type[S], data: Any, *, can_remove: Callable[[DataPath], bool] = lambda _: False
+) -> tuple[S | None, list[ValidationProblem]]:
     """Convert data to a dataclass, which may contain others. Return None and all problems if the data are wrong.
 
-    An unknown key is a problem. So is a ValueError from a `__post_init__`. A key with null counts as absent, unless its type
-    allows None. Text in the place of a secret becomes a secret, and
+    An unknown key is a problem. So is a ValueError from a `__post_init__`. Null at a path whose type does not allow it
+    removes the key, if `can_remove` agrees. Text in the place of a secret becomes a secret, and
     is redacted from now on. The list has such a place with the text `PLAIN_SECRET`, even if the data are correct.
     """
     value, problems = _validate(cls, data)
-    if nulls := [problem.path for problem in problems if _is_refused_null(data, problem)]:
+    if nulls := [problem.path for problem in problems if _is_refused_null(data, problem) and can_remove(problem.path)]:
         return validate(cls, reduce(_without, nulls, data))
     plain = [problem for problem in problems if problem.is_warning]
     if not plain:

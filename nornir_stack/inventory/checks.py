@@ -11,7 +11,7 @@ from nornir_stack import validation as schema
 from nornir_stack.connections import login_parameters
 from nornir_stack.inventory.common_keys import OWN_KEYS
 from nornir_stack.inventory.roles import EVERYONE, classes_of, has_role
-from nornir_stack.settings import raw_settings
+from nornir_stack.settings import validate_settings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -101,7 +101,7 @@ def _validate_all(
             by_groups[groups] = dict.fromkeys(cls for _, cls in classes_of(host, roles))
         for cls, shared in by_groups[groups].items():
             is_own = cls.key in data or hasattr(cls, "from_host")
-            value, found = schema.validate(cls, raw_settings(host, cls)) if is_own or shared is None else shared
+            value, found = validate_settings(host, cls) if is_own or shared is None else shared
             if not is_own:
                 by_groups[groups][cls] = value, found
             yield host, cls, value, found

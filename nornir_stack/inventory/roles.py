@@ -16,8 +16,7 @@ from nornir.core.inventory import ConnectionOptions
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import InventoryError
 from nornir_stack.selection import ROLE_ENTRY_POINTS
-from nornir_stack.settings import AddressClaim, Settings, raw_settings, settings_of
-from nornir_stack.validation import validate
+from nornir_stack.settings import AddressClaim, Settings, settings_of, validate_settings
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -110,7 +109,7 @@ def add_hostnames(inventory: Inventory, roles: Roles) -> None:
     """Set the hostname of hosts without one whose settings have an address. Errors in the settings are reported elsewhere."""
     for host in (host for host in inventory.hosts.values() if not host.hostname):
         for cls in (cls for _, cls in classes_of(host, roles) if not host.hostname and hasattr(cls, "login_addresses")):
-            settings, _ = validate(cls, raw_settings(host, cls))
+            settings, _ = validate_settings(host, cls)
             if settings is not None:
                 host.hostname, address = settings.login_addresses()
                 options = host.connection_options.setdefault("ssh", ConnectionOptions())

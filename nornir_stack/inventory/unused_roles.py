@@ -62,6 +62,6 @@ def _check_values(problems: ProblemList, source: Source, path: schema.DataPath, 
     if not isinstance(value, dict):
         return
     name = str(path[0]) if source is problems.sources.groups else ""
-    for problem in schema.validate(cls, value)[1]:
+    for problem in schema.validate(cls, value, can_remove=lambda _: True)[1]:
         if problem.path and problem.text != schema.MISSING and not problem.is_warning:
             problems.add_at(source, (*path, *problem.path), problem.text, name, warning=True)

@@ -15,6 +15,7 @@ from nornir_stack.inventory.limits import MAX_DEPTH
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.config.values import format_values
+from nornir_stack.tasks.system.settings import System
 
 ELM = "elm: {hostname: 192.0.2.5}\n"
 NETWORK = "data: {networks: {data: {cidr: 192.0.2.0/24}}}"
@@ -73,10 +74,17 @@ def test_null_removes_an_inherited_value(tmp_path):
     assert settings_of(host, Galera).max_connections == 500
 
 
+def test_null_removes_an_inherited_entry(tmp_path):
+    hosts = "elm: {hostname: 192.0.2.5, data: {system: {sysctl: {vm.swappiness: null}}}}"
+    loaded = read(tmp_path, hosts, defaults="data: {system: {sysctl: {vm.swappiness: 1, fs.nr_open: 9}}}").require()
+    assert settings_of(loaded.inventory.hosts["elm"], System).sysctl == {"fs.nr_open": 9}
+
+
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
         ("{cluster_name: null}", "cluster_name: missing"),
+        ("{server_options: {sync_binlog: null}}", "found nothing"),
         ("{max_conections: null}", "unknown key"),
         ("{buffer_pool_size: 4096}", "4096M"),
         ("{buffer_pool_size: 1,5G}", "a comma ends the value"),
