@@ -21,7 +21,6 @@ from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
 from nornir_stack.secret import Secret, reveal, trace_secrets
 from nornir_stack.unfiltered import unfiltered
-from nornir_stack.values import parse_mode
 
 if TYPE_CHECKING:
     import socket
@@ -597,10 +596,6 @@ class Node:
 def _require_text_mode(path: str, mode: object) -> None:
     if not isinstance(mode, str):
         raise UsageError(f'{path}: write the mode as text, such as mode="0644".')
-    try:
-        parse_mode(mode or "0")
-    except ValueError as error:
-        raise UsageError(f"{path}: {error}") from None
 
 
 def _to_command(argv: tuple[str | Command, ...], stdin: str | bytes | Secret | None) -> Command:

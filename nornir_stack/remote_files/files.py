@@ -13,6 +13,7 @@ from nornir_stack.paths import HOST_FOLDER
 from nornir_stack.redaction import SecretText, contains_secret, redact_lines, redacted_diff
 from nornir_stack.secret import Secret, reveal
 from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.values import parse_mode
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -151,7 +152,7 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
         UsageError: `mode` lets all users read the secret.
         RefusedError: Only root could read the file afterwards, but it may belong to a service that runs as another user.
     """
-    if not int(mode or (now.mode if now else "644"), 8) & _OTHERS:
+    if not _mode_bits(path, mode or (now.mode if now else "644")) & _OTHERS:
         return mode
     is_secret = isinstance(content, Secret) or (isinstance(content, SecretText) and not mode)
     if not is_secret and not contains_secret(reveal(content).decode("utf-8", "replace")):
@@ -166,6 +167,13 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
             f" chgrp GROUP {path}; chmod 0640 {path}"
         )
     return f"{int(now.mode, 8) & ~_OTHERS:04o}"
+
+
+def _mode_bits(path: str, mode: str) -> int:
+    try:
+        return parse_mode(mode)
+    except ValueError as error:
+        raise UsageError(f"{path}: {error}") from None
 
 
 def remove_command(path: str, now: FileState) -> Command:
@@ -206,7 +214,7 @@ def has_other_attributes(now: FileState, *, mode: str, owner: str) -> bool:
     """Return whether the mode (octal) or the owner (`USER` or `USER:GROUP`) differs. Empty values match everything."""
     user, _, group = owner.partition(":")
     is_owned = user in {"", now.owner, now.uid} and group in {"", now.group, now.gid}
-    return not is_owned or bool(mode and int(mode, 8) != int(now.mode, 8))
+    return not is_owned or bool(mode and _mode_bits(now.path, mode) != int(now.mode, 8))
 
 
 def edit_lines(text: str, edit: Callable[[list[str]], list[str]]) -> str:
@@ -262,6 +270,6 @@ def new_directory(path: str, *, mode: str, owner: str) -> FileState:
 def with_attributes(now: FileState, *, mode: str, owner: str) -> FileState:
     """Return the state of a file after a change of its mode or owner. Empty values change nothing."""
     user, _, group = owner.partition(":")
-    mode = f"{int(mode, 8):o}" if mode else now.mode
+    mode = f"{_mode_bits(now.path, mode):o}" if mode else now.mode
     uid, gid = now.uid if user in {"", now.owner} else "", now.gid if group in {"", now.group} else ""
     return replace(now, mode=mode, owner=user or now.owner, group=group or now.group, uid=uid, gid=gid)

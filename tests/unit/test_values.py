@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nornir_stack import UsageError
+from nornir_stack.remote_files.files import choose_mode, new_directory
 from nornir_stack.settings import Size
 from nornir_stack.tasks.galera.backups.target import parse_target
 from nornir_stack.values import parse_duration, parse_mode, parse_switch, parse_time
@@ -75,3 +76,11 @@ def test_parsers_raise_only_value_errors(text):
     for parse in (parse_time, parse_duration, parse_mode, parse_switch, Size.parse, Size.parse_large):
         with suppress(ValueError):
             parse(text)
+
+
+@pytest.mark.parametrize("mode", ["rw-r--r--", "u+x", "0689", "0o644"])
+def test_a_mode_is_octal(mode):
+    with pytest.raises(UsageError, match=r"/a: .* such as 0640"):
+        choose_mode("/a", "", None, mode=mode, owner="")
+    with pytest.raises(UsageError, match="such as 0640"):
+        new_directory("/a", mode=mode, owner="")
