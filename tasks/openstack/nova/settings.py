@@ -110,7 +110,7 @@ class InstanceSettings(Instance):
 
     key: ClassVar[str] = "instance"
 
-    address: Address  # in the lower half of its project's network: Neutron assigns the others
+    address: Address | None = None  # in the lower half of its project's network: Neutron assigns the others
 
     def __post_init__(self) -> None:
         Instance.__post_init__(self)
@@ -118,10 +118,11 @@ class InstanceSettings(Instance):
             raise ValueError("floating_ip_network: a host needs an address that is known. Set floating_ip, too")
 
     def login_addresses(self) -> tuple[str, str]:
-        return str(self.address), str(self.floating_ip or self.address)
+        return str(self.address or self.floating_ip or ""), str(self.floating_ip or self.address or "")
 
     def addresses(self) -> Iterator[AddressClaim]:
-        yield AddressClaim("address", self.address)
+        if self.address:
+            yield AddressClaim("address", self.address)
         if self.floating_ip:
             yield AddressClaim("floating_ip", self.floating_ip)
         if self.virtual_floating_ip:
@@ -133,7 +134,7 @@ class InstanceSettings(Instance):
         declared = networks_of(inventory.defaults).values()
         for instance in mine.values():
             same = [name for name, other in mine.items() if other.floating_ip and other.network_name == instance.network_name]
-            if same and not instance.floating_ip:
+            if same and instance.address and not instance.floating_ip:
                 known = (network.cidr for network in declared if instance.address in network.cidr)
                 yield Route(next(known, ip_network(instance.address)), same[0])
 
@@ -142,6 +143,8 @@ class InstanceSettings(Instance):
         """Find instances without a cloud, with an unknown key pair, or with the name of another instance."""
         clouds = [host for host in inventory.hosts.values() if host.has_parent_group("cloud")]
         for name, instance in mine.items():
+            if not inventory.hosts[name].hostname:
+                yield SettingsProblem(name, "address", "missing")
             if len(clouds) != 1:
                 listed = join_words(cloud.name for cloud in clouds) or "none"
                 yield SettingsProblem(name, "project", f"needs exactly one host of the role cloud. The inventory has {listed}")
