@@ -16,7 +16,7 @@ from nornir_stack.errors import SecretError
 from nornir_stack.redaction import MASK, MIN_LENGTH, SecretText, hide_in_outputs, remember_secret
 
 _COMMAND_SECONDS = 30
-# Of Secret.__str__, also after a text was escaped for a URL, XML or JSON.
+# Of Secret.__str__, even if a text was escaped for a URL, XML or JSON.
 _PLACEHOLDER = re.compile(rb"unrevealed(?: |%20|\+)secret(?: |%20|\+)(?:(?:env|file|cmd)(?::|%3A)|\*|%2A)")
 _UNREVEALED = "A secret was put into a text without its value. Write secret.reveal() there."
 _TRACE: ContextVar[Callable[[Secret], str] | None] = ContextVar("trace", default=None)  # replaces `reveal`

@@ -272,7 +272,7 @@ class Size(int):
 
     @classmethod
     def parse_large(cls, value: str | int) -> Size:
-        """Parse the size of a memory or a disk. A small number without a unit is refused, because nobody means bytes there."""
+        """Parse the size of a memory or a disk. A small number without a unit is refused, because it hardly means bytes."""
         size = cls.parse(value)
         if not isinstance(value, Size) and str(value).strip().isdecimal() and 0 < size < _SMALLEST_BARE_SIZE:
             raise ValueError(f"{int(size)} without a unit would be bytes. Write {int(size)}M or {int(size)}G")

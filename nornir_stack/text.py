@@ -33,7 +33,7 @@ def parse_cutoff(text: str, now: datetime) -> datetime:
     if age := _AGE.fullmatch(text):
         return now - timedelta(days=int(age[1]))
     try:
-        when = parse_time(text)
+        when = parse_time(text).replace(microsecond=0)
     except ValueError as error:
         raise UsageError(f"{error} An age such as 90d works too.") from None
     if when >= now:

@@ -34,7 +34,7 @@ def hide_declared_secrets(inventory: Inventory, *, run_commands: bool = False) -
 
 
 def check_declared_secrets(problems: ProblemList) -> None:
-    """Warn about secrets with characters that nobody sees. They are never removed: passwords and keys may derive from them."""
+    """Warn about secrets with invisible characters. They are never removed: passwords and keys may derive from them."""
     for secret in declared_secrets(problems.inventory):
         value = peek(secret)
         file, _, line = secret.where.rpartition(":")

@@ -127,7 +127,7 @@ def read_sources(files: Sequence[Path], own_keys: DataKeys) -> Sources:
         reported = {problem.file for problem in source.problems}
         for other in similar_files(file):
             if other not in files and str(other) not in reported:
-                text = f"this file is not read. Move its content to {file.name}, or give it a name of its own."
+                text = f"this file is not read. Move its content to {file.name}, or give it a clearly different name."
                 source.near_misses.append(Problem(str(other), 0, text))
     return sources
 

@@ -332,6 +332,7 @@ def test_files_of_another_user(
     """The error says that the permission is missing. `report --list` also shows runs that it cannot read."""
     assert main(["run", FORM]) == 0
     capsys.readouterr()
+    monkeypatch.setattr("nornir_stack.execution.history._read_note", lambda _: "")  # as in a folder of another user
 
     def guarded(look: Callable[..., Any]) -> Callable[..., Any]:
         def guard(path: Path, *how: Any, **more: Any) -> Any:

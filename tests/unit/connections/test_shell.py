@@ -51,9 +51,9 @@ def time_limit_after(shell: ShellConnection, file: Path) -> Iterator[None]:
     assert answers(shell)  # after an earlier test, the next exchange could be the start of a new shell
     exchange = Session.exchange
 
-    def begin(session: Session, *args: Any) -> tuple[PendingReply, Reply]:
+    def begin(session: Session, *args: Any, **options: Any) -> tuple[PendingReply, Reply]:
         patch.undo()
-        begun = exchange(session, *args)
+        begun = exchange(session, *args, **options)
         until(lambda: file.exists() and file.read_text("utf-8"))
         return begun
 
@@ -284,8 +284,8 @@ def test_an_interrupt_directly_after_sending(shell: ShellConnection, monkeypatch
     """The interrupt ends this command, not the next one."""
     send = Session.exchange
 
-    def sent(session: Session, script: bytes, mark: str, stdin: bytes = b"") -> tuple[PendingReply, Reply]:
-        exchange = send(session, script, mark, stdin)
+    def sent(session: Session, *args: Any, **options: Any) -> tuple[PendingReply, Reply]:
+        exchange = send(session, *args, **options)
         monkeypatch.undo()
         shell.interrupt()
         return exchange

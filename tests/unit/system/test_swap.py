@@ -51,7 +51,7 @@ def test_parse_swap() -> None:
     )
 
 
-@pytest.mark.parametrize("size", ["1.5G", "100", "0", "1000000", "1X", ""])
+@pytest.mark.parametrize("size", ["1.5M", "100", "0", "1000000", "1X", ""])
 def test_invalid_size(size: str) -> None:
     """A size that is not a number of whole megabytes is refused before the host is contacted."""
     failure = fleet({"db": ["db1"]}).run(task=swap_file, size=size)["db1"][0]

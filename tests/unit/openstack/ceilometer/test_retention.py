@@ -45,6 +45,7 @@ ZED = "[DEFAULT]\n#debug = false\n[database]\n#connection = <None>\n"
         ("2016-03-18", "2016-03-18T00:00:00+00:00"),
         ("2016-03-18T19:30:07.805Z", "2016-03-18T19:30:07+00:00"),
         ("2016-03-18 19:30", "2016-03-18T19:30:00+00:00"),
+        ("2016-03-18T19:30:07+02:00", "2016-03-18T17:30:07+00:00"),
         ("31d", "2016-05-01T00:00:00+00:00"),
     ],
 )
@@ -56,14 +57,13 @@ def test_dates(text: str, expected: str) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("2016-18-03T19:30:07.805Z", r"not a date .*Did you mean 2016-03-18\?"),
-        ("2016-02-30", "not a date"),
-        ("2016-02-30T25:00", "not a date"),
+        ("2016-18-03T19:30:07.805Z", r"not a time .*Did you mean 2016-03-18\?"),
+        ("2016-02-30", "not a time"),
+        ("2016-02-30T25:00", "not a time"),
         ("2017-01-01", "in the future"),
         ("2016-06-01", "in the future"),
-        ("18.03.2016", "is not a date. Write"),
-        ("2016-03-18T19:30:07+02:00", "UTC"),
-        ("", "is not a date"),
+        ("18.03.2016", "Write year, month and day"),
+        ("", "is not a time"),
     ],
 )
 def test_invalid_dates(text: str, words: str) -> None:
