@@ -20,7 +20,7 @@ from nornir_stack.remote_files import files, ini
 from nornir_stack.remote_files.plans import plan_directory, plan_removal, plan_write
 from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
-from nornir_stack.secret import Secret, reveal
+from nornir_stack.secret import Secret, reveal, trace_secrets
 from nornir_stack.unfiltered import unfiltered
 
 if TYPE_CHECKING:
@@ -322,7 +322,7 @@ class Node:
 
         A file with a secret is never readable by all users. A new one gets the mode 0600, or 0640 if `owner` has a group. An old one
         loses the rights of others. If that would leave only root, the write is refused unless `mode` or `owner` is given.
-        A weak secret, such as `admin` or `node1`, counts only after a word such as `password`. Give `mode` for it.
+        In plain text, a weak secret such as `admin` counts only after a word such as `password`. Pass a Secret, or give `mode`.
 
         Args:
             path: Absolute.
@@ -428,7 +428,7 @@ class Node:
         self,
         path: str,
         section: str,
-        values: Mapping[str, str | None],
+        values: Mapping[str, str | Secret | None],
         *,
         mode: str = "",
         owner: str = "",
@@ -441,13 +441,19 @@ class Node:
         Args:
             path: A file that does not exist is created, unless there are only keys to remove.
             section: Without brackets.
-            values: None removes a key.
+            values: None removes a key. A secret makes the file private, as for `write_file`.
             mode: As for `write_file`.
             owner: As for `write_file`.
             ignore_pending: See the class.
         """
-        wanted = {section: {key: () if value is None else (value,) for key, value in values.items()}}
-        return self._edit(path, lambda old: ini.edit_ini(old, wanted), mode=mode, owner=owner, ignore_pending=ignore_pending)
+
+        def edit(old: str) -> str:
+            wanted = {key: () if value is None else (str(value),) for key, value in values.items()}
+            return ini.edit_ini(old, {section: wanted})
+
+        return self._edit(
+            path, lambda old: trace_secrets(lambda: edit(old)), mode=mode, owner=owner, ignore_pending=ignore_pending
+        )
 
     # Results and other tasks
 

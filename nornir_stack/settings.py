@@ -25,10 +25,12 @@ Import the types of the fields outside of `if TYPE_CHECKING`, since they are eva
 
 from __future__ import annotations
 
+import math
 import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from fractions import Fraction
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Protocol
 
@@ -36,7 +38,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, Strict, StringConst
 from pydantic_core import core_schema
 
 from nornir_stack.errors import InventoryError
-from nornir_stack.validation import validate
+from nornir_stack.validation import DataPath, ValidationProblem, list_keys, validate
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -77,6 +79,10 @@ def _address(value: Any) -> Any:
         return ip_address(without_zone(value)) if isinstance(value, str) else value
     except ValueError:
         raise ValueError(f"expected an IP address, found {value!r}") from None
+
+
+def _fraction_as_text(value: Any) -> Any:
+    return str(value) if isinstance(value, float) and math.isfinite(value) and not value.is_integer() else value
 
 
 @dataclass(frozen=True)
@@ -120,13 +126,15 @@ Port = Annotated[int, Strict(), Field(ge=1, le=65535)]
 _LINE = matching(r"[^\x00-\x1f\x7f\x85\u2028\u2029]*", "one line of text")
 Line = Annotated[str, _LINE]
 Text = Annotated[str, StringConstraints(min_length=1), _LINE]
+# Of a program's option. A fraction reaches its file as text.
+OptionValue = Annotated[Line | int, BeforeValidator(_fraction_as_text, json_schema_input_type=Line | float)]
 # A blank, a quote, `$`, `;`, `=`, `%` or `#` has a meaning in some of these files: shells, exports(5), haproxy.cfg, systemd units,
 # Galera's provider options.
 AbsolutePath = Annotated[str, matching(r"/[\w./+:@~-]*", "an absolute path (letters, digits and _ . / + : @ ~ -)")]
-# Of a file on this machine.
+# Of a file on this machine. It reaches no file of a host, so its folders can have any name.
 LocalPath = Annotated[
     str,
-    matching(r"~?/[\w./+:@~-]*", "an absolute path, or one that begins with ~/ (letters, digits and _ . / + : @ ~ -)"),
+    matching(r"~?/[^\x00-\x1f\x7f\x85\u2028\u2029]*", "an absolute path, or one that begins with ~/"),
     AfterValidator(os.path.expanduser),
 ]
 PathPattern = Annotated[str, matching(r"/[\w./+:@~*?\[\]-]*", "an absolute path, also with the wildcards * ? [ ]")]
@@ -181,11 +189,31 @@ def settings_of[S: Settings](host: Host, cls: type[S]) -> S:
     Raises:
         InventoryError: The data have errors, such as `db1: galera.buffer_pool_size: expected ...`.
     """
-    value, problems = validate(cls, raw_settings(host, cls))
+    value, problems = validate_settings(host, cls)
     if value is None:
         errors = [problem for problem in problems if not problem.is_warning]
         raise InventoryError([f"{host.name}: {join_path(cls.key, *error.path)}: {error.text}" for error in errors])
     return value
+
+
+def validate_settings[S: Settings](host: Host, cls: type[S]) -> tuple[S | None, list[ValidationProblem]]:
+    """Return the settings of a host, or None, and their problems.
+
+    Null restores the default of a setting, and removes an inherited entry. A new entry without a value, such as the name of a user
+    alone, stays an error.
+    """
+
+    def can_remove(path: DataPath) -> bool:
+        is_inherited = any(_has_value(layer, (cls.key, *path)) for layer in data_layers(host))
+        return is_inherited or path[-1] in list_keys(cls, path[:-1])
+
+    return validate(cls, raw_settings(host, cls), can_remove=can_remove)
+
+
+def _has_value(data: Any, path: DataPath) -> bool:
+    for step in path:
+        data = data.get(step) if isinstance(data, Mapping) else None
+    return data is not None
 
 
 def raw_settings(host: Host, cls: type[Settings]) -> Any:
@@ -197,7 +225,7 @@ def raw_settings(host: Host, cls: type[Settings]) -> Any:
     for layer in reversed(list(data_layers(host))):
         if cls.key in layer:
             merged = merge_data(merged, layer[cls.key])
-    return merged
+    return dict(known(host) if known else {}) if merged is None else merged
 
 
 def data_layers(host: Host) -> Iterator[Mapping[str, Any]]:
@@ -220,7 +248,9 @@ def join_path(*path: str | int) -> str:
     return ".".join(str(step) for step in path)
 
 
-_SIZE = re.compile(r"([0-9]+)([KMGTkmgt]?)")
+_SIZE = re.compile(r"([0-9]{1,30}(?:\.[0-9]{1,2})?) ?(?:([KMGTkmgt])(?:i|iB)?|B)?")
+_DECIMAL_SIZE = re.compile(r"([0-9.]+) ?([KMGT])B", re.IGNORECASE)
+_SMALLEST_BARE_SIZE = 1 << 20
 _UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 
 
@@ -229,13 +259,24 @@ class Size(int):
 
     @classmethod
     def parse(cls, value: str | int) -> Size:
-        """Parse a number of bytes, or text such as `20M` or `1G`."""
+        """Parse a number of bytes, or text such as `20M`, `1.5G` or `4 GiB`."""
         if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
             return cls(value)
         found = _SIZE.fullmatch(value.strip()) if isinstance(value, str) else None
-        if found is None:
+        if found is None and (decimal := _DECIMAL_SIZE.fullmatch(str(value).strip())):
+            raise ValueError(f"{value!r} can mean powers of 1000 or 1024. For 1024, write {decimal[1]}{decimal[2].upper()}")
+        count = Fraction(found[1]) * _UNITS[(found[2] or "").upper()] if found else None
+        if count is None or not count.is_integer():
             raise ValueError(f"expected a size such as 512M (units: K, M, G, T), found {value!r}")
-        return cls(int(found[1]) * _UNITS[found[2].upper()])
+        return cls(count)
+
+    @classmethod
+    def parse_large(cls, value: str | int) -> Size:
+        """Parse the size of a memory or a disk. A small number without a unit is refused, because it hardly means bytes."""
+        size = cls.parse(value)
+        if not isinstance(value, Size) and str(value).strip().isdecimal() and 0 < size < _SMALLEST_BARE_SIZE:
+            raise ValueError(f"{int(size)} without a unit would be bytes. Write {int(size)}M or {int(size)}G")
+        return size
 
     def __str__(self) -> str:
         for unit, factor in reversed(_UNITS.items()):
@@ -253,3 +294,6 @@ class Size(int):
     @classmethod
     def __get_pydantic_json_schema__(cls, schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         return {"anyOf": [{"type": "integer", "minimum": 0}, {"type": "string", "pattern": f"^{_SIZE.pattern}$"}]}
+
+
+LargeSize = Annotated[Size, BeforeValidator(Size.parse_large)]

@@ -6,17 +6,17 @@ import difflib
 import hashlib
 import re
 from collections import defaultdict
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import RefusedError, UsageError
+from nornir_stack.values import parse_time
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_DATE = re.compile(r"(\d{4})-(\d{2})-(\d{2})(?:[T ](\d{2}):(\d{2})(?::(\d{2})(?:\.\d+)?)?)?(?:Z|\+00:00)?")
-_AGE = re.compile(r"(\d+)d")
-_MONTHS = 12
+_MINUTE, _HOUR, _DAY = 60, 3600, 86400
+_AGE = re.compile(r"([0-9]{1,5})d")
 
 _SLIP = 0.8  # difflib's ratio for one wrong letter of five
 
@@ -32,15 +32,10 @@ def parse_cutoff(text: str, now: datetime) -> datetime:
     """
     if age := _AGE.fullmatch(text):
         return now - timedelta(days=int(age[1]))
-    found = _DATE.fullmatch(text)
-    if not found:
-        raise UsageError(f"{text!r} is not a date. Write 2016-03-18 or 2016-03-18T19:30:07Z (UTC), or an age such as 90d.")
-    year, month, day, hour, minute, second = (int(part or 0) for part in found.groups())
     try:
-        when = datetime(year, month, day, hour, minute, second, tzinfo=UTC)
-    except ValueError as why:
-        swapped = f". Did you mean {year:04}-{day:02}-{month:02}?" if month > _MONTHS and 1 <= day <= _MONTHS else ""
-        raise UsageError(f"{text!r} is not a date ({why}){swapped}") from None
+        when = parse_time(text).replace(microsecond=0)
+    except ValueError as error:
+        raise UsageError(f"{error} An age such as 90d works too.") from None
     if when >= now:
         raise UsageError(f"{text!r} is in the future, so everything is older. Give a date in the past.")
     return when
@@ -149,16 +144,41 @@ def format_size(count: float) -> str:
     return f"{count:.0f} bytes"
 
 
+def format_duration(seconds: float, *, roughly: bool = False) -> str:
+    """Format a duration: `41.2 s`, `3 min 05 s`, `1 h 02 min`, `3 d 04 h`. Roughly, it is whole minutes, hours or days.
+
+    >>> format_duration(185.2), format_duration(185.2, roughly=True)
+    ('3 min 05 s', '3 minutes')
+    """
+    if roughly:
+        return _format_roughly(seconds)
+    if round(seconds, 1) < _MINUTE:
+        return f"{seconds:.1f} s"
+    whole = round(seconds)
+    if whole < _HOUR:
+        return f"{whole // _MINUTE} min {whole % _MINUTE:02d} s"
+    if whole < 2 * _DAY:
+        return f"{whole // _HOUR} h {whole % _HOUR // _MINUTE:02d} min"
+    return f"{whole // _DAY} d {whole % _DAY // _HOUR:02d} h"
+
+
+def _format_roughly(seconds: float) -> str:
+    unit, length = "minute", _MINUTE
+    if seconds >= _DAY:
+        unit, length = "day", _DAY
+    elif seconds >= 2 * _HOUR:
+        unit, length = "hour", _HOUR
+    count = max(round(seconds / length), 1)
+    return f"1 {unit}" if count == 1 else f"{count} {unit}s"
+
+
 def format_days(count: float) -> str:
     """Format a number of days.
 
     >>> format_days(12.2), format_days(1), format_days(0.2)
     ('12 days', '1 day', '5 hours')
     """
-    if count < 1:
-        hours = max(round(count * 24), 1)
-        return f"{hours} hour{'s' if hours > 1 else ''}"
-    return f"{round(count)} day{'s' if round(count) > 1 else ''}"
+    return format_duration(count * _DAY, roughly=True)
 
 
 def format_diff(title: str, removed: Iterable[str] = (), added: Iterable[str] = ()) -> str:

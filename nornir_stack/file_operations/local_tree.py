@@ -10,7 +10,7 @@ from pathlib import Path
 
 from nornir_stack.errors import UsageError
 from nornir_stack.file_operations.local_files import LocalFile, copied_rights, local_file, unreadable
-from nornir_stack.redaction import contains_secret
+from nornir_stack.redaction import SecretText, contains_secret
 from nornir_stack.secret import reveal
 
 _TEMPLATE_SUFFIX = ".j2"
@@ -57,14 +57,14 @@ class Link:
 class Rendered:
     """The result of a template. It has the attributes of a LocalFile."""
 
-    content: bytes
+    text: str  # not bytes, because a SecretText knows which parts to mask
     size: int
     checksum: str
     rights: int
     has_secret: bool
 
     def read(self) -> bytes:
-        return self.content
+        return reveal(self.text)
 
 
 type Entry = Folder | Link | LocalFile | Rendered
@@ -127,6 +127,5 @@ def _add_template(tree: LocalTree, template: str, file: LocalFile, render: Calla
         raise UsageError(f"{tree.source} has both {path} and {template}. Remove one of them.")
     text = render(file.path)
     content = reveal(text)
-    tree.entries[path] = Rendered(
-        content, len(content), hashlib.sha256(content).hexdigest(), file.rights, contains_secret(text)
-    )
+    has_secret = isinstance(text, SecretText) or contains_secret(text)
+    tree.entries[path] = Rendered(text, len(content), hashlib.sha256(content).hexdigest(), file.rights, has_secret)

@@ -123,7 +123,7 @@ class _Writer:
         path, entry = self._path(name), self._wanted[name]
         match entry:
             case Rendered():
-                return files.unified_diff(path, None, entry.content)
+                return files.unified_diff(path, None, entry.text)
             case Link(target):
                 what = f"a link to {target}"
             case Folder():
@@ -135,7 +135,7 @@ class _Writer:
     def _new_state(self, path: str, entry: Entry) -> FileState:
         match entry:
             case Rendered():
-                state = files.after_write(None, path, entry.content, mode="", owner="")
+                state = files.after_write(None, path, entry.read(), mode="", owner="")
             case Link(target):
                 state = new_link(path, target)
             case Folder():
@@ -166,7 +166,8 @@ class _Writer:
                     changes.append(plan_attributes(path, listed, mode=new_mode(listed, entry, self._owner), owner=self._owner))
                 case _:
                     now = files.require_regular(self._node.name, path, states[name])
-                    changes.append(plan_write(path, now, entry.read(), mode=mode_of(entry, self._owner), owner=self._owner))
+                    content = entry.text if isinstance(entry, Rendered) else entry.read()
+                    changes.append(plan_write(path, now, content, mode=mode_of(entry, self._owner), owner=self._owner))
         self._files.apply(*changes)
 
     def _read_states(self, names: Sequence[str]) -> dict[str, FileState | None]:

@@ -68,4 +68,5 @@ def _combine(commands: Sequence[Command], mark: str) -> Command:
         inputs.append(stdin)
     definitions = "".join(f"{name}() (\n{script}\n)\n" for script, name in functions.items())
     label = f"{commands[0].line}, and {len(commands) - 1} more"
-    return sh(definitions + _RUN_CALLS, mark, *calls, stdin=b"".join(inputs), label=label, secret_output=True)
+    batch = sh(definitions + _RUN_CALLS, mark, *calls, stdin=b"".join(inputs), label=label, secret_output=True)
+    return replace(batch, max_output=None)  # the callers limit what they read

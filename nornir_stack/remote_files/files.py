@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING
 from nornir_stack.commands import Command, read_script, sh
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.paths import HOST_FOLDER
-from nornir_stack.redaction import contains_secret, redact_lines, redacted_diff
+from nornir_stack.redaction import SecretText, contains_secret, redact_lines, redacted_diff
 from nornir_stack.secret import Secret, reveal
 from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.values import parse_mode
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -122,7 +123,7 @@ def read_command(path: str, limit: int | None = None, *, checksum: bool = False,
     """
     require_absolute(path)
     words = ("" if limit is None else str(limit), "yes" if checksum else "", "yes" if any_link else "")
-    return sh(_READ_STATE, path, HOST_FOLDER, *words, label=f"read {path}")
+    return replace(sh(_READ_STATE, path, HOST_FOLDER, *words, label=f"read {path}"), max_output=None)
 
 
 def check_output(host: str, output: Output) -> Output:
@@ -189,9 +190,10 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
         UsageError: `mode` lets all users read the secret.
         RefusedError: Only root could read the file afterwards, but it may belong to a service that runs as another user.
     """
-    if not int(mode or (now.mode if now else "644"), 8) & _OTHERS:
+    if not _mode_bits(path, mode or (now.mode if now else "644")) & _OTHERS:
         return mode
-    if not isinstance(content, Secret) and not contains_secret(reveal(content).decode("utf-8", "replace")):
+    is_secret = isinstance(content, Secret) or (isinstance(content, SecretText) and not mode)
+    if not is_secret and not contains_secret(reveal(content).decode("utf-8", "replace")):
         return mode
     if mode:
         raise UsageError(f"{path} has a secret, and mode {mode} lets all users read it. Use 0600, or 0640 with a group.")
@@ -203,6 +205,13 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
             f" chgrp GROUP {path}; chmod 0640 {path}"
         )
     return f"{int(now.mode, 8) & ~_OTHERS:04o}"
+
+
+def _mode_bits(path: str, mode: str) -> int:
+    try:
+        return parse_mode(mode)
+    except ValueError as error:
+        raise UsageError(f"{path}: {error}") from None
 
 
 def remove_command(path: str, now: FileState) -> Command:
@@ -243,7 +252,7 @@ def has_other_attributes(now: FileState, *, mode: str, owner: str) -> bool:
     """Return whether the mode (octal) or the owner (`USER` or `USER:GROUP`) differs. Empty values match everything."""
     user, _, group = owner.partition(":")
     is_owned = user in {"", now.owner, now.uid} and group in {"", now.group, now.gid}
-    return not is_owned or bool(mode and int(mode, 8) != int(now.mode, 8))
+    return not is_owned or bool(mode and _mode_bits(now.path, mode) != int(now.mode, 8))
 
 
 def edit_lines(text: str, edit: Callable[[list[str]], list[str]]) -> str:
@@ -254,21 +263,23 @@ def edit_lines(text: str, edit: Callable[[list[str]], list[str]]) -> str:
     return text if new == lines else "".join(f"{line}{end}" for line in new)
 
 
-def unified_diff(path: str, old: bytes | None, new: bytes | None) -> str:
+def unified_diff(path: str, old: bytes | None, new: bytes | str | None) -> str:
     """Return a unified diff without secrets. None means: no file. Binary files have one line."""
-    if old == new:
+    before, after = old or b"", reveal(new)
+    if before == after and (old is None) == (new is None):
         return ""
-    before, after = old or b"", new or b""
     if b"\0" in before or b"\0" in after:
         return f"--- {path}\n+++ {path}\nbinary: {len(before)} bytes before, {len(after)} after\n"
-    text = [None if side is None else side.decode("utf-8", "replace") for side in (old, new)]
+    text = [
+        side if side is None or isinstance(side, SecretText) else reveal(side).decode("utf-8", "replace") for side in (old, new)
+    ]
     return redacted_diff(path, *text) or f"--- {path}\n+++ {path}\nonly bytes that are not UTF-8 text differ\n"
 
 
-def write_diff(path: str, now: FileState | None, content: bytes) -> str:
+def write_diff(path: str, now: FileState | None, content: bytes | str) -> str:
     """Return the diff of a file that is replaced. Of a large file only the size is known."""
     if now is not None and now.content is None:
-        return f"--- {path}\n+++ {path}\n{now.size} bytes before, {len(content)} after\n"
+        return f"--- {path}\n+++ {path}\n{now.size} bytes before, {len(reveal(content))} after\n"
     return unified_diff(path, now.content if now else None, content)
 
 
@@ -305,6 +316,6 @@ def new_directory(path: str, *, mode: str, owner: str) -> FileState:
 def with_attributes(now: FileState, *, mode: str, owner: str) -> FileState:
     """Return the state of a file after a change of its mode or owner. Empty values change nothing."""
     user, _, group = owner.partition(":")
-    mode = f"{int(mode, 8):o}" if mode else now.mode
+    mode = f"{_mode_bits(now.path, mode):o}" if mode else now.mode
     uid, gid = now.uid if user in {"", now.owner} else "", now.gid if group in {"", now.group} else ""
     return replace(now, mode=mode, owner=user or now.owner, group=group or now.group, uid=uid, gid=gid)

@@ -31,7 +31,7 @@ def plan_write(
         return plan_attributes(path, now, mode=mode, owner=owner)
     command = files.write_command(path, wanted, mode=mode, owner=owner, now=now, backup=backup)
     then = files.after_write(now, path, wanted, mode=mode, owner=owner)
-    return FileChange(command, path, now, then, files.write_diff(path, now, wanted))
+    return FileChange(command, path, now, then, files.write_diff(path, now, content if isinstance(content, str) else wanted))
 
 
 def plan_attributes(path: str, now: FileState, *, mode: str, owner: str) -> FileChange | None:

@@ -26,6 +26,7 @@ from nornir_stack.errors import (
     ConnectionLostError,
     ConnectReason,
     LockedError,
+    OutputTooLongError,
     SecretError,
     TimedOutError,
 )
@@ -50,9 +51,9 @@ def time_limit_after(shell: ShellConnection, file: Path) -> Iterator[None]:
     assert answers(shell)  # after an earlier test, the next exchange could be the start of a new shell
     exchange = Session.exchange
 
-    def begin(session: Session, *args: Any) -> tuple[PendingReply, Reply]:
+    def begin(session: Session, *args: Any, **options: Any) -> tuple[PendingReply, Reply]:
         patch.undo()
-        begun = exchange(session, *args)
+        begun = exchange(session, *args, **options)
         until(lambda: file.exists() and file.read_text("utf-8"))
         return begun
 
@@ -199,6 +200,13 @@ def test_fifty_megabytes_with_both_streams(shell: ShellConnection) -> None:
     assert answers(shell)
 
 
+@pytest.mark.parametrize("script", ["yes", "yes >&2", "head -c 100001 /dev/zero"])
+def test_too_much_output_ends_the_command_and_not_the_connection(shell, script):
+    with pytest.raises(OutputTooLongError, match=r"printed more than 98K\. The command was ended"):
+        shell.run(Command(("sh", "-c", script), max_output=100_000), timeout=60)
+    assert len(shell.run(Command(("head", "-c", "100000", "/dev/zero"), max_output=100_000)).out) == 100_000
+
+
 def test_the_environment_does_not_depend_on_the_login(monkeypatch: pytest.MonkeyPatch) -> None:
     """The locale is C with UTF-8, PATH contains sbin, and the folder is /."""
     for name in ("LC_ALL", "LC_MESSAGES", "LC_NUMERIC", "LANG", "LANGUAGE"):
@@ -276,8 +284,8 @@ def test_an_interrupt_directly_after_sending(shell: ShellConnection, monkeypatch
     """The interrupt ends this command, not the next one."""
     send = Session.exchange
 
-    def sent(session: Session, script: bytes, mark: str, stdin: bytes = b"") -> tuple[PendingReply, Reply]:
-        exchange = send(session, script, mark, stdin)
+    def sent(session: Session, *args: Any, **options: Any) -> tuple[PendingReply, Reply]:
+        exchange = send(session, *args, **options)
         monkeypatch.undo()
         shell.interrupt()
         return exchange

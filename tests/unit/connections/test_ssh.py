@@ -206,6 +206,14 @@ def test_the_host_key_check_cannot_be_disabled(server: SshServer, tmp_path: Path
         opened(server, known_hosts=None, config=[str(config)])
 
 
+def test_files_of_ssh_config_need_not_exist(server, tmp_path):
+    """OpenSSH skips them too."""
+    config = tmp_path / "config"
+    keys = f"IdentityFile {tmp_path}/retired\nIdentityFile {server.client_key}\n"
+    config.write_text(f"{keys}UserKnownHostsFile {tmp_path}/gone {server.known_hosts}\n")
+    opened(server, known_hosts=None, client_keys=None, config=[str(config)]).close()
+
+
 def test_ssh_config_is_read(server: SshServer, tmp_path: Path) -> None:
     """An alias with another address, port and user works as a hostname."""
     config = tmp_path / "config"
@@ -573,3 +581,24 @@ def test_the_remedy_for_a_missing_key(tmp_path: Path, key: str, remedy: str) -> 
     with pytest.raises(AuthenticationError) as raised:
         SshPlugin().open("127.0.0.1", USER, None, 22, None, {"client_keys": [str(tmp_path / key)], "config": []})
     assert str(raised.value).endswith(remedy)
+
+
+@pytest.mark.parametrize("end", [" J\u00fcrgen's laptop".encode(), b" J\xfcrgen", b" # new\r", b"\t"])
+def test_a_host_key_can_have_any_comment(server, end):
+    file = Path(server.known_hosts)
+    file.write_bytes(b" ".join(file.read_bytes().split()[:3]) + end + b"\n")
+    opened(server).close()
+
+
+@pytest.mark.parametrize("line", ["# J\u00fcrgen".encode(), b"Compression no # slow\r", b"Include /nowhere/*"])
+def test_ssh_config_as_openssh_takes_it(server, tmp_path, line):
+    config = tmp_path / "config"
+    config.write_bytes(line + b"\n")
+    opened(server, config=[str(config)]).close()
+
+
+def test_ssh_config_in_another_encoding_is_named(server, tmp_path):
+    config = tmp_path / "config"
+    config.write_bytes(b"# J\xfcrgen\n")
+    with pytest.raises(UsageError, match=r"/config or a file .* Save it as UTF-8"):
+        opened(server, config=[str(config)])

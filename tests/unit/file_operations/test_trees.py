@@ -173,6 +173,16 @@ def test_templates_include_others_and_protect_their_secrets(host):
     assert "horse" not in host.diff
 
 
+def test_an_escaped_secret_stays_secret(host):
+    """No search finds this spelling, in a new file or in a changed one."""
+    values = {"word": Secret(literal="a b/c")}
+    for line in ("url {{ word | urlencode }}\n", "link {{ word | urlencode }}\n"):
+        make_tree(host.source, {"a.conf.j2": line})
+        host.change(system.tree, **of(host, templates=True, values=values))
+        assert "a%20b" in (host.root / "app/a.conf").read_text()
+        assert (mode_of(host.root / "app/a.conf"), "a%20b" in host.diff) == (0o600, False)
+
+
 def test_wrong_templates_change_nothing(host):
     make_tree(host.source, {"a": "1", "z.j2": "{{ port }}"})
     assert "z.j2:1: 'port' is undefined" in host.refusal(system.tree, **of(host, templates=True))

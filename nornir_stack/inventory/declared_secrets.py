@@ -1,0 +1,79 @@
+"""Read the secrets that an inventory declares before a task needs them, because the output of a host can have any of them."""
+
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from nornir.core.inventory import Defaults, Host, Inventory
+
+from nornir_stack.errors import SecretError
+from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.spelling import is_invisible
+from nornir_stack.inventory.yaml_source import Problem
+from nornir_stack.redaction import hide_in_outputs
+from nornir_stack.secret import Secret, resolve_reference
+
+_LARGEST_FILE = 1 << 20  # bytes. Keys with their certificates have some thousands
+
+
+def hide_declared_secrets(inventory: Inventory, *, run_commands: bool = False) -> None:
+    """Hide the secrets of an inventory in all outputs from now on. One that cannot be read fails only the task that needs it.
+
+    Args:
+        inventory: The inventory.
+        run_commands: Also resolve `cmd:`. A password store may ask for its passphrase.
+    """
+    for secret in declared_secrets(inventory):
+        reference = str(secret.reference)
+        if run_commands and reference.startswith("cmd:"):
+            with suppress(SecretError):
+                hide_in_outputs(resolve_reference(reference))
+        elif value := peek(secret):
+            hide_in_outputs(value)
+
+
+def check_declared_secrets(problems: ProblemList) -> None:
+    """Warn about secrets with invisible characters. They are never removed: passwords and keys may derive from them."""
+    for secret in declared_secrets(problems.inventory):
+        value = peek(secret)
+        file, _, line = secret.where.rpartition(":")
+        has_margin = value != value.strip() and "\n" not in value.strip()
+        if line.isdecimal() and (has_margin or "\0" in value or any(map(is_invisible, value))):
+            text = (
+                f"the secret {secret.reference} has a space at one end, or an invisible character, which is a part of it."
+                " If it is new, delete that and save it as UTF-8. If hosts or backups use it already, keep it as it is."
+            )
+            problems.warnings.append(Problem(file, int(line), text))
+
+
+def declared_secrets(inventory: Inventory) -> list[Secret]:
+    """List the references of an inventory, each once."""
+    owners: list[Host | Defaults] = [*inventory.hosts.values(), *inventory.groups.values(), inventory.defaults]
+    places: list[object] = []
+    for owner in owners:
+        places += [owner.data, object.__getattribute__(owner, "password")]  # without the slow search in its groups
+        places += [[options.password, options.extras] for options in owner.connection_options.values()]
+    return list(dict.fromkeys(_secrets_in(places)))
+
+
+def _secrets_in(data: object) -> Iterator[Secret]:
+    if isinstance(data, Secret) and data.reference:
+        yield data
+    elif isinstance(data, (Mapping, list, tuple)):
+        for value in data.values() if isinstance(data, Mapping) else data:
+            yield from _secrets_in(value)
+
+
+def peek(secret: Secret) -> str:
+    """Return the value of a secret if reading it has no effect, or else ''. Commands and pipes have effects."""
+    kind, _, place = str(secret.reference).partition(":")
+    with suppress(SecretError, OSError, ValueError):
+        file = Path(os.path.expanduser(place))  # noqa: PTH111  pathlib raises an error for an unknown user
+        if kind == "env" or (kind == "file" and _is_small_file(file)):
+            return resolve_reference(str(secret.reference))
+    return ""
+
+
+def _is_small_file(file: Path) -> bool:
+    return file.is_file() and file.stat().st_size <= _LARGEST_FILE
