@@ -421,7 +421,7 @@ def test_repositories_and_what_goes_with_them(nr: Nornir) -> None:
     """
     key = "/usr/share/keyrings/debian-archive-keyring.gpg"
     converges(nr, repository, label="extra", uri="http://deb.example.invalid/x", suite="bookworm", key=key, preferred=True)
-    converges(nr, pin_packages, label="mariadb", packages=["mariadb-*"], to="version 1:10.11*")
+    converges(nr, pin_packages, label="mariadb", packages=["mariadb-*"], to="version 1:1*")  # 10.11 or 11.8
     converges(nr, package_proxy, uri="http://proxy.example.invalid:3128")
     on_node(nr, "echo 'Acquire::http::Proxy \"http://other.example.invalid\";' >/etc/apt/apt.conf.d/95proxies")
     assert "apt reads Acquire::http::Proxy" in error(run(nr, package_proxy, uri="http://proxy.example.invalid:3128"))
