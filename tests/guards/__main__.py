@@ -21,6 +21,7 @@ import re
 import signal
 import sys
 import time
+import traceback
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -113,17 +114,33 @@ def _choose_tests(path: str, mutant: Mutant, measured: Sequence[_Reach]) -> list
     return [_COLLECTED[number] for number in chosen]
 
 
-def _survives(path: str, mutant: Mutant, tests: Sequence[pytest.Item]) -> bool:
-    """Replace the code of the mutant's function, so that all who imported it call the mutant. Then run the tests."""
+def _inner_code(code: CodeType, name: str) -> CodeType:
+    """Return the code of a function or class in `code`. That of a generic one is inside the code of its type parameters."""
+    generic = f"<generic parameters of {name}>"
+    found = [inner for inner in code.co_consts if isinstance(inner, CodeType) and inner.co_name in {name, generic}][-1]
+    return _inner_code(found, name) if found.co_name == generic else found
+
+
+def _install(path: str, mutant: Mutant) -> None:
+    """Replace the code of the mutant's function, so that all who imported it call the mutant."""
     name = path.removesuffix(".py").removeprefix("nornir_stack/").replace("/", ".")
     function: Any = importlib.import_module(f"nornir_stack.{name}")
     code = compile(mutant.build(), path, "exec", dont_inherit=True)
     for part in mutant.function.split("."):
         function = vars(function)[part]
-        code = [inner for inner in code.co_consts if isinstance(inner, CodeType) and inner.co_name == part][-1]
+        code = _inner_code(code, part)
     function = getattr(function, "fget", None) or getattr(function, "func", function)  # a property
     original = inspect.unwrap(function)
     original.__code__ = code.replace(co_filename=original.__code__.co_filename)
+
+
+def _survives(path: str, mutant: Mutant, tests: Sequence[pytest.Item]) -> bool:
+    """Run the tests on a mutant. One that cannot be installed was not tested, so it survives."""
+    try:
+        _install(path, mutant)
+    except Exception:  # noqa: BLE001  the death of this process would count as a kill
+        traceback.print_exc()
+        return True
     return all(_passes(test, following) for test, following in zip(tests, [*tests[1:], None], strict=True))
 
 

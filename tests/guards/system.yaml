@@ -90,7 +90,11 @@ dangerous:
       - tests/unit/system/test_authority.py
       - tests/unit/galera/test_certificates.py
       - tests/unit/openstack/deployment/test_https.py
+  tasks/system/text_files.py:
+    danger: Replaces and removes lines of any file.
+    tests: [tests/unit/file_operations/test_text_files.py]
 harmless:
+  tasks/system/package_file.py: Only passes a transaction to the code of `system.packages`, which has the guards.
   tasks/system/textfile.py: Only writes its own file of metrics.
   tasks/system/automatic_updates.py: Only writes its own files, and adds names to the excludes of dnf.
   tasks/system/templates.py: Only passes a text to `node.write_file`, which has the guards.

@@ -2,6 +2,7 @@
 
 import pytest
 
+from nornir_stack import Node
 from nornir_stack.tasks import system
 from tests.unit.file_operations.conftest import make_tree
 
@@ -81,3 +82,15 @@ def test_a_template_includes_the_files_next_to_it(host, monkeypatch):
 def test_an_error_names_the_included_file(host, footer, message):
     make_tree(host.source, {"page.j2": '{% include "footer.j2" %}', "footer.j2": footer})
     assert message in host.refusal(system.template, path=f"{host.root}/page", source=f"{host.source}/page.j2")
+
+
+def test_a_dry_run_does_not_guess_the_lines_of_a_package(host):
+    """The file that an earlier step would bring may have the line already."""
+    path = str(host.root / "app.conf")
+
+    def install_and_edit(task):
+        Node(task).change("touch", path, description="install the application")
+        return system.line(task, path=path, text="port = 80")
+
+    host.run(install_and_edit, dry_run=True)
+    assert [change.description for change in host.changes] == ["install the application", f"edit {path}, if needed"]
