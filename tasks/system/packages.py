@@ -190,7 +190,8 @@ def _run_transaction(
     diff = format_diff("packages", transaction.remove, transaction.install_words)
     if simulation.diff_lines:
         diff = "\n".join(["--- packages", "+++ packages", *simulation.diff_lines, ""])
-    change = manager.transaction_command(transaction, LOCK_SECONDS)
+    remove = tuple(dict.fromkeys((*transaction.remove, *simulation.renamed)))
+    change = manager.transaction_command(replace(transaction, remove=remove), LOCK_SECONDS)
     try:
         node.change(change, description=transaction.description, diff=diff, timeout=TRANSACTION_SECONDS, idempotent=True)
     except CommandError as error:

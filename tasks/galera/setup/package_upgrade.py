@@ -1,6 +1,5 @@
 """Upgrade the database packages of a member while its server is stopped."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from nornir.core.task import Task
@@ -11,7 +10,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
+from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction, Simulation
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
 
 CHECK_UPDATE = read_script("check_update.sh")
@@ -51,17 +50,16 @@ def read_upgrade(node: Node) -> PackageUpgrade:
     install = list_packages(node)
     kind = get_family(node).manager
     manager = MANAGERS[kind]
-    changes: tuple[str, ...] = ()
-    removed: tuple[str, ...] = ()
+    forecast = Simulation()
     if kind == "dnf":
         newer = node.read(sh(CHECK_UPDATE, *install, label="dnf check-update"), timeout=_LIST_SECONDS)
-        changes = parse_check_update(newer.stdout)
+        forecast = Simulation(diff_lines=parse_check_update(newer.stdout))
     elif simulate := manager.simulation_command(PackageTransaction(install=install)):
         forecast = manager.parse_simulation(node.read(simulate, timeout=_LIST_SECONDS).stdout)
-        changes, removed = forecast.diff_lines, forecast.removed
-    work, lost = split_removed(install, changes, removed)
+    changes = forecast.diff_lines
+    work = PackageTransaction(install=tuple(install), remove=forecast.renamed)
     held = manager.parse_query(node.read(manager.query_command(install)).stdout).held
-    return PackageUpgrade(work, changes, lost, tuple(sorted(held & {line[1:].partition(" ")[0] for line in changes})))
+    return PackageUpgrade(work, changes, forecast.lost, tuple(sorted(held & {line[1:].partition(" ")[0] for line in changes})))
 
 
 def parse_check_update(text: str) -> tuple[str, ...]:
@@ -72,18 +70,6 @@ def parse_check_update(text: str) -> tuple[str, ...]:
     rows = [line.split() for line in text.splitlines() if not line.startswith(" ")]
     packages = [row for row in rows if len(row) == 3 and "." in row[0]]  # noqa: PLR2004  columns
     return tuple(dict.fromkeys(f"+{row[0].rpartition('.')[0]} {row[1]}" for row in packages))
-
-
-def split_removed(
-    install: Sequence[str], changes: Sequence[str], removed: Sequence[str]
-) -> tuple[PackageTransaction, tuple[str, ...]]:
-    """Split the packages that an upgrade removes: renamed libraries are part of the transaction, all others are a loss.
-
-    Debian renamed libraries for 64-bit time: libssl3 is now libssl3t64.
-    """
-    new = {line[1:].split()[0] for line in changes if line.startswith("+")}
-    renamed = tuple(name for name in removed if f"{name}t64" in new)
-    return PackageTransaction(install=tuple(install), remove=renamed), tuple(name for name in removed if name not in renamed)
 
 
 def refresh_package_lists(task: Task) -> Result[None]:

@@ -76,6 +76,17 @@ class Simulation:
     blockers: tuple[str, ...] = ()  # other problems, as sentences
     providers: tuple[str, ...] = ()  # packages that provide an unknown name
 
+    @property
+    def renamed(self) -> tuple[str, ...]:
+        """The removed libraries that return with another name. For 64-bit time, Debian renamed libssl3 to libssl3t64."""
+        new = {line[1:].split()[0] for line in self.diff_lines if line.startswith("+")}
+        return tuple(name for name in self.removed if f"{name}t64" in new)
+
+    @property
+    def lost(self) -> tuple[str, ...]:
+        """The other removed packages."""
+        return tuple(name for name in self.removed if name not in self.renamed)
+
 
 def plan_transaction(
     present: Sequence[str], absent: Sequence[str], current: PackageState, *, no_start: bool
@@ -102,7 +113,7 @@ def check_no_version_change(
 
 def check_no_extra_removals(simulation: Simulation, transaction: PackageTransaction, host: str) -> None:
     """Raise RefusedError if packages would be removed that were not requested."""
-    if others := [name for name in simulation.removed if name not in transaction.remove]:
+    if others := [name for name in simulation.lost if name not in transaction.remove]:
         raise RefusedError(
             f"{host}: cannot {transaction.description}: {', '.join(others)} would be removed. To allow it, add them to absent."
         )

@@ -30,7 +30,6 @@ from nornir_stack.tasks.galera.planning.upgrade_order import (
     plan_upgrade_order,
 )
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
-from nornir_stack.tasks.galera.setup.package_upgrade import split_removed
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.galera.steps.stages import PlanContext, build_chain
 from nornir_stack.tasks.galera.upgrade import describe_upgrade, without_client_tls
@@ -238,14 +237,6 @@ def test_reasons_of_the_chain() -> None:
     here = seen({"db1": DONE})
     reasons = describe_upgrade(plan_upgrade_order(here), here)
     assert reasons[:2] == ["db2: upgrade from 10.11.19 to 11.8.9.", "db3: upgrade from 10.11.19 to 11.8.9."]
-
-
-def test_renamed_libraries_may_be_removed() -> None:
-    """libssl3t64 replaces Debian's libssl3. Any other removed package is a loss."""
-    todo, lost = split_removed(
-        ["mariadb-server"], ["+libssl3t64 3.5", "+mariadb-server 1:11.8"], ["libssl3", "mariadb-plugin-x"]
-    )
-    assert (todo.remove, lost) == (("libssl3",), ("mariadb-plugin-x",))
 
 
 def test_pending_packages_of_another_release() -> None:

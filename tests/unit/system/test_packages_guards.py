@@ -72,6 +72,14 @@ def test_an_installation_forbids_removals(site: Site, tmp_path: Path) -> None:
     assert "Dpkg::Options::=--force-confold" in words
 
 
+def test_a_renamed_library_is_replaced(site, tmp_path):
+    """libssl3t64 replaces Debian's libssl3, for example when a storage host gets the backup tool of the next MariaDB."""
+    model = Apt(site["db1"], "libssl3")
+    model.simulation = "Remv libssl3 [3.0]\nInst libssl3t64 (3.5 Debian)\nInst backup (11.8 Debian)\n"
+    assert site.run(bind(packages, present=["backup"])).ok
+    assert run_apt(site["db1"].commands("apt-get install backup")[0], tmp_path)[-3:] == ["install", "backup", "libssl3-"]
+
+
 def test_a_removal_has_exactly_the_named_packages(site: Site, tmp_path: Path) -> None:
     """Only the held package is released first. apt-get neither purges nor removes unused packages."""
     model = Apt(site["db1"], "mariadb", "galera", "socat")
