@@ -127,13 +127,14 @@ def test_a_backup_notices_a_lost_file(saved) -> None:
 @pytest.mark.parametrize("harm", HARMS)
 @pytest.mark.parametrize("kind", KINDS)
 def test_complete_or_refused(saved, kind, harm, seed) -> None:
-    """The refusal names the older backup, unless that needs the file too. Only the loss of a seal is no damage."""
+    """The refusal names the newest whole backup, if there is one. A seal has no data, and its loss is no damage."""
     harm_file(random.Random(f"{seed} {harm}").choice(saved.files[kind]), harm, seed)  # noqa: S311  not a secret
     report = site.restore().run(saved.nr)
     if not has_newest_data(saved, report):
         assert (report.exit_code, report.changed) == (1, ())
         is_shared = kind in SHARED or (kind == "index" and harm != "remove")  # restic reads all files of the index
-        assert (f"backup={OLD}" in reasons(report)) != is_shared, reasons(report)
+        assert (f"backup={NEW if kind == 'seal' else OLD}" in reasons(report)) != is_shared, reasons(report)
+        assert kind != "seal" or has_newest_data(saved, site.restore(backup=NEW).run(saved.nr))
     assert site.verify_backups().run(saved.nr).ok == ((kind, harm) == ("seal", "remove"))
 
 
