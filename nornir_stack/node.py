@@ -15,8 +15,9 @@ from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
 from nornir_stack.errors import DryRunUnknownError, NornirStackError, RefusedError, TimedOutError, UsageError
 from nornir_stack.host_files import CHANGE_SECONDS, READ_SECONDS, HostFiles
+from nornir_stack.large_files import write_large
 from nornir_stack.peers import require_no_peers
-from nornir_stack.remote_files import files, ini
+from nornir_stack.remote_files import batches, files, ini
 from nornir_stack.remote_files.plans import plan_directory, plan_removal, plan_write
 from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
@@ -333,7 +334,12 @@ class Node:
             ignore_pending: See the class.
         """
         _require_content(path, content)
-        now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(len(reveal(content)), files.DIFF_BYTES))
+        size = len(reveal(content))
+        if size > batches.PIECE_BYTES:
+            return write_large(
+                self.host_files, path, content, mode=mode, owner=owner, backup=backup, ignore_pending=ignore_pending
+            )
+        now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(size, files.DIFF_BYTES))
         return self.host_files.apply(plan_write(path, now, content, mode=mode, owner=owner, backup=backup))
 
     def write_files(

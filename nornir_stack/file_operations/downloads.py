@@ -5,8 +5,9 @@ import re
 from nornir_stack.commands import read_script, sh
 from nornir_stack.errors import UsageError
 from nornir_stack.file_operations.arguments import check_attributes, file_path
-from nornir_stack.file_operations.uploads import create_parent, install, read_target
+from nornir_stack.file_operations.uploads import create_parent, read_target
 from nornir_stack.host_files import LONG_SECONDS
+from nornir_stack.large_files import install
 from nornir_stack.node import Node
 from nornir_stack.remote_files import files
 from nornir_stack.transfers import show_transfer
@@ -33,7 +34,7 @@ def download_file(node: Node, url: str, path: str, *, sha256: str, mode: str, ow
             node.host_files.send(command, timeout=LONG_SECONDS)
 
     then = files.after_transfer(now, path, source=shown, size=0, checksum=checksum)
-    return install(node, path, now, then, load, mode=mode, owner=owner)
+    return install(node.host_files, path, now, then, load, mode=mode, owner=owner)
 
 
 def _without_secrets(url: str) -> str:

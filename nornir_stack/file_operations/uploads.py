@@ -1,21 +1,17 @@
 """Copy a file from this machine to a host. A large one travels in pieces, so that neither end has it in memory."""
 
 import posixpath
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from nornir_stack.commands import read_script, sh
 from nornir_stack.file_operations.arguments import check_attributes, file_path
 from nornir_stack.file_operations.local_files import LocalFile, local_file
 from nornir_stack.host_files import LONG_SECONDS
+from nornir_stack.large_files import install, send_pieces
 from nornir_stack.node import Node
-from nornir_stack.remote_files import batches, files
+from nornir_stack.remote_files import files
 from nornir_stack.remote_files.files import FileState
-from nornir_stack.remote_files.plans import plan_attributes, plan_write
-from nornir_stack.transfers import Counter
-
-_RECEIVE = files.STAGE_FUNCTIONS + read_script("receive_piece.sh")
+from nornir_stack.remote_files.plans import plan_write
 
 
 def upload_file(node: Node, source: str, path: str, *, mode: str, owner: str) -> bool:
@@ -56,34 +52,5 @@ def create_parent(node: Node, path: str, now: FileState | None) -> None:
 def send_large_file(node: Node, file: LocalFile, path: str, now: FileState | None, *, mode: str, owner: str) -> bool:
     """Send a file in pieces, unless the host has it. Return whether anything changed."""
     then = files.after_transfer(now, path, source=file.path, size=file.size, checksum=file.checksum)
-    return install(node, path, now, then, partial(_send_pieces, node, file, path), mode=mode, owner=owner)
-
-
-def install(
-    node: Node, path: str, now: FileState | None, then: FileState, transfer: Callable[[], None], *, mode: str, owner: str
-) -> bool:
-    """Let `transfer` bring a content into the stage of a file, and replace the file by it. Return whether anything changed."""
-    if now is not None and now.sha256 == then.sha256:
-        return node.host_files.apply(plan_attributes(path, now, mode=mode, owner=owner))
-    command = files.install_command(path, then, mode=mode, owner=owner, now=now)
-
-    def send() -> None:
-        transfer()
-        node.host_files.send(command, timeout=LONG_SECONDS)
-
-    diff = f"--- /dev/null\n+++ {path}\n" if now is None else f"--- {path}\n+++ {path}\n-SHA-256 {now.sha256}\n"
-    node.host_files.change(command.line, send, diff=f"{diff}+SHA-256 {then.sha256}\n", path=path)
-    node.host_files.note(path, now, files.with_attributes(then, mode=mode, owner=owner))
-    return True
-
-
-def _send_pieces(node: Node, file: LocalFile, path: str) -> None:
-    def append(piece: bytes) -> int:
-        command = sh(_RECEIVE, path, file.checksum, stdin=piece, label=f"send a piece of {path}")
-        return int(node.host_files.send(command).text)
-
-    arrived = append(b"")
-    counter = Counter(arrived, file.size)
-    while arrived < file.size:
-        arrived = append(file.read_piece(arrived, batches.PIECE_BYTES))
-        counter.count(arrived)
+    transfer = partial(send_pieces, node.host_files, path, then, file.read_piece)
+    return install(node.host_files, path, now, then, transfer, mode=mode, owner=owner)

@@ -32,6 +32,8 @@ _CREATE = _SET_FORMAT + read_script("paths.sh", "store.sh", "stage.sh", "create.
 _REMOVE = read_script("paths.sh", "store.sh", "remove.sh")
 PATH_FUNCTIONS = read_script("paths.sh")
 STAGE_FUNCTIONS = read_script("paths.sh", "stage.sh")
+RECEIVE_PIECE = STAGE_FUNCTIONS + read_script("receive_piece.sh")
+_OVERLAP_BYTES = 1 << 16  # more than the length of a secret
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
 _OTHERS = 0o007
 _REFUSED = 77  # the exit code of paths.sh
@@ -171,9 +173,9 @@ def write_command(
     return sh(_WRITE, *words, stdin=content, label=f"write {path}{_naming(copy)}")
 
 
-def install_command(path: str, content: FileState, *, mode: str, owner: str, now: FileState | None) -> Command:
+def install_command(path: str, content: FileState, *, mode: str, owner: str, now: FileState | None, backup: bool) -> Command:
     """Return the command that replaces a file as `write_command` does, by a transferred one with this size and checksum."""
-    copy = now.copy if now and now.is_foreign else ""
+    copy = now.copy if now and now.checksum and (backup or now.is_foreign) else ""
     words = (path, mode, owner, copy, str(content.size), content.checksum, HOST_FOLDER)
     return sh(_INSTALL, *words, label=f"write {path}{_naming(copy)}")
 
@@ -193,7 +195,7 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
     if not _mode_bits(path, mode or (now.mode if now else "644")) & _OTHERS:
         return mode
     is_secret = isinstance(content, Secret) or (isinstance(content, SecretText) and not mode)
-    if not is_secret and not contains_secret(reveal(content).decode("utf-8", "replace")):
+    if not is_secret and not _has_secret(reveal(content)):
         return mode
     if mode:
         raise UsageError(f"{path} has a secret, and mode {mode} lets all users read it. Use 0600, or 0640 with a group.")
@@ -205,6 +207,12 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
             f" chgrp GROUP {path}; chmod 0640 {path}"
         )
     return f"{int(now.mode, 8) & ~_OTHERS:04o}"
+
+
+def _has_secret(content: bytes) -> bool:
+    """Search in windows that overlap, because the text of a large content needs several times its memory."""
+    windows = (content[start : start + DIFF_BYTES + _OVERLAP_BYTES] for start in range(0, len(content), DIFF_BYTES))
+    return any(contains_secret(window.decode("utf-8", "replace")) for window in windows)
 
 
 def _mode_bits(path: str, mode: str) -> int:

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from nornir_stack import transfers
+from nornir_stack import Node, Secret, transfers
 from nornir_stack.connections.shell import session
 from nornir_stack.remote_files import batches
+from nornir_stack.remote_files.files import DIFF_BYTES
 from nornir_stack.tasks import system
 from tests import ROOT
 from tests.unit.file_operations.conftest import make_tree, mode_of
@@ -59,6 +60,25 @@ def test_a_large_upload_keeps_the_mode_and_a_copy_of_the_old_file(host):
     assert progress(host)[-1] == len(LARGE)
     assert mode_of(host.root / "file") == 0o640
     assert Path(host.changes[0].description.rpartition(" as ")[2]).read_text() == "theirs"
+
+
+def write(task, *, path, content, **options):
+    node = Node(task)
+    return node.result(node.write_file(path, content, **options))
+
+
+def test_write_file_sends_a_large_content_in_pieces(host):
+    host.change(write, path=f"{host.root}/file", content=LARGE)
+    assert (host.root / "file").read_bytes() == LARGE
+    assert host.run(write, path=f"{host.root}/file", content=LARGE[1:], backup=True).ok
+    assert max(len(command.stdin or b"") for command in host.sent) == PIECE
+    assert Path(host.changes[0].description.rpartition(" as ")[2]).read_bytes() == LARGE
+
+
+def test_a_secret_across_two_windows_makes_a_file_private(host):
+    secret = Secret(literal="correct-horse-battery").reveal()
+    host.change(write, path=f"{host.root}/file", content="." * (DIFF_BYTES - 5) + secret)
+    assert mode_of(host.root / "file") == 0o600
 
 
 def test_an_upload_continues(host):

@@ -1,0 +1,66 @@
+"""Replace a file of a host by a content that is too large for one command. It travels in pieces, and a later run continues."""
+
+from collections.abc import Callable
+from functools import partial
+
+from nornir_stack.commands import sh
+from nornir_stack.host_files import LONG_SECONDS, HostFiles
+from nornir_stack.remote_files import batches, files
+from nornir_stack.remote_files.files import FileState
+from nornir_stack.remote_files.plans import plan_attributes, require_text_mode
+from nornir_stack.secret import Secret, reveal
+from nornir_stack.transfers import Counter
+
+
+def write_large(
+    host: HostFiles, path: str, content: str | bytes | Secret, *, mode: str, owner: str, backup: bool, ignore_pending: bool
+) -> bool:
+    """Do the work of `Node.write_file` for a large content, without copying it."""
+    require_text_mode(path, mode)
+    now = host.regular_file(path, ignore_pending=ignore_pending, limit=files.DIFF_BYTES)
+    mode = files.choose_mode(path, content, now, mode=mode, owner=owner)
+    wanted = reveal(content)
+    then = files.after_write(now, path, wanted, mode="", owner="")
+    transfer = partial(send_pieces, host, path, then, lambda offset, size: wanted[offset : offset + size])
+    return install(host, path, now, then, transfer, mode=mode, owner=owner, backup=backup)
+
+
+def install(
+    host: HostFiles,
+    path: str,
+    now: FileState | None,
+    then: FileState,
+    transfer: Callable[[], None],
+    *,
+    mode: str,
+    owner: str,
+    backup: bool = False,
+) -> bool:
+    """Let `transfer` bring a content into the stage of a file, and replace the file by it. Return whether anything changed."""
+    checksum = then.sha256
+    if now is not None and now.sha256 == checksum:
+        return host.apply(plan_attributes(path, now, mode=mode, owner=owner))
+    command = files.install_command(path, then, mode=mode, owner=owner, now=now, backup=backup)
+
+    def send() -> None:
+        transfer()
+        host.send(command, timeout=LONG_SECONDS)
+
+    diff = f"--- /dev/null\n+++ {path}\n" if now is None else f"--- {path}\n+++ {path}\n-SHA-256 {now.sha256}\n"
+    host.change(command.line, send, diff=f"{diff}+SHA-256 {checksum}\n", path=path)
+    host.note(path, now, files.with_attributes(then, mode=mode, owner=owner))
+    return True
+
+
+def send_pieces(host: HostFiles, path: str, then: FileState, read_piece: Callable[[int, int], bytes]) -> None:
+    """Send what the stage of a file lacks of the content `then`. `read_piece` takes an offset and a size."""
+    checksum = then.sha256
+
+    def append(piece: bytes) -> int:
+        return int(host.send(sh(files.RECEIVE_PIECE, path, checksum, stdin=piece, label=f"send a piece of {path}")).text)
+
+    arrived = append(b"")
+    counter = Counter(arrived, then.size)
+    while arrived < then.size:
+        arrived = append(read_piece(arrived, batches.PIECE_BYTES))
+        counter.count(arrived)
