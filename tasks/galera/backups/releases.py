@@ -11,6 +11,7 @@ from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.repository import repository_label
 from nornir_stack.tasks.system.packages import upgrade_packages
 from nornir_stack.tasks.system.repositories import repository
+from nornir_stack.tasks.system.services import read_unit
 
 _RELEASE = re.compile(r"\d+\.\d+")
 _READ_RELEASE = sh("mariadb-backup --version 2>&1 | sed -n 's/.* server //p'", label="read the release of mariadb-backup")
@@ -65,6 +66,8 @@ def install_release(node: Node, tool: Sequence[str], release: str) -> None:
             preferred=True,
         )
     remedy = f"Install mariadb-backup {release} on {node.name}, or use another storage host"
-    upgrade_packages(node, tool, protected=dict.fromkeys(_SERVERS, f"{remedy}."))
+    server = read_unit(node, "mariadb.service")
+    in_use = _SERVERS if server.running or server.enabled else ()
+    upgrade_packages(node, tool, protected=dict.fromkeys(in_use, f"{remedy}."))
     if not node.dry_run and release_of(node.read(_READ_RELEASE).text) != release:
         raise RefusedError(f"{node.name}: mariadb-backup {installed} cannot verify a backup of MariaDB {release}. {remedy}")

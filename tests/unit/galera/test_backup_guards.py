@@ -388,6 +388,20 @@ def test_nothing_reaches_the_bucket_without_a_password(scripted: Script, storage
     assert "s3.example.org" not in cluster.site["db3"].files.get("/usr/local/sbin/galera-binlogs", "")
 
 
+UNIT = "Id=mariadb.service\nLoadState=loaded\nActiveState={}\nSubState=dead\nUnitFileState={}\n"
+UPGRADES_THE_SERVER = "simulation\nInst mariadb-server [1:10.11] (1:11.8 Debian)\n"
+
+
+@pytest.mark.parametrize("states", [("active", "disabled"), ("inactive", "enabled")])
+def test_a_server_that_the_storage_host_uses_is_not_upgraded(scripted, states):
+    cluster = Cluster(scripted)
+    store = cluster.site["store"]
+    store.answer("read the state of mariadb.service", UNIT.format(*states))
+    store.answer("simulate apt-get install", UPGRADES_THE_SERVER)
+    report = cluster.site.run(bind(install_tools, release="12.3"), on=hosts("store"))
+    assert "the version of mariadb-server would change" in reasons(report)
+
+
 @pytest.mark.parametrize(("versions", "problem"), [(["10.11.19", "11.8.3"], ""), (["10.11.19"] * 2, "cannot verify a backup")])
 def test_the_storage_host_follows_an_upgrade(scripted: Script, versions: list[str], problem: str) -> None:
     """It gets the repository of the members, and the newer tool."""
@@ -396,7 +410,8 @@ def test_the_storage_host_follows_an_upgrade(scripted: Script, versions: list[st
     store = cluster.site["store"]
     store.files[source["key"]] = "key"
     store.answer("let apt check")
-    store.answer("simulate apt-get install", "simulation\n")
+    store.answer("read the state of mariadb.service", UNIT.format("inactive", "disabled"))
+    store.answer("simulate apt-get install", UPGRADES_THE_SERVER)
     store.answer("read the release of mariadb-backup", lambda _: versions.pop(0))
     report = cluster.site.run(bind(install_tools, release="11.8"), on=hosts("store"))
     assert (report.ok, problem in reasons(report)) == (not problem, True)
