@@ -9,12 +9,15 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
+from nornir.core.exceptions import NornirExecutionError
 
 from nornir_stack import Node, Secret, transfers
 from nornir_stack.connections.shell import session
+from nornir_stack.execution.runner import StackRunner
 from nornir_stack.remote_files import batches
 from nornir_stack.remote_files.files import DIFF_BYTES
 from nornir_stack.tasks import system
+from scripts.examples.logs import log_lines
 from tests import ROOT
 from tests.unit.file_operations.conftest import make_tree, mode_of
 from tests.unit.scripted import reasons
@@ -79,6 +82,16 @@ def test_a_secret_across_two_windows_makes_a_file_private(host):
     secret = Secret(literal="correct-horse-battery").reveal()
     host.change(write, path=f"{host.root}/file", content="." * (DIFF_BYTES - 5) + secret)
     assert mode_of(host.root / "file") == 0o600
+
+
+def test_the_example_with_logs(host, monkeypatch):
+    """A host without the log is not left out in silence."""
+    monkeypatch.chdir(host.source)
+    nr = host.nr.with_runner(StackRunner())
+    with pytest.raises(NornirExecutionError, match="does not exist"):
+        list(log_lines(nr, f"{host.root}/log"))
+    (host.root / "log").write_bytes(b"up\n\xff\n")
+    assert list(log_lines(nr, f"{host.root}/log")) == [{"host": "one", "line": "up"}, {"host": "one", "line": "\ufffd"}]
 
 
 def test_an_upload_continues(host):
