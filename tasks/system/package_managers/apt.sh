@@ -43,6 +43,7 @@ finish_interrupted() {
 # Before a start of a service, invoke-rc.d and deb-systemd-invoke ask /usr/sbin/policy-rc.d. Its status 101 means no.
 # The host's own policy-rc.d is restored afterwards. If this script was killed, $own still exists, and the next transaction
 # continues without starts. Our policy-rc.d has no effect after a reboot, so it never blocks a host forever.
+# It lets the host's sshd restart: if a dependency upgrades that, the old process can no longer serve new logins.
 own=/var/lib/nornir-stack/no-start policy=/usr/sbin/policy-rc.d
 
 list_installed() { dpkg-query -W -f '${db:Status-Abbrev}|${Package}|${source:Package}\n' | grep '^.i ' | cut -d'|' -f2- | sort; }
@@ -59,7 +60,8 @@ forbid_starts() {
     cat >"$policy" <<END
 #!/bin/sh
 # nornir-stack: no service starts while packages are installed
-if [ "\$(cat /proc/sys/kernel/random/boot_id)" = "$(cat /proc/sys/kernel/random/boot_id)" ]; then exit 101; fi
+is_sshd() { printf '%s\\n' "\$@" | grep -qxE 'ssh(\\.service|\\.socket)?' && grep -q '^openssh-server|' $own/before; }
+if [ "\$(cat /proc/sys/kernel/random/boot_id)" = "$(cat /proc/sys/kernel/random/boot_id)" ] && ! is_sshd "\$@"; then exit 101; fi
 if [ -x $own/policy-rc.d ]; then exec $own/policy-rc.d "\$@"; fi
 exit 0
 END

@@ -8,6 +8,7 @@ import pytest
 
 from nornir_stack import Node, bind
 from nornir_stack.tasks.system.package_managers import apt
+from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
 from nornir_stack.tasks.system.packages import download_packages, packages
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
@@ -108,6 +109,17 @@ def test_no_service_starts_during_an_installation_without_starts(site: Site, tmp
     run_apt(site["db1"].commands("apt-get install mariadb")[0], tmp_path)
     assert (tmp_path / "policy").read_text() == "101\n"
     assert policy.read_text() == "the file of the host"
+
+
+@pytest.mark.parametrize(("installed", "answers"), [("openssh-server", "0 0 101"), ("nano", "101 101 101")])
+def test_an_upgraded_sshd_may_restart(tmp_path, installed, answers):
+    """The backup tool of the next MariaDB brings a new OpenSSL, and with it a new sshd. Without a restart, nobody could log in."""
+    (tmp_path / "usr/sbin").mkdir(parents=True)
+    ask = "for unit in ssh ssh.service mariadb; do usr/sbin/policy-rc.d --quiet $unit restart; echo $?; done >policy"
+    stubs = {"apt-get": ask, "dpkg": "", "dpkg-query": f"echo 'ii |{installed}|source'", "systemctl": ""}
+    command = apt.transaction_command(PackageTransaction(install=("backup",), no_start=True), 5)
+    run_with_stubs(command, tmp_path, stubs, moved=["/var/lib/nornir-stack", "/usr/sbin/policy-rc.d", "/var/lib/dpkg"])
+    assert (tmp_path / "policy").read_text().split() == answers.split()
 
 
 def test_packages_in_the_requested_state_are_only_read(site: Site) -> None:
