@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import partial
 
 from nornir_stack import RefusedError, Run, Survey, bind, chain
+from nornir_stack.tasks.galera.backups.markers import require_no_unfinished_restore
 from nornir_stack.tasks.galera.heartbeat import create_heartbeat
 from nornir_stack.tasks.galera.member.declared import DB, get_vendor
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status, member_status_for_start
@@ -78,6 +79,7 @@ def prepare_members(run: Run, lost: tuple[str, ...]) -> None:
     members.resolve(run.inventory)  # an unknown host is a usage error
     survey = run.read(member_status, DB, name="preflight", allow_missing=True)
     run.explain(get_vendor(run.inventory).caveats)
+    require_no_unfinished_restore(survey)
     require_possible_start(survey, lost)
     has_primary = any(member.primary for member in survey.values())
     if not has_primary and set(survey.missing) <= set(lost):

@@ -22,7 +22,7 @@ from nornir_stack.tasks.galera.backups.encryption import get_password, password_
 from nornir_stack.tasks.galera.backups.integrity import check_bucket, check_store
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
 from nornir_stack.tasks.galera.backups.observe import choose_place, has_site_backup, product_blockers
-from nornir_stack.tasks.galera.backups.recovery import lost_stream_problems
+from nornir_stack.tasks.galera.backups.recovery import OTHER_PLACE, lost_stream_problems
 from nornir_stack.tasks.galera.backups.releases import can_restore, release_of
 from nornir_stack.tasks.galera.backups.target import format_time
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
@@ -69,7 +69,7 @@ def list_backups(*, folder: str = "", storage_host: str = "", max_age: str = "")
                 problems += lost_stream_problems(usable, uuid)
         if problems:
             run.refuse([*problems, *lines])
-        run.explain(lines or [f"{', '.join(stores.hosts)}: no backups."])
+        run.explain(lines or [f"{', '.join(stores.hosts)}: no backups in {folder}. {OTHER_PLACE}"])
 
     return steps(folder, storage_host)
 

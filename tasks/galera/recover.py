@@ -5,7 +5,6 @@ from dataclasses import replace
 from functools import partial
 
 from nornir_stack import ConnectReason, Run, Survey, chain
-from nornir_stack.tasks.galera.backups.markers import unfinished_restore_problems
 from nornir_stack.tasks.galera.backups.restore_run import forget_restore
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.inspection import inspect_member
@@ -17,6 +16,11 @@ from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_w
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.text import join_words
+
+_ALL_EMPTY = (
+    "No member has a database server. To get the data back, run galera.restore until=latest."
+    " For a new cluster, run galera.deploy."
+)
 
 
 @chain("galera.recover", hosts=DB)
@@ -50,6 +54,7 @@ def recover(
         keeps_given_up=backup_first,
         final_checks=(check_replication(lost),),
         confirm=confirm,
+        ends_restore=bool(keep_data_of),
     )
     start_members(run, "recover", context, observe=inspect_member)
     if keep_data_of:
@@ -59,8 +64,8 @@ def recover(
 
 def plan_recover(survey: Survey[Member], *, lost: tuple[str, ...], keep_data_of: str | None) -> Decision:
     """Plan the recovery. A cluster without any data is blocked, because its members are not prepared."""
-    if not keep_data_of and (problems := unfinished_restore_problems(survey)):
-        return Blocked(problems[0])
+    if len(survey) and not survey.missing and not any(member.installed or member.running for member in survey.values()):
+        return Blocked(_ALL_EMPTY)
     plan = plan_unblocking(survey) or plan_recovery(survey, lost=lost, keep=keep_data_of)
     if isinstance(plan, StartPlan) and plan.target and plan.target.new_cluster:
         return Blocked(

@@ -187,6 +187,7 @@ def _start_cluster(run: Run, plan: RestorePlan, members: Survey[Member], lost: t
         partial(plan_recovery, lost=lost, keep=plan.member),
         lost,
         final_checks=(check_replication(lost),),
+        ends_restore=True,
         has_changed=True,
     )
     start_members(run, "join", context)

@@ -57,6 +57,8 @@ def restore_database(
     for name in filter(None, (database, target, table)):
         if not _NAME.fullmatch(name):
             raise UsageError(f"{name!r} is not a plain name: up to 64 letters, digits, _, $ and -.")
+    if target == database:
+        raise UsageError(f"target: the copy needs another name than the present database, such as {database}_restored.")
     source = f"{database}.{table}" if table else database
     end = parse_target(str(until))
 

@@ -169,6 +169,7 @@ def test_a_recovery_during_an_unfinished_restore(
         patch.setattr(import_module(galera.restore.__module__), "_start_cluster", Mock(side_effect=RefusedError("Ctrl-C")))
         assert not cluster.run(restore).ok
     assert "db2 has the data of an unfinished restore" in reasons(cluster.run(galera.recover()))
+    assert "db2 has the data of an unfinished restore" in refusal(cluster.run(galera.deploy()))
     well(cluster.run(galera.recover(keep_data_of="db1")))
     assert rows(cluster) == "damage,one"
     well(cluster.run(restore))

@@ -49,12 +49,13 @@ END
         [ ! -e "$run/failed" ]
 }
 # A view fails if it uses a function of the database, or a table that was dropped. The tables are useful without it.
+# The definer of a view has no rights in the new database, so the copy runs with those of its reader.
 load_views() {
     set --
     while IFS= read -r name; do set -- "$@" "$name"; done <views
     [ "$#" != 0 ] || return 0
     mariadb-dump --user=root --socket="$socket" --force --skip-lock-tables -- "$database" "$@" 2>/dev/null |
-        cluster --force "$target" 2>/dev/null
+        sed 's|^\(/\*!50013 DEFINER=.* SQL SECURITY \)DEFINER \*/$|\1INVOKER */|' | cluster --force "$target" 2>/dev/null
     mariadb --user=root --default-character-set=utf8mb4 -N -B --raw -e 'SHOW TABLES' "$target" >copied 2>>"$run/sql.log" || return
     grep -vxF -f copied views | sed 's/.*/The view & was not copied. It may use a stored function, or a table that does not exist./'
 }

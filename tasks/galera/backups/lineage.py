@@ -60,8 +60,8 @@ def current_timeline(stores: Survey[BackupStore], present_uuids: Collection[str]
     newest = max((backup for _, backup in rows), key=_label_of)
     if newest.precedes_restore and newest.uuid not in present_uuids:
         raise RefusedError(
-            f"A restore began after {newest.label}, and no later backup exists. So the latest data may be what that restore replaced."
-            f" Use until=TIME, or add backup={newest.label} if you want this data."
+            f"A restore began after {newest.label}, and no later backup can be read. So the latest data may be what that restore"
+            f" replaced. Use until=TIME, or add backup={newest.label} if you want this data."
         )
     _require_first_origin([backup for _, backup in rows], newest)
     began = min(backup.finished for _, backup in rows if backup.uuid == newest.uuid)

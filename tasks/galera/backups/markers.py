@@ -75,3 +75,9 @@ def unfinished_restore_problems(members: Survey[Member]) -> list[str]:
     state = f"{restored[0]} has the data of an unfinished restore." if restored else "A restore is unfinished."
     give_up = "To give it up, name a member with the data that you want: galera.recover keep_data_of=MEMBER."
     return [f"{state} Run galera.restore again with the same parameters. {give_up}"]
+
+
+def require_no_unfinished_restore(members: Survey[Member]) -> None:
+    """Raise RefusedError if a restore was interrupted."""
+    if problems := unfinished_restore_problems(members):
+        raise RefusedError(problems[0])

@@ -11,6 +11,7 @@ from nornir_stack.tasks.galera.backups.plan import timestamp
 from nornir_stack.tasks.galera.backups.target import LATEST, Target, format_time
 from nornir_stack.text import join_words
 
+OTHER_PLACE = "For another place, add storage_host= or folder=."
 LogsByCluster = Mapping[str, Mapping[str, LiveLogs]]
 """The binary logs on the members, by cluster UUID and member."""
 
@@ -49,7 +50,7 @@ def choose_backup(stores: Survey[BackupStore], live: LogsByCluster, label: str, 
     all_rows = [(place, backup) for place, store in stores.items() for backup in store.backups]
     rows = [row for row in all_rows if label in {"", row[1].label} and _is_before(row[1], target)]
     if not label and rows and (target.is_latest or target.seqno is not None):
-        timeline = target.uuid or current_timeline(stores, live)
+        timeline = target.uuid or _find_timeline(stores, live)
         rows = [row for row in rows if row[1].uuid == timeline]
         # The streams after a backup replace all older ones.
         streamed = max((backup.label for place, backup in rows if stores[place].streamed_until(backup.label)), default="")
@@ -67,6 +68,14 @@ def choose_backup(stores: Survey[BackupStore], live: LogsByCluster, label: str, 
     if problems:
         raise RefusedError(" ".join([*problems, _describe_reachable(backup, stores[place], live, target)]))
     return place, backup
+
+
+def _find_timeline(stores: Survey[BackupStore], live: LogsByCluster) -> str:
+    """Return the present cluster UUID. A refusal names the backups that cannot be read, because they may be its cause."""
+    try:
+        return current_timeline(stores, live)
+    except RefusedError as error:
+        raise RefusedError(" ".join([*unread_store_problems(stores), *_damage_by_label(stores).values(), str(error)])) from None
 
 
 def _is_before(backup: Backup, target: Target) -> bool:
@@ -96,7 +105,7 @@ def _describe_absence(stores: Survey[BackupStore], label: str, target: Target, l
     existing = join_words(sorted(set(labels))) if labels else "none"
     if problems:
         return " ".join([*problems, f"What could be read has no {wanted}. Readable backups: {existing}."])
-    return f"There is no {wanted}. Backups: {existing}."
+    return f"There is no {wanted}. Backups on {join_words(stores.hosts)}: {existing}. {OTHER_PLACE}"
 
 
 def _hidden_history_problems(
@@ -137,7 +146,8 @@ def _describe_reachable(backup: Backup, store: BackupStore, live: LogsByCluster,
         until = f" until={backup.uuid}:{position}"
     else:
         until = f" until='{format_time(end)}'"
-    return f"The latest point that can be restored is backup={backup.label}{until}."
+    replaced = " It has the data that a restore was about to replace." if backup.precedes_restore else ""
+    return f"The latest point that can be restored is backup={backup.label}{until}.{replaced}"
 
 
 def plan_recovery(

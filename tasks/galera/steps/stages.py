@@ -6,6 +6,7 @@ from functools import partial
 
 from nornir_stack import Chain, Check, RefusedError, Result, Run, Stage, Survey, bind, hosts, refuse
 from nornir_stack.chain import Plan
+from nornir_stack.tasks.galera.backups.markers import require_no_unfinished_restore
 from nornir_stack.tasks.galera.member import actions, datadir
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.disk_space import (
@@ -66,6 +67,7 @@ class PlanContext:
         keeps_given_up: Archive the data of a given-up member that returns. False deletes it.
         final_checks: Parts that run at the end, if the run changed anything.
         confirm: The operator's token for later writes on a lost member.
+        ends_restore: The run completes an unfinished restore, or gives it up. Any other could start the data that it replaces.
     """
 
     decide: Callable[[Survey[Member]], Decision]
@@ -75,9 +77,16 @@ class PlanContext:
     keeps_given_up: bool = True
     final_checks: tuple[Chain, ...] = ()
     confirm: str = ""
+    ends_restore: bool = False
     last_plan: Decision | None = None
     rounds: int = 0
     has_changed: bool = False
+
+    def plan(self, survey: Survey[Member]) -> Decision:
+        """Decide the next step."""
+        if not self.ends_restore:
+            require_no_unfinished_restore(survey)
+        return self.decide(survey)
 
     def plan_next(self, plan: Decision) -> Plan[Member]:
         """Observe the members again after this plan, and make the next one."""
@@ -117,7 +126,7 @@ def start_members(run: Run, name: str, context: PlanContext, *, observe: Callabl
 
 def build_chain(survey: Survey[Member], *, context: PlanContext) -> Chain:
     """Choose the members to bootstrap, join or restart. Read the members again if a later step needs new facts."""
-    plan = context.decide(survey)
+    plan = context.plan(survey)
     if isinstance(plan, Wait) and plan.members == getattr(context.last_plan, "members", None):
         plan = _stop_seekers(survey, plan)
     if isinstance(plan, Blocked):

@@ -76,6 +76,19 @@ def test_only_tables_are_copied(servers: tuple[Server, Server], tmp_path: Path, 
     assert ask(servers[1], f"SHOW TRIGGERS FROM {target}").startswith("note\tINSERT\torders\t")
 
 
+def test_a_view_of_an_application_can_be_read(servers, tmp_path):
+    """Its definer has rights only in the original database."""
+    ask(servers[1], "CREATE USER app")
+    ask(
+        servers[0],
+        "CREATE USER app; GRANT ALL ON shop.* TO app; CREATE DEFINER = app VIEW shop.own AS SELECT id FROM shop.orders",
+    )
+    done = copy(servers, tmp_path, "", "viewed")
+    ask(servers[0], "DROP VIEW shop.own")
+    assert done.returncode == 0
+    assert ask(servers[1], "SELECT * FROM viewed.own") == "1\n2\n"
+
+
 def test_a_copy_must_fit_on_each_member(servers: tuple[Server, Server], tmp_path: Path) -> None:
     """Galera ends a member whose disk is full. Nothing is created if the tables and their row events do not fit."""
     assert copy(servers, tmp_path, "orders", "large", free=0).returncode != 0

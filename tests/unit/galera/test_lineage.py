@@ -77,6 +77,12 @@ def test_latest_follows_the_timeline_of_the_last_restore() -> None:
     assert latest(store_of(FIRST, given_up), WELL).backup.uuid == uuid("A"), "that restore has replaced nothing"
 
 
+def test_a_damaged_backup_of_the_new_timeline_is_named():
+    store = store_of(FIRST, taken(2, "A", precedes_restore=True))
+    with pytest.raises(RefusedError, match=r"its manifest is damaged\. A restore began after"):
+        latest(replace(store, damaged={taken(3, "B").label: "its manifest is damaged"}))
+
+
 def test_a_cluster_that_was_deployed_again() -> None:
     """After a loss, the schedule has backed up a new and empty cluster. That neither hides nor expires the real backups."""
     real, empty = replace(FIRST, origin=uuid("A")), replace(taken(2, "B"), origin=uuid("B"))

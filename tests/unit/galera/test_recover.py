@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.recover import plan_recover, recover
 from nornir_stack.tasks.galera.steps.checks import check_replication, replication_problems
 from nornir_stack.tasks.galera.steps.stages import PlanContext, build_chain
-from tests.unit.galera.shorthand import cluster
+from tests.unit.galera.shorthand import cluster, sentences
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -410,3 +410,8 @@ def test_members_that_wait_in_vain_are_stopped() -> None:
         assert [part.name for part in first.parts][:1] == ["wait for members"]
         assert isinstance(again, Plan)
         assert step in [part.name for part in again.decide(survey).parts]
+
+
+def test_empty_hosts_are_told_about_the_restore():
+    """It installs the servers itself."""
+    assert "run galera.restore" in sentences(plan_recover(cluster({"db1": "empty uninstalled"}), lost=(), keep_data_of=None))

@@ -262,7 +262,7 @@ def test_a_copy_from_the_bucket() -> None:
         ),
         ({**WELL, "db1": "down A 9 unmounted"}, RestoreRequest(backup=FULL.label, replace_cluster="t"), "not mounted"),
         (EMPTY, RestoreRequest(), "Set backup=LABEL"),
-        (EMPTY, RestoreRequest(backup="x"), f"There is no backup x. Backups: {FULL.label}"),
+        (EMPTY, RestoreRequest(backup="x"), f"There is no backup x. Backups on store: {FULL.label}"),
         (EMPTY, RestoreRequest(until=Target(time=NOW - 1)), "There is no backup before"),
         (EMPTY, RestoreRequest(backup=FULL.label, member="db9"), "'db9' is not a member that answers"),
         (dict.fromkeys(WELL, "gone"), RestoreRequest(backup=FULL.label, lost=tuple(WELL)), "No member answers"),

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack import UsageError
 from nornir_stack.errors import Interrupted
 from nornir_stack.tasks.galera import restore_drill
 from nornir_stack.tasks.galera.backups.markers import RestoreMarker
@@ -162,3 +163,9 @@ def test_the_drill_fails_on_logs_that_others_make_up_for(cluster: Cluster) -> No
     cluster.site["db3"].answer("verify the binary logs of db1", "problem a part is damaged")
     assert "The binary logs of db1: a part is damaged" in reasons(cluster.site.run(DRILL()))
     assert_cleaned_up(cluster)
+
+
+def test_the_present_database_is_not_a_target(cluster):
+    """The refusal of an existing target would advise to delete it."""
+    with pytest.raises(UsageError, match="another name"):
+        cluster.site.run(restore_database(database="shop", target="shop"))

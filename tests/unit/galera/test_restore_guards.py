@@ -14,6 +14,7 @@ from nornir_stack.tasks.galera.backups import return_to_service
 from nornir_stack.tasks.galera.backups.encryption import password_id
 from nornir_stack.tasks.galera.backups.markers import UNFINISHED_RESTORE, RestoreMarker
 from nornir_stack.tasks.galera.backups.restore_run import mark_complete, swap_datadir
+from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.heartbeat import Attempt
 from nornir_stack.tasks.galera.list_backups import list_backups
 from nornir_stack.tasks.galera.recover import recover
@@ -360,6 +361,14 @@ def test_restored_data_cannot_bootstrap_by_itself(cluster: Cluster) -> None:
     assert cluster.site.run(confirmed()).exit_code == 1
     assert cluster.site["db3"].files[GRASTATE].endswith(f"{uuid('0')}\nseqno:   -1\nsafe_to_bootstrap: 0\n")
     assert '"uuid": ""' in cluster.site["db3"].files[MARKER]
+
+
+@pytest.mark.parametrize("command", [deploy, recover])
+def test_no_other_command_undoes_an_unfinished_restore(cluster, command):
+    """It would bootstrap a member with the replaced data, whose SST overwrites the restored one."""
+    cluster.site["db3"].answer(f"rm -rf -- {STAGING}", FAILURE)
+    assert cluster.site.run(confirmed()).exit_code == 1
+    assert "Run galera.restore again" in cluster.site.refusal(command())
 
 
 def test_a_restore_to_empty_members(cluster: Cluster) -> None:
