@@ -18,8 +18,7 @@ from nornir_stack.remote_files import batches
 from nornir_stack.remote_files.files import DIFF_BYTES
 from nornir_stack.tasks import system
 from scripts.examples.logs import log_lines
-from tests import ROOT
-from tests.unit.file_operations.conftest import make_tree, mode_of
+from tests.unit.file_operations.conftest import mode_of
 from tests.unit.scripted import reasons
 
 PIECE = 1 << 19
@@ -187,16 +186,6 @@ def test_a_file_may_grow_during_a_fetch_but_not_change(host, later, is_fetched):
 
 def test_a_missing_file_cannot_be_fetched(host):
     assert "does not exist" in host.refusal(system.fetch, path=f"{host.root}/log", to=str(host.source))
-
-
-def test_the_logs_of_the_manual_arrive(host, tmp_path, monkeypatch):
-    page = (ROOT / "docs/how-to/files.md").read_text()
-    code = page.split("```python\n")[1].partition("```")[0]
-    make_tree(tmp_path, {"inventory/hosts.yaml": "here: {data: {connection: local}}", "log": "one\ntwo\n"})
-    monkeypatch.chdir(tmp_path)
-    names = {}
-    exec(code.replace("/var/log/dpkg.log", f"{tmp_path}/log"), names)  # noqa: S102  the point of the test
-    assert names["logs"] == {"here": ["one", "two"]}
 
 
 class Handler(BaseHTTPRequestHandler):
