@@ -8,6 +8,7 @@ from __future__ import annotations
 import subprocess
 import threading
 import time
+from collections import Counter
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -135,16 +136,23 @@ def test_an_upgrade(cluster: Site) -> None:
 
 
 def test_against_the_released_commit(cluster, tmp_path):
-    """Each code backs up and restores the same idle cluster, with an empty store."""
-    seconds = {}
-    for name, code in {"present": Release(tmp_path / "present", "HEAD"), "released": Release(tmp_path / "released")}.items():
-        where = (f"storage_host={STORE}", f"folder=/var/backups/{name}")
-        for command, *words in (["galera.backup"], ["galera.restore", "until=latest", "replace_cluster=t", "backup_first=no"]):
-            began = time.monotonic()
-            code.run(cluster.folder, command, *where, *words)
-            seconds[command, name] = time.monotonic() - began
+    """Each code backs up and restores the same idle cluster, with an empty store. Then both take a backup in the other order."""
+    codes = {"present": Release(tmp_path / "present", "HEAD"), "released": Release(tmp_path / "released")}
+    seconds = Counter()
+    cluster.everywhere("apt-get update && apt-get install --yes rclone")  # otherwise the first code would pay for it
+
+    def run(name, command, folder, *words):
+        began = time.monotonic()
+        codes[name].run(cluster.folder, command, f"storage_host={STORE}", f"folder=/var/backups/{folder}", *words)
+        seconds[command, name] += time.monotonic() - began
+
+    for name in codes:
+        run(name, "galera.backup", name)
+        run(name, "galera.restore", name, "until=latest", "replace_cluster=t", "backup_first=no")
         assert has_all_rows(cluster, "db2")
         cluster.everywhere(f"rm -rf {DATADIR}.*")
+    for name in reversed(codes):
+        run(name, "galera.backup", f"{name}-again")
     for command in ("galera.backup", "galera.restore"):
         present, released = seconds[command, "present"], seconds[command, "released"]
         measured(f"{command}: {present:.0f} s, {present / released:.2f} times the {released:.0f} s of the released commit")
