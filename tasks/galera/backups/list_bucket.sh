@@ -16,4 +16,11 @@ printf '%s\n' "$names" | grep -E '^[0-9TZ]+-[a-z]+/(|manifest.json|followed-by[^
         mkdir -p -- "$copy/${name%/*}"
         [ -e "$copy/$name" ] || : >"$copy/$name"
     done
+# Some stores, such as SeaweedFS, still list the folders of a deleted backup. Without a file, that is not a damaged backup.
+for folder in "$copy"/*/; do
+    label=$(basename -- "$folder")
+    if [ -d "$folder" ] && [ ! -e "$folder/manifest.json" ]; then
+        files=$(ask lsf --recursive --files-only "$store/$label") && [ -z "$files" ] && rm -rf -- "$folder"
+    fi
+done
 print_backups "$copy"

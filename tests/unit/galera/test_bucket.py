@@ -57,6 +57,22 @@ def test_damage_in_the_bucket(tmp_path: Path, run, password: str) -> None:
 
 
 @pytest.mark.parametrize("password", ["", "pass word"])
+def test_the_empty_folders_of_a_deleted_backup_are_not_damage(tmp_path, run, password):
+    """SeaweedFS lists them for some time. A backup that has lost all files but one part is still damaged."""
+    cluster = StoredCluster(tmp_path / "local")
+    cluster.renew()
+    run(password, UPLOAD, cluster.home, "", LABEL)
+    copy = tmp_path / "backups/shop" / LABEL
+    part = min(copy.glob("stream/parts/*"))
+    for path in [path for path in copy.rglob("*") if path.is_file() and path != part]:
+        path.unlink()
+    assert list(parse_store(run(password, LIST_BUCKET), is_bucket=True).damaged) == [LABEL]
+    part.unlink()
+    bucket = parse_store(run(password, LIST_BUCKET), is_bucket=True)
+    assert (bucket.damaged, bucket.streams) == ({}, ())
+
+
+@pytest.mark.parametrize("password", ["", "pass word"])
 def test_the_rest_of_an_interrupted_upload_is_deleted(tmp_path: Path, run, password: str) -> None:
     """After an upload the bucket has only complete copies. Folders of others stay. A second run changes nothing."""
     for label in (OLD, BROKEN, NEW):
