@@ -48,16 +48,12 @@ GATE = {
         alone("cloud-restore", "site_restore"),
         alone("cloud-tempest", "openstack_verify"),
         alone("cloud-of-init", "site_deploy_cloud_one_machine"),
-        alone("cloud-life", "site_restore_one_machine"),
     ),
     "three-machines": (
-        alone("cloud-stop-machine", "maintenance_stop_machine"),
-        alone("cloud-faults", "site_deploy_cloud_faults", "-k", "not all_machines"),
-        alone("cloud-reboots", "site_deploy_cloud_faults", "-k", "all_machines"),
+        alone("cloud-faults", "site_deploy_cloud_faults"),
+        alone("cloud-maintenance", "maintenance_three_machines"),
         alone("cloud-interop", "site_deploy_cloud_redundant", "-k", "interop"),
-        alone("cloud-redundant", "site_deploy_cloud_redundant", "-k", "not interop and not load_alone"),
         alone("cloud-growth", "site_deploy_cloud_growth"),
-        alone("cloud-with-vms", "site_deploy_cloud_with_vms"),
     ),
     "notebook": (
         alone(
@@ -129,7 +125,7 @@ CAMPAIGNS = (
         program=("tests.unit.galera.mutate", "--all"),
     ),
     Proof("all-cases", ("tests/unit",), (*ALL_CASES, "-m", "campaign or hypothesis")),
-    # A kill at each event
+    # A kill at each event, and a power cut of each machine
     *(
         Proof(f"killed-{name}-{third}", on_hosts(file), (*ALL_CASES, *HALVES, "-k", third))
         for name, file in (("deploy", "galera_deploy_killed"), ("restart", "galera_rolling_restart_killed"))
@@ -137,6 +133,11 @@ CAMPAIGNS = (
     ),
     Proof("killed-deploy-randomly", on_hosts("galera_deploy_killed"), (*ALL_CASES, *HALVES, "-k", "moment")),
     Proof("killed-recover", on_hosts("galera_recover_killed"), (*ALL_CASES, *HALVES)),
+    alone("cloud-power-cuts", "site_deploy_cloud_faults", *ALL_CASES, "-k", "power"),
+    # A scenario of the gate on another layout: the restore and a new secret, then growth and replacement
+    alone("cloud-restore-three", "site_deploy_cloud_redundant", "-k", "secret or restored"),
+    alone("cloud-restore-with-vm", "site_restore_one_machine"),
+    alone("cloud-with-vms", "site_deploy_cloud_with_vms"),
     # Long load, and much data
     alone("cloud-load", "site_deploy_cloud_redundant", "-k", "load_alone"),
     alone("galera-large", "galera_large"),

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import nornir_stack
+from nornir_stack import AuthenticationError
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import site
@@ -176,6 +177,22 @@ def _write_inventory(cloud: Cloud) -> None:
         auth = f"{{auth_url: 'https://demo.internal/identity/v3', {login}, {domains}}}"
         users.append(f"  {user}: {{region_name: RegionOne, cacert: {folder}/access/ca.pem, auth: {auth}}}")
     (folder / "users.yaml").write_text("\n".join(users))
+
+
+def password(cloud: Cloud, purpose: str) -> str:
+    with nornir_stack.open(cloud.folder) as nr:
+        return get_topology(nr.inventory).password(purpose).reveal()
+
+
+def can_log_in(cloud: Cloud, user: str, secret: str) -> bool:
+    file = cloud.folder / "trial.yaml"
+    auth = f"auth_url: 'https://demo.internal/identity/v3', username: {user}, user_domain_name: Default"
+    file.write_text(f"clouds: {{trial: {{cacert: {cloud.folder}/access/ca.pem, auth: {{{auth}}}}}}}")
+    connection = OpenStackConnection("trial", str(file), secret, names={"demo.internal": cloud.address(20)})
+    try:
+        return bool(connection.change(lambda c: c.session.get_token()))
+    except AuthenticationError:
+        return False
 
 
 def create_instance(api: Any, name: str, network: str = "main", user_data: str = "") -> Any:

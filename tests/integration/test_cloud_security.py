@@ -6,7 +6,6 @@ test_site_deploy_cloud_one_machine.py scans a machine, and test_site_deploy_clou
 from __future__ import annotations
 
 import re
-import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
@@ -14,18 +13,14 @@ from uuid import uuid4
 
 import pytest
 
-import nornir_stack
-from nornir_stack import AuthenticationError, Chain, Stage, hosts
-from nornir_stack.connections.openstack import OpenStackConnection
-from nornir_stack.tasks import maintenance, neutron, nova, openstack, site, swift
+from nornir_stack import Chain, Stage, hosts
+from nornir_stack.tasks import maintenance, neutron, nova, openstack, site
 from nornir_stack.tasks.openstack.deployment.https import https_site
-from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system import authority
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, enter, well
-from tests.integration.cluster_lab import measured
-from tests.integration.tenant_cloud import Cloud, capture, create_instance, deploy_cloud, wait_for_answer
-from tests.integration.test_site_deploy_cloud_members import BOOT_ID, HELLO, node_of
+from tests.integration.tenant_cloud import Cloud, can_log_in, capture, deploy_cloud, password, wait_for_answer
+from tests.integration.test_site_deploy_cloud_members import HELLO, node_of
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -46,22 +41,6 @@ DATABASE_LOGIN = (
 @pytest.fixture(scope="module")
 def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
     return deploy_cloud(boot, tmp_path_factory.mktemp("cloud"))
-
-
-def password(cloud: Cloud, purpose: str) -> str:
-    with nornir_stack.open(cloud.folder) as nr:
-        return get_topology(nr.inventory).password(purpose).reveal()
-
-
-def can_log_in(cloud: Cloud, user: str, secret: str) -> bool:
-    file = cloud.folder / "trial.yaml"
-    auth = f"auth_url: 'https://demo.internal/identity/v3', username: {user}, user_domain_name: Default"
-    file.write_text(f"clouds: {{trial: {{cacert: {cloud.folder}/access/ca.pem, auth: {{{auth}}}}}}}")
-    connection = OpenStackConnection("trial", str(file), secret, names={"demo.internal": cloud.address(PUBLIC_ADDRESS)})
-    try:
-        return bool(connection.change(lambda c: c.session.get_token()))
-    except AuthenticationError:
-        return False
 
 
 def test_an_instance_reaches_only_https(cloud: Cloud) -> None:
@@ -217,38 +196,3 @@ def test_the_schedule_renews_a_certificate(cloud: Cloud, monkeypatch: pytest.Mon
     assert well(cloud.run(openstack.renew_certificates())).changed
     assert cloud.lab.enter("host1", "sh", "-c", expires_soon).returncode == 1
     assert well(cloud.run(openstack.renew_certificates())).changed == ()
-
-
-def test_a_new_secret(cloud: Cloud) -> None:
-    """The first run fails halfway. Afterwards the old passwords, tokens and CA are useless, and all data can be read."""
-    alice, hello = cloud.login("alice"), cloud.address(HELLO)
-    alice(lambda c: c.object_store.put("/kept") and c.object_store.put("/kept/one", data=b"from before"))
-    user, project = alice(lambda c: (c.current_user_id, c.current_project_id))
-    credential = alice(lambda c: c.identity.post(f"/users/{user}/credentials/OS-EC2", json={"tenant_id": project}))
-    old_password, old_authority = password(cloud, "keystone nova"), (cloud.folder / "access/ca.pem").read_text()
-    boot, old_token = ask_instance(BOOT_ID, address=hello), alice(lambda c: c.session.get_token())
-
-    began = time.monotonic()
-    enter(cloud.lab, "control1", "systemctl mask --runtime nova-scheduler")
-    assert not cloud.run(site.change_secret()).ok
-    enter(cloud.lab, "control1", "systemctl unmask --runtime nova-scheduler")
-    new_password = password(cloud, "keystone nova")
-    well(cloud.run(site.change_secret()))
-    measured(f"a new secret, in two runs: {time.monotonic() - began:.0f} s")
-
-    assert [can_log_in(cloud, "nova", secret) for secret in (old_password, new_password)] == [False, True]
-    assert (cloud.folder / "access/ca.pem").read_text() != old_authority
-    alice = cloud.login("alice")
-    assert (
-        cloud.login("admin")(lambda c: c.identity.head("/auth/tokens", headers={"X-Subject-Token": old_token})).status_code
-        == 404
-    )
-    enter(cloud.lab, "control1", "systemctl restart memcached")  # as five minutes later
-    well(cloud.run(swift.deploy_s3(), dry_run=True))
-    assert alice(lambda c: c.object_store.get("/kept/one").content) == b"from before"
-    stored = alice(lambda c: c.identity.get(f"/users/{user}/credentials/OS-EC2").json()["credentials"])
-    assert credential.json()["credential"]["secret"] in [each["secret"] for each in stored]
-    wait_for_answer(hello, f"echo later >/disk; sync; {BOOT_ID}", boot)
-    alice(lambda c: create_instance(c, "later"))
-    wait_for_answer(hello, "echo 'hostname; exit' | nc later 23", "later")  # it has its name from the metadata service
-    assert well(cloud.run(site.deploy_cloud())).changed == ()

@@ -11,24 +11,19 @@ import pytest
 import requests
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks import maintenance, site
-from scripts.demo_cloud import ask_instance
-from tests.integration.cloud_lab import enter, well
-from tests.integration.cloud_load import Load, keeping_blocks, under_load
+from nornir_stack.tasks import site
+from tests.integration.cloud_lab import enter
+from tests.integration.cloud_load import Load, under_load
 from tests.integration.cluster_lab import measured
-from tests.integration.security_updates import ASKS_FOR_A_BOOT
 from tests.integration.tenant_cloud import Cloud, wait_for_answer
 from tests.integration.three_machines import (
     HELLO,
-    HOSTS,
     SECOND,
-    SURVIVES,
-    attach_volume,
     clients_of,
-    create_second_instance,
     deploy_three,
     find_node,
-    restarting_containers,
+    start_machines,
+    use_two_machines,
     wait_for_redundancy,
     wait_for_volume,
 )
@@ -44,25 +39,14 @@ pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDepr
 @pytest.fixture(scope="module")
 def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
     cloud = deploy_three(boot, tmp_path_factory.mktemp("cloud"))
-    attach_volume(cloud)
-    create_second_instance(cloud, "host1" if find_node(cloud, "hello") == "host2" else "host2")
+    use_two_machines(cloud)
     return cloud
-
-
-@pytest.fixture(scope="module")
-def power_cuts() -> list[Load]:
-    """The load of each power cut so far."""
-    return []
 
 
 def print_table_of_faults(loads: list[Load]) -> None:
     for client in loads[0].pauses:
         pauses = sorted(load.pauses[client] for load in loads)
         measured(f"{len(pauses)} power cuts: | {client} | {pauses[0]:.1f} | {median(pauses):.1f} | {pauses[-1]:.1f} |")
-
-
-def start_machines(cloud: Cloud, *numbers: int) -> None:
-    cloud.lab.start(*(f"{kind}{number}" for kind in ("control", "host") for number in numbers))
 
 
 def find_virtual_ips(cloud: Cloud) -> int:
@@ -110,8 +94,13 @@ def test_the_apis_return_to_their_cache(cloud: Cloud) -> None:
     wait_for(is_cached, 60, "requests without Keystone")
 
 
-@pytest.mark.parametrize("number", [1, 2, 3])
-def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number: int) -> None:
+def test_a_machine_loses_its_power(cloud: Cloud, campaign: bool) -> None:
+    """It has the virtual IPs. The campaign cuts the power of each machine."""
+    numbers = (1, 2, 3) if campaign else (find_virtual_ips(cloud),)
+    print_table_of_faults([cut_power(cloud, number) for number in numbers])
+
+
+def cut_power(cloud: Cloud, number: int) -> Load:
     """All clients go on by themselves, and nothing is lost. The machine and its instance return without a command."""
     guest = find_other_guest(cloud, number)
     has_address = find_virtual_ips(cloud) == number
@@ -122,10 +111,7 @@ def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number:
         cloud.lab.kill(f"host{number}", f"control{number}")
         load.pauses["a new instance"] = clients_of(cloud).create_instance()
         time.sleep(15)  # now each timeout of a cluster is over
-    power_cuts.append(load)
     measured(f"a power cut of machine {number}{', which had the virtual IPs' if has_address else ''}: {load}")
-    if number == 3:
-        print_table_of_faults(power_cuts)
     report = cloud.run(site.status(), dry_run=True)
     assert (report.exit_code, report.answer.startswith("Cloud degraded: it works, but")) == (1, True)
     clients_of(cloud).assert_nothing_is_lost()
@@ -135,6 +121,7 @@ def test_a_machine_loses_its_power(cloud: Cloud, power_cuts: list[Load], number:
     clients_of(cloud).delete_instances()
     wait_for_volume(cloud)
     wait_for_answer(cloud.address(SECOND), "hostname", "second")
+    return load
 
 
 def test_a_machine_is_isolated(cloud: Cloud) -> None:
@@ -153,32 +140,4 @@ def test_a_machine_is_isolated(cloud: Cloud) -> None:
         clients_of(cloud).create_instance()
     time.sleep(30)  # until Nova would miss the reports of a service that hangs
     wait_for_redundancy(cloud)
-    clients_of(cloud).assert_nothing_is_lost()
-
-
-def test_all_machines_reboot_in_turn(cloud: Cloud) -> None:
-    """The instances migrate, so they do not notice it. Nobody is asked."""
-    boot_id = "cat /proc/sys/kernel/random/boot_id"
-    before = [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)]
-    for host in HOSTS:
-        enter(cloud.lab, host, ASKS_FOR_A_BOOT)
-    with restarting_containers(cloud.lab), under_load(clients_of(cloud), cloud.address(HELLO)) as load:
-        report = well(cloud.run(maintenance.patch()))
-    measured(f"a reboot of all machines in turn: {report.duration:.0f} s. Longest pauses: {load}")
-    assert [host for host in HOSTS if cloud.lab.enter(host, "test", "-e", "/run/reboot-required").returncode == 0] == []
-    assert [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)] == before
-    assert cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES)
-    clients_of(cloud).assert_nothing_is_lost()
-
-
-def test_all_machines_lose_their_power(cloud: Cloud) -> None:
-    with keeping_blocks(cloud.address(HELLO)):
-        cloud.lab.kill(*HOSTS)
-        began = time.monotonic()
-        start_machines(cloud, 1, 2, 3)
-        well(cloud.run(maintenance.startup()))
-        wait_for_redundancy(cloud)
-    wait_for_volume(cloud)
-    measured(f"from the start of all machines to the data of the instance: {time.monotonic() - began:.0f} s")
-    clients_of(cloud).log_in()
     clients_of(cloud).assert_nothing_is_lost()

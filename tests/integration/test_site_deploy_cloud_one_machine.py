@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, UNIT, UNIT_FILE
+from tests.integration import security_updates
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.one_host import (
@@ -160,6 +162,46 @@ def test_the_audit_finds_an_open_machine(user: User) -> None:
     assert "answers the network of instances at 172.16.99.1. Run site.deploy_cloud" in reasons(user.run("maintenance.audit"))
     well(user.run("site.deploy_cloud"))
     well(user.run("maintenance.audit"))
+
+
+def test_the_vm_reaches_a_store_on_its_own_machine(user: User) -> None:
+    assert well(user.run("site.backup")).exit_code == 3
+
+
+def test_the_machine_patches_and_reboots_itself(user: User) -> None:
+    """It reboots only with reboot=yes. The instance shuts down cleanly and runs again, and a unit finishes the work."""
+    lab = user.lab
+    enter(lab, "host1", f"{security_updates.ASKS_FOR_A_BOOT}; systemctl reset-failed")
+    enter(lab, "control1", "systemctl reset-failed")
+    pending = well(user.run("maintenance.patch nodes=host1"))
+    assert "VMs: control1; instances: instance1. To reboot host1" in pending.to_json()
+    assert openstack(user, "server list -f value -c Status") == "ACTIVE\n"
+
+    # Only a clean shutdown runs this command.
+    at_shutdown = "sudo systemd-run -q -p RemainAfterExit=yes -p ExecStop='/bin/touch /var/lib/stopped' true && echo done"
+    assert in_instance(user, at_shutdown) == "done\n"
+    lab.container("host1").reboot_note.unlink()  # it must boot together with the container of its control VM
+    began = time.monotonic()
+    assert f"journalctl -u {UNIT}" in well(user.run("maintenance.patch nodes=host1 reboot=yes")).to_json()
+    # The container of the control VM did not get the request to shut down.
+    wait_for(lambda: not lab.container("host1").running, 600, "the reboot")
+    lab.stop("control1")
+    lab.start(*NICS)
+    connect_containers(lab)
+
+    def journal() -> str:
+        return lab.enter("host1", "journalctl", "-u", UNIT, "--no-pager").stdout
+
+    wait_for(lambda: "Deactivated successfully" in journal() or "Failed with result" in journal(), 2400, "the end of the unit")
+    assert "Deactivated successfully" in journal(), journal()
+    measured(f"from the command to the end of maintenance.resume: {time.monotonic() - began:.0f} s")
+    read = "cat kept; sudo head -n 1 /dev/vdb; ls /var/lib/stopped"
+    assert in_instance(user, read) == "on the disk\non the volume\n/var/lib/stopped\n"
+    assert "noout" not in enter(lab, "host1", "ceph osd dump")
+    enter(lab, "host1", f"test ! -e {NOTE_FILE} && test ! -e {UNIT_FILE}")
+    assert well(user.run("maintenance.resume")).changed == ()
+    assert well(user.run("maintenance.patch nodes=host1 reboot=yes")).changed == ()
+    assert well(user.run("site.deploy_cloud")).changed == ()
 
 
 def test_all_returns_after_a_silent_power_cut(user: User) -> None:

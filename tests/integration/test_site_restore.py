@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks import maintenance, octavia, site
+from nornir_stack.tasks import maintenance, octavia, site, swift
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP
 from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.site.backups.disks import save_disks
@@ -23,7 +23,16 @@ from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_site import MASTER
 from tests.integration.cluster_lab import measured
 from tests.integration.released import Release
-from tests.integration.tenant_cloud import HELLO, Cloud, create_instance, deploy_cloud, prepare_containers, wait_for_answer
+from tests.integration.tenant_cloud import (
+    HELLO,
+    Cloud,
+    can_log_in,
+    create_instance,
+    deploy_cloud,
+    password,
+    prepare_containers,
+    wait_for_answer,
+)
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
@@ -260,11 +269,51 @@ def test_a_lost_controller_comes_back(cloud: Cloud) -> None:
     assert ask_instance(BOOT_ID, address=cloud.address(HELLO)) == boot
 
 
+def test_a_new_secret(cloud: Cloud) -> None:
+    """The first run fails halfway. Afterwards the old passwords, tokens and CA are useless, and all data can be read."""
+    alice, hello = cloud.login("alice"), cloud.address(HELLO)
+    alice(lambda c: c.object_store.put("/kept") and c.object_store.put("/kept/one", data=b"from before"))
+    user, project = alice(lambda c: (c.current_user_id, c.current_project_id))
+    credential = alice(lambda c: c.identity.post(f"/users/{user}/credentials/OS-EC2", json={"tenant_id": project}))
+    old_password, old_authority = password(cloud, "keystone nova"), (cloud.folder / "access/ca.pem").read_text()
+    boot, old_token = ask_instance(BOOT_ID, address=hello), alice(lambda c: c.session.get_token())
+
+    began = time.monotonic()
+    enter(cloud.lab, "control1", "systemctl mask --runtime nova-scheduler")
+    assert not cloud.run(site.change_secret()).ok
+    enter(cloud.lab, "control1", "systemctl unmask --runtime nova-scheduler")
+    new_password = password(cloud, "keystone nova")
+    well(cloud.run(site.change_secret()))
+    measured(f"a new secret, in two runs: {time.monotonic() - began:.0f} s")
+
+    assert [can_log_in(cloud, "nova", secret) for secret in (old_password, new_password)] == [False, True]
+    assert (cloud.folder / "access/ca.pem").read_text() != old_authority
+    alice = cloud.login("alice")
+    assert (
+        cloud.login("admin")(lambda c: c.identity.head("/auth/tokens", headers={"X-Subject-Token": old_token})).status_code
+        == 404
+    )
+    enter(cloud.lab, "control1", "systemctl restart memcached")  # as five minutes later
+    well(cloud.run(swift.deploy_s3(), dry_run=True))
+    assert alice(lambda c: c.object_store.get("/kept/one").content) == b"from before"
+    stored = alice(lambda c: c.identity.get(f"/users/{user}/credentials/OS-EC2").json()["credentials"])
+    assert credential.json()["credential"]["secret"] in [each["secret"] for each in stored]
+    wait_for_answer(hello, f"echo later >/disk; sync; {BOOT_ID}", boot)
+    alice(lambda c: create_instance(c, "later"))
+    wait_for_answer(hello, "echo 'hostname; exit' | nc later 23", "later")  # it has its name from the metadata service
+    assert well(cloud.run(site.deploy_cloud())).changed == ()
+
+
+def test_backups_under_both_secrets_can_be_read(cloud: Cloud) -> None:
+    before = list_labels(cloud)
+    well(cloud.run(site.backup()))
+    assert before[0] in list_labels(cloud)
+    well(cloud.run(site.verify_backups()))
+
+
 def test_all_comes_back_on_empty_hosts(cloud: Cloud) -> None:
     """The backup is older than the secret. The volume of a project that the inventory leaves out is reported as lost."""
     first = list_labels(cloud)[0]
-    well(cloud.run(site.change_secret()))
-    well(cloud.run(site.backup()))
     lose(cloud, *HOSTS)
     began = time.monotonic()
     report = well(cloud.run(site.restore(backup=first)))

@@ -1,4 +1,4 @@
-"""The whole life of the cloud of `init --cloud`: use, backups, a new secret, a reboot, the loss of all hosts, and the restore.
+"""The whole life of the cloud of `init --cloud`: use, backups, a new secret, the loss of all hosts, and the restore.
 
 Each test continues where the last one ended. A container takes the place of the control VM, as one_host.py explains.
 """
@@ -13,16 +13,13 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, UNIT, UNIT_FILE
 from tests import ROOT
-from tests.integration import security_updates
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.one_host import (
     FOLDER,
     NICS,
     User,
-    connect_containers,
     in_instance,
     install_client,
     new_user,
@@ -101,50 +98,10 @@ def test_people_use_it(user: User, ids: list[str]) -> None:
 
 
 def test_backups_before_and_after_a_new_secret(user: User) -> None:
-    """The VM also reaches a store on its own machine."""
-    user.edit("hosts", {"{host: backups, ": "{"})
-    assert well(user.run("site.backup")).exit_code == 3
-    user.edit("hosts", {"backup: {folder:": "backup: {host: backups, folder:"})
     for words in ("site.backup", "site.change_secret", "site.backup"):
         report = well(user.run(words))
         measured(f"{words}: {report.duration:.0f} s. {report.answer}")
     measured(f"the store: {enter(user.lab, 'vault', 'du -sh /srv/backups')}")
-
-
-def test_the_machine_patches_and_reboots_itself(user: User) -> None:
-    """It reboots only with reboot=yes. The instance shuts down cleanly and runs again, and a unit finishes the work."""
-    lab = user.lab
-    enter(lab, "host1", f"{security_updates.ASKS_FOR_A_BOOT}; systemctl reset-failed")
-    enter(lab, "control1", "systemctl reset-failed")
-    pending = well(user.run("maintenance.patch nodes=host1"))
-    assert "VMs: control1; instances: instance1. To reboot host1" in pending.to_json()
-    assert openstack(user, "server list -f value -c Status") == "ACTIVE\n"
-
-    # Only a clean shutdown runs this command.
-    at_shutdown = "sudo systemd-run -q -p RemainAfterExit=yes -p ExecStop='/bin/touch /var/lib/stopped' true && echo done"
-    assert in_instance(user, at_shutdown) == "done\n"
-    lab.container("host1").reboot_note.unlink()  # it must boot together with the container of its control VM
-    began = time.monotonic()
-    assert f"journalctl -u {UNIT}" in well(user.run("maintenance.patch nodes=host1 reboot=yes")).to_json()
-    # The container of the control VM did not get the request to shut down.
-    wait_for(lambda: not lab.container("host1").running, 600, "the reboot")
-    lab.stop("control1")
-    lab.start(*NICS)
-    connect_containers(lab)
-
-    def journal() -> str:
-        return lab.enter("host1", "journalctl", "-u", UNIT, "--no-pager").stdout
-
-    wait_for(lambda: "Deactivated successfully" in journal() or "Failed with result" in journal(), 2400, "the end of the unit")
-    assert "Deactivated successfully" in journal(), journal()
-    measured(f"from the command to the end of maintenance.resume: {time.monotonic() - began:.0f} s")
-    read = "cat kept; sudo head -n 1 /dev/vdb; ls /var/lib/stopped"
-    assert in_instance(user, read) == "on the disk\non the volume\n/var/lib/stopped\n"
-    assert "noout" not in enter(lab, "host1", "ceph osd dump")
-    enter(lab, "host1", f"test ! -e {NOTE_FILE} && test ! -e {UNIT_FILE}")
-    assert well(user.run("maintenance.resume")).changed == ()
-    assert well(user.run("maintenance.patch nodes=host1 reboot=yes")).changed == ()
-    assert well(user.run("site.deploy_cloud")).changed == ()
 
 
 def test_all_hosts_are_lost_and_restored(user: User, ids: list[str], tmp_path: Path) -> None:

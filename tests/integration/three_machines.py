@@ -146,6 +146,16 @@ def create_second_instance(cloud: Cloud, node: str) -> None:
     wait_for_answer(cloud.address(SECOND), "hostname", "second")
 
 
+def start_machines(cloud: Cloud, *numbers: int) -> None:
+    cloud.lab.start(*(f"{kind}{number}" for kind in ("control", "host") for number in numbers))
+
+
+def use_two_machines(cloud: Cloud) -> None:
+    """Attach a volume to the first instance, and start a second instance on another machine."""
+    attach_volume(cloud)
+    create_second_instance(cloud, "host1" if find_node(cloud, "hello") == "host2" else "host2")
+
+
 def reinstall(cloud: Cloud, *numbers: int) -> None:
     """Give machines empty disks. The disk of Ceph may get another name."""
     names = [f"{kind}{number}" for kind in ("host", "control") for number in numbers]

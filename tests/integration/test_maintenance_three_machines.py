@@ -1,7 +1,8 @@
-"""One machine of three is repaired, while the cloud goes on. Each test continues where the last one ended."""
+"""Three machines are rebooted, switched off and repaired. Each test continues where the last one ended."""
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,9 +11,24 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import maintenance, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import enter, well
+from tests.integration.cloud_load import keeping_blocks, under_load
 from tests.integration.cluster_lab import measured
+from tests.integration.security_updates import ASKS_FOR_A_BOOT
 from tests.integration.tenant_cloud import Cloud, prepare_containers
-from tests.integration.three_machines import HELLO, clients_of, deploy_three, find_node, wait_for_redundancy
+from tests.integration.three_machines import (
+    HELLO,
+    HOSTS,
+    SECOND,
+    SURVIVES,
+    clients_of,
+    deploy_three,
+    find_node,
+    restarting_containers,
+    start_machines,
+    use_two_machines,
+    wait_for_redundancy,
+    wait_for_volume,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,13 +40,43 @@ pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDepr
 
 @pytest.fixture(scope="module")
 def cloud(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Cloud:
-    return deploy_three(boot, tmp_path_factory.mktemp("cloud"))
+    cloud = deploy_three(boot, tmp_path_factory.mktemp("cloud"))
+    use_two_machines(cloud)
+    return cloud
 
 
 def read_boot_id(cloud: Cloud) -> str:
     boot_id = ask_instance("cat /proc/sys/kernel/random/boot_id", address=cloud.address(HELLO))
     assert boot_id
     return boot_id
+
+
+def test_all_machines_reboot_in_turn(cloud: Cloud) -> None:
+    """The instances migrate, so they do not notice it. Nobody is asked."""
+    boot_id = "cat /proc/sys/kernel/random/boot_id"
+    before = [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)]
+    for host in HOSTS:
+        enter(cloud.lab, host, ASKS_FOR_A_BOOT)
+    with restarting_containers(cloud.lab), under_load(clients_of(cloud), cloud.address(HELLO)) as load:
+        report = well(cloud.run(maintenance.patch()))
+    measured(f"a reboot of all machines in turn: {report.duration:.0f} s. Longest pauses: {load}")
+    assert [host for host in HOSTS if cloud.lab.enter(host, "test", "-e", "/run/reboot-required").returncode == 0] == []
+    assert [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)] == before
+    assert cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES)
+    clients_of(cloud).assert_nothing_is_lost()
+
+
+def test_all_machines_lose_their_power(cloud: Cloud) -> None:
+    with keeping_blocks(cloud.address(HELLO)):
+        cloud.lab.kill(*HOSTS)
+        began = time.monotonic()
+        start_machines(cloud, 1, 2, 3)
+        well(cloud.run(maintenance.startup()))
+        wait_for_redundancy(cloud)
+    wait_for_volume(cloud)
+    measured(f"from the start of all machines to the data of the instance: {time.monotonic() - began:.0f} s")
+    clients_of(cloud).log_in()
+    clients_of(cloud).assert_nothing_is_lost()
 
 
 def test_a_machine_is_switched_off_and_returns(cloud: Cloud) -> None:
