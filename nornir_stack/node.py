@@ -23,6 +23,7 @@ from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
 from nornir_stack.secret import Secret, reveal, trace_secrets
 from nornir_stack.unfiltered import unfiltered
+from nornir_stack.user_texts import trace_reveals
 
 if TYPE_CHECKING:
     import socket
@@ -323,7 +324,7 @@ class Node:
 
         A file with a secret is never readable by all users. A new one gets the mode 0600, or 0640 if `owner` has a group. An old one
         loses the rights of others. If that would leave only root, the write is refused unless `mode` or `owner` is given.
-        In plain text, a weak secret such as `admin` counts only after a word such as `password`. Pass a Secret, or give `mode`.
+        That includes a text that you have built with `reveal()`, in whatever spelling.
 
         Args:
             path: Absolute.
@@ -340,6 +341,7 @@ class Node:
                 self.host_files, path, content, mode=mode, owner=owner, backup=backup, ignore_pending=ignore_pending
             )
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(size, files.DIFF_BYTES))
+        content = trace_reveals(self.task, content, _content_of(now))
         return self.host_files.apply(plan_write(path, now, content, mode=mode, owner=owner, backup=backup))
 
     def write_files(
@@ -363,7 +365,8 @@ class Node:
         changes = []
         for (path, content), state in zip(contents.items(), states, strict=True):
             now = files.require_regular(self.name, path, state)
-            if change := plan_write(path, now, content, mode=mode, owner=owner):
+            traced = trace_reveals(self.task, content, _content_of(now))
+            if change := plan_write(path, now, traced, mode=mode, owner=owner):
                 changes.append(change)
         self.host_files.apply(*changes)
         return [change.path for change in changes]
@@ -428,6 +431,7 @@ class Node:
     def _edit(self, path: str, edit: Callable[[str], str], *, mode: str, owner: str, ignore_pending: bool) -> bool:
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=None)
         new = edit((now.content or b"").decode("utf-8", "surrogateescape") if now else "")
+        new = trace_reveals(self.task, new, _content_of(now), is_edit=True)
         return bool(now or new) and self.host_files.apply(plan_write(path, now, new, mode=mode, owner=owner))
 
     def edit_ini(
@@ -529,6 +533,10 @@ class Node:
     def skipped(self, why: str) -> Result[None]:
         """Return the result of a task that has nothing to do on this host."""
         return Result(self.host, None, skipped=why)
+
+
+def _content_of(state: files.FileState | None) -> bytes | None:
+    return None if state is None else state.content or b""
 
 
 def _require_content(path: str, content: object) -> None:

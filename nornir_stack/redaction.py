@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import difflib
+import html
 import json
 import re
 import threading
+from base64 import b64encode
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote, quote_plus
@@ -47,13 +49,15 @@ _URL_PASSWORD = re.compile(r"(://[^:/@\s]*:)\S+(@)")
 
 
 class SecretText(str):  # noqa: SLOT000  a subclass of str cannot have slots
-    """A text into which a secret went. `secret.trace_secrets` creates it.
+    """A text into which a secret went. `secret.trace_secrets` and `user_texts.trace_reveals` create it.
 
     Attributes:
         shown: Its lines, with a mask in the place of all that depends on a secret.
+        is_private: False if it is only possible that a secret went into it. Then it does not change the mode of a file.
     """
 
     shown: Sequence[str]
+    is_private = True
 
 
 def remember_secret(value: str) -> None:
@@ -73,14 +77,22 @@ def contains_secret(text: str) -> bool:
     """
     if PRIVATE_KEY_MARKER.search(text):
         return True
-    for value in [value for value in frozenset(_revealed) if value in text]:
-        if len(value) >= _UNIQUE_LENGTH or not _ORDINARY_WORD.fullmatch(value):
+    found = _index.update().find(text)
+    if any(_index.escaped.get(value) in _revealed for value in found):
+        return True
+    for value in _revealed.intersection(found):
+        if not is_weak(value):
             return True
         if re.search(rf"{_LEADING_KEYWORD}{re.escape(value)}(?![\w.-])", text):
             return True
         if any(value not in redact_line(line) for line in text.splitlines() if value in line):
             return True
     return False
+
+
+def is_weak(value: str) -> bool:
+    """Tell whether a secret can be in a text by chance, as an ordinary word or number."""
+    return len(value) < _UNIQUE_LENGTH and bool(_ORDINARY_WORD.fullmatch(value))
 
 
 def find_secrets(data: bytes) -> tuple[set[str], set[str]]:
@@ -107,6 +119,7 @@ class _Index:
         self._known: set[str] = set()
         self._by_start: dict[str, set[str]] = {}
         self.values: list[str] = []
+        self.escaped: dict[str, str] = {}  # the secret of each escaped form
 
     def update(self) -> Self:
         """Add the secrets that became known since the last call."""
@@ -121,7 +134,9 @@ class _Index:
         return self
 
     def _add(self, secret: str) -> None:
-        for value in {secret, *secret.splitlines(), *_escaped(secret)}:
+        forms = set(_escaped(secret)) - {secret}
+        self.escaped |= dict.fromkeys(forms, secret)
+        for value in {secret, *secret.splitlines(), *forms}:
             if len(value) >= MIN_LENGTH:
                 self._by_start.setdefault(value[:MIN_LENGTH], set()).add(value)
                 self.values.append(value)
@@ -141,10 +156,13 @@ _index = _Index()
 
 
 def _escaped(value: str) -> tuple[str, ...]:
-    """List the forms of a value in a URL, in JSON and in an error of Python."""
+    """List the forms of a value in a URL, XML, a shell script, Base64, JSON and an error of Python."""
     data = value.encode("utf-8", "replace")
     quoted = (json.dumps(value), json.dumps(value, ensure_ascii=False), repr(value))
-    return (quote(data), quote(data, safe=""), quote_plus(data), *(text[1:-1] for text in quoted))
+    in_url = (quote(data), quote(data, safe=""), quote_plus(data))
+    in_xml = (html.escape(value), html.escape(value, quote=False))
+    in_shell = (value.replace("'", "'\"'\"'"), value.replace("'", "'\\''"))
+    return (*in_url, *in_xml, *in_shell, b64encode(data).decode(), *(text[1:-1] for text in quoted))
 
 
 def escape_controls(text: str) -> str:

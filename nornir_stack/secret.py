@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -14,6 +15,7 @@ from pathlib import Path
 
 from nornir_stack.errors import SecretError
 from nornir_stack.redaction import MASK, MIN_LENGTH, SecretText, hide_in_outputs, remember_secret
+from nornir_stack.reveals import note_reveal
 
 _COMMAND_SECONDS = 30
 # Of Secret.__str__, even if a text was escaped for a URL, XML or JSON.
@@ -52,8 +54,11 @@ class Secret:
 
     def reveal(self) -> str:
         """Return the value. Raise SecretError with the reference and its place, never with a value."""
-        trace = _TRACE.get()
-        return trace(self) if trace else self._resolve()
+        if trace := _TRACE.get():
+            return trace(self)
+        value = self._resolve()
+        note_reveal(value, sys._getframe(1))  # noqa: SLF001  documented
+        return value
 
     def _resolve(self) -> str:
         name = ": ".join(filter(None, (self.where, f"secret {self.reference or '(literal)'}")))

@@ -194,7 +194,7 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
     """
     if not _mode_bits(path, mode or (now.mode if now else "644")) & _OTHERS:
         return mode
-    is_secret = isinstance(content, Secret) or (isinstance(content, SecretText) and not mode)
+    is_secret = isinstance(content, Secret) or (isinstance(content, SecretText) and content.is_private and not mode)
     if not is_secret and not _has_secret(reveal(content)):
         return mode
     if mode:

@@ -142,7 +142,8 @@ def _diff(steps: Sequence[Command | WriteFile], now: Mapping[str, files.FileStat
     for step in steps:
         if isinstance(step, WriteFile):
             old = now[step.path]
-            parts.append(files.unified_diff(step.path, None if old is None else old.content, reveal(step.content)))
+            content = step.content if isinstance(step.content, str) else reveal(step.content)
+            parts.append(files.unified_diff(step.path, None if old is None else old.content, content))
     lines = [f"-{sentence}\n" for sentence in why] + [f"+{step.line}\n" for step in steps if isinstance(step, Command)]
     if lines:
         parts += ["--- network\n+++ network\n", *lines]

@@ -9,6 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, UsageError, bind, chain
 from nornir_stack.remote_files.ini import edit_ini, get_values
+from nornir_stack.secret import trace_secrets
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.settings import Sections, Value
@@ -99,7 +100,7 @@ def ldap_domain(task: Task, *, domain: str) -> Result[str]:
     if not node.gate.pending:
         node.make_directory(folder, mode="0750", owner=_OWNER)
     old = node.read_file(path, ignore_pending=True) or ""
-    new = edit_ini(old, format_values(old, domain_options(wanted), dialect="oslo"), dialect="oslo")
+    new = trace_secrets(lambda: edit_ini(old, format_values(old, domain_options(wanted), dialect="oslo"), dialect="oslo"))
     node.write_file(path, new, mode=_MODE, owner=_OWNER, ignore_pending=True)
     identity: dict[str, Value] = {"domain_specific_drivers_enabled": True}
     if not get_values(conf, "identity", "cache_time"):

@@ -1,0 +1,89 @@
+"""Decide whether a secret went into a text that a user's code has built after `reveal()`.
+
+A line is secret if it has a revealed value in some spelling. A task can also hash or compress the value. So once a task has
+revealed a secret, a word of its texts is harmless only if its origin is known: the task's source, its arguments or its host.
+"""
+
+import inspect
+import linecache
+import re
+from collections.abc import Collection
+from itertools import takewhile
+from types import FrameType
+
+from nornir.core.task import Task
+
+from nornir_stack.redaction import MASK, SecretText, is_weak
+from nornir_stack.reveals import frames_from, is_library, revealed_by, revealed_for
+from nornir_stack.secret import Secret, reveal
+from nornir_stack.spellings import find_spellings
+
+_WORD = re.compile(r"(?:[^\W_]|[\udc80-\udcff])+")
+# The result of a hash or an encoding: letters and digits in turn, or bytes that are not text. Not `ed25519` or `ExecStart`.
+_ENCODED = re.compile(r"(?=.{8})(?=.*\d[A-Za-z]+\d|.*\d[A-Za-z]{4}|.*[a-z][A-Z]{2,}[a-z]+[A-Z]{2})|.*[\udc80-\udcff]")
+_KEY = re.compile(r"\s*(?:export )?[\"'<]?(?P<name>[A-Za-z][\w.-]*)[\"']?(?:\s*[=:>]\s*|\s+)")
+
+
+def trace_reveals[C: (str | bytes | Secret)](task: Task, content: C, old: bytes | None, *, is_edit: bool = False) -> C | str:
+    """Return the content for a file, as a SecretText if a revealed secret may have gone into it. Only Node calls this.
+
+    Args:
+        task: The task that writes the file.
+        content: The new content.
+        old: The current content, or None for a new file. An old file keeps its mode, unless the secret in it is certain.
+        is_edit: The lines of `old` did not come from the task.
+    """
+    values = revealed_for(task.host.name)
+    if not values or isinstance(content, Secret):
+        return content
+    writer = _find_writer()
+    if is_library(writer):  # its own texts can have a word such as `admin`
+        values = {value for value in values if not is_weak(value) or value in revealed_by(task) or value in repr(task.params)}
+    text = reveal(content).decode("utf-8", "surrogateescape")
+    lines = text.splitlines()
+    old_lines = set((old or b"").decode("utf-8", "surrogateescape").splitlines())
+    hidden = find_spellings(lines, values)
+    has_new_secret = any(lines[index] not in old_lines for index in hidden)
+    is_private = has_new_secret or bool(hidden and find_spellings(lines, [value for value in values if not is_weak(value)]))
+    known_words = _known_words(task, writer)
+    if revealed_by(task) and not is_library(writer):
+        for index, line in enumerate(lines):
+            unknown = set(_WORD.findall(line)) - known_words
+            if unknown and not (is_edit and line in old_lines):
+                hidden.add(index)
+                is_private |= old is None and any(map(_ENCODED.match, unknown))
+    if not hidden:
+        return content
+    traced = SecretText(text)
+    traced.shown = list(content.shown if isinstance(content, SecretText) else lines)
+    traced.is_private = is_private or (isinstance(content, SecretText) and content.is_private)
+    for index in hidden:
+        traced.shown[index] = _mask_value(lines[index], known_words, values)
+    return traced
+
+
+def _find_writer() -> FrameType:
+    """Return the frame that has called Node."""
+    frames = frames_from(inspect.currentframe())
+    return next(frame for frame in frames if frame.f_globals.get("__name__") not in {__name__, "nornir_stack.node"})
+
+
+def _known_words(task: Task, writer: FrameType) -> set[str]:
+    """Return the words that existed before the task began."""
+    texts = [task.host.name, str(task.host.hostname), repr(task.host.extended_data()), repr(task.params)]
+    for frame in takewhile(_is_users, frames_from(writer)):
+        texts += linecache.getlines(frame.f_code.co_filename)
+        texts.append(repr(frame.f_code.co_consts))  # code from stdin has no file
+    return set(_WORD.findall(re.sub(r"\\[nrt]", " ", " ".join(texts))))
+
+
+def _is_users(frame: FrameType) -> bool:
+    return not is_library(frame) and not str(frame.f_globals.get("__name__")).startswith("nornir.")
+
+
+def _mask_value(line: str, known_words: Collection[str], values: Collection[str]) -> str:
+    """Mask a line, except the name of its key."""
+    key = _KEY.match(line)
+    if not key or any(key["name"] in value or value in key["name"] for value in values):
+        return MASK
+    return key[0] + MASK if all(word in known_words for word in _WORD.findall(key["name"])) else MASK
