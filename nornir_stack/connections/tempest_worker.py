@@ -4,7 +4,7 @@
     python tempest_worker.py run PLAN OUTCOMES
 
 PLAN is a JSON file with `tests` and `names`. Several workers share a plan: each takes the next class that no other has taken.
-After SIGTERM a worker finishes its test, and lets the class remove what it has created.
+After SIGTERM a worker finishes its test, and lets the class remove what it has created. stestr would kill the tests before that.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ _PARSEC_ROUNDS = 3  # 1024 << 3 iterations, the most that MariaDB 11.8 accepts (
 _PARSEC_SALT = 18
 # caching_sha2_password stores `$A$`, the rounds in thousands as three hexadecimal digits, `$`, the salt and the digest.
 _SHA2_PREFIX = "$A$005$"
-_SHA2_SALT = 20
+_SHA2_SALT = 20  # passlib accepts only 16 bytes, so this module has its own SHA-crypt
 _CRYPT_DIGITS = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 # SHA-crypt encodes the bytes of its digest in this order, three at a time, from the last group to the first.
 _CRYPT_ORDER = (

@@ -37,7 +37,7 @@ def edit_file(
         task: Nornir's task.
         path: The file.
         values: Section to option to value. A list sets an option several times. null removes an option.
-        restart: Restart the running services that read the file (table in docs/how-to/configuration-files.md), each once.
+        restart: Restart the running services that read the file, each once.
 
     Raises:
         RefusedError: The file does not exist, its service could not read it, or another file overrides a value.

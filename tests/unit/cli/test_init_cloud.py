@@ -373,9 +373,10 @@ def test_a_block_with_the_address_of_the_machine(tmp_path: Path, machine: Mock, 
 
 
 def test_the_commands_for_a_rented_server(tmp_path: Path, machine: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each `init` of the page works, and the last writes the uplink that the page shows."""
+    """Each `init` of the section works, and the last writes the uplink that it shows."""
     machine.return_value = on_network(*RENTED)
-    page = join_continued_lines((ROOT / "docs/how-to/rented-server.md").read_text())
+    guide = join_continued_lines((ROOT / "docs/how-to/own-cloud.md").read_text())
+    page = guide.partition("## A rented server")[2].partition("\n## ")[0]
     for number, line in enumerate(re.findall(r"^nornir-stack (init .*)", page, re.MULTILINE)):
         (tmp_path / str(number)).mkdir()
         monkeypatch.chdir(tmp_path / str(number))
