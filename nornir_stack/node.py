@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, cast, overload
 
 from nornir.core.task import Result as NornirResult
@@ -16,6 +17,7 @@ from nornir_stack.connections import get_shell
 from nornir_stack.errors import DryRunUnknownError, NornirStackError, RefusedError, TimedOutError, UsageError
 from nornir_stack.host_files import CHANGE_SECONDS, READ_SECONDS, HostFiles
 from nornir_stack.large_files import write_large
+from nornir_stack.output_lines import OutputLines
 from nornir_stack.peers import require_no_peers
 from nornir_stack.remote_files import batches, files, ini
 from nornir_stack.remote_files.plans import plan_directory, plan_removal, plan_write
@@ -131,6 +133,7 @@ class Node:
         stdin: str | bytes | Secret | None = None,
         timeout: float = READ_SECONDS,
         ignore_pending: bool = False,
+        on_line: Callable[[str], object] | None = None,
     ) -> Output:
         """Run a command that changes nothing. A dry run runs it, too.
 
@@ -140,6 +143,8 @@ class Node:
             stdin: For the command.
             timeout: Seconds.
             ignore_pending: See the class. After a change of a file, only commands that name the file depend on it.
+            on_line: Gets each line of stdout and stderr as it arrives, without secrets. The output then has no limit, and the
+                result has only its last lines.
 
         Raises:
             CommandError: The exit code is not allowed.
@@ -147,7 +152,7 @@ class Node:
         wanted = _to_command(argv, stdin)
         if not ignore_pending and (change := self.gate.pending_change_of(wanted.argv)):
             raise DryRunUnknownError(wanted.line, change.description)
-        output = self.gate.read(wanted.line, lambda: self._run(wanted, timeout), ignore_pending=ignore_pending)
+        output = self.gate.read(wanted.line, lambda: self._run(wanted, timeout, on_line=on_line), ignore_pending=ignore_pending)
         return _checked(output, exit_codes)
 
     def change(
@@ -160,6 +165,7 @@ class Node:
         diff: str = "",
         idempotent: bool = False,
         keeps_connection: bool = False,
+        on_line: Callable[[str], object] | None = None,
     ) -> Output:
         """Run a command that changes the host. A dry run only reports it.
 
@@ -172,6 +178,7 @@ class Node:
             diff: For reports.
             idempotent: Running the command twice is the same as once, so a retry may repeat it.
             keeps_connection: The command cannot cut the connection to the host, although it looks like one that can.
+            on_line: As for `read`.
 
         Raises:
             CommandError: The exit code is not allowed.
@@ -188,7 +195,13 @@ class Node:
             )
         if description and "\n" in wanted.line:  # errors then show one line instead of the whole script
             wanted = replace(wanted, label=description)
-        output = self._change(wanted, timeout, description=description, diff=diff, idempotent=idempotent)
+        output = self.gate.change(
+            description or wanted.line,
+            lambda: self._run(wanted, timeout, on_line=on_line),
+            connect=self._shell,
+            diff=diff,
+            idempotent=idempotent,
+        )
         return PendingOutput(wanted, 0, b"", b"", 0.0) if output is None else _checked(output, exit_codes)
 
     def wait_until[T](
@@ -256,31 +269,24 @@ class Node:
                 return
         turns.wait(self.name, self.gate)
 
-    def _change(
+    def _run(
         self,
         wanted: Command,
         timeout: float,
+        describe: Callable[[Output], list[str]] | None = None,
         *,
-        description: str = "",
-        diff: str = "",
-        idempotent: bool = False,
-    ) -> Output | None:
-        return self.gate.change(
-            description or wanted.line,
-            lambda: self._run(wanted, timeout),
-            connect=self._shell,
-            diff=diff,
-            idempotent=idempotent,
-        )
-
-    def _run(self, wanted: Command, timeout: float, describe: Callable[[Output], list[str]] | None = None) -> Output:
+        on_line: Callable[[str], object] | None = None,
+    ) -> Output:
         shell = self._shell()  # first, since the deadline may pass while the connection opens
-        return send_logged(
-            self.name,
-            wanted.line,
-            lambda: shell.run(wanted, timeout=self.gate.remaining(timeout), before=lambda: self.gate.check(wanted.line)),
-            describe,
-        )
+
+        def send() -> Output:
+            run = partial(shell.run, wanted, timeout=self.gate.remaining(timeout), before=lambda: self.gate.check(wanted.line))
+            if on_line is None:
+                return run()
+            lines = OutputLines(on_line)
+            return lines.finish(run(receive=lines.add))
+
+        return send_logged(self.name, wanted.line, send, describe)
 
     # Files
 

@@ -239,25 +239,30 @@ def is_harmless_value(value: str) -> bool:
 
 def redact_lines(text: str) -> list[str]:
     """Redact all lines of a file, also a private key. A secret includes the lines after it that are indented further."""
-    found: list[str] = []
-    secret: int | None = None
-    in_key = False
-    for line in text.splitlines():
+    return list(map(LineRedactor().redact, text.splitlines()))
+
+
+class LineRedactor:
+    """Does the work of `redact_lines` for lines that arrive one by one."""
+
+    def __init__(self) -> None:
+        self._secret_indent: int | None = None
+        self._in_key = False
+
+    def redact(self, line: str) -> str:
+        """Redact the next line."""
         if markers := list(PRIVATE_KEY_MARKER.finditer(line)):
-            found.append(_redact_key_line(line, markers[0], in_key=in_key))
-            in_key = markers[-1]["edge"] == "BEGIN"
-            continue
-        if in_key:
-            found.append(MASK)
-            continue
+            shown = _redact_key_line(line, markers[0], in_key=self._in_key)
+            self._in_key = markers[-1]["edge"] == "BEGIN"
+            return shown
+        if self._in_key:
+            return MASK
         indent = len(line) - len(line.lstrip())
-        if secret is not None and indent > secret and line.strip():
-            found.append(f"{line[:indent]}{MASK}")
-            continue
+        if self._secret_indent is not None and indent > self._secret_indent and line.strip():
+            return f"{line[:indent]}{MASK}"
         shown = redact_line(line)
-        secret = indent if shown.endswith(MASK) else None
-        found.append(shown)
-    return found
+        self._secret_indent = indent if shown.endswith(MASK) else None
+        return shown
 
 
 def _redact_key_line(line: str, marker: re.Match[str], *, in_key: bool) -> str:

@@ -100,5 +100,16 @@ class LocalProcess:
         stdin = cast("asyncio.WriteTransport", self._transport.get_pipe_transport(0))
         get_loop().call_soon_threadsafe(stdin.write, data)
 
+    def pause(self) -> None:
+        for pipe in self._outputs():
+            pipe.pause_reading()
+
+    def resume(self) -> None:
+        for pipe in self._outputs():
+            get_loop().call_soon_threadsafe(pipe.resume_reading)
+
+    def _outputs(self) -> list[asyncio.ReadTransport]:
+        return [cast("asyncio.ReadTransport", self._transport.get_pipe_transport(number)) for number in (1, 2)]
+
     def close(self) -> None:
         get_loop().call_soon_threadsafe(self._transport.close)

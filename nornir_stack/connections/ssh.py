@@ -316,5 +316,11 @@ class SshProcess:
         with contextlib.suppress(OSError):  # the program has ended, and `ended` was called
             self._channel.write(data)
 
+    def pause(self) -> None:
+        self._channel.pause_reading()
+
+    def resume(self) -> None:
+        get_loop().call_soon_threadsafe(self._channel.resume_reading)
+
     def close(self) -> None:
         get_loop().call_soon_threadsafe(self._channel.close)

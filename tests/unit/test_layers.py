@@ -33,6 +33,7 @@ ENGINE = (
         "node",
         "user_texts",
         "spellings",
+        "output_lines",
         "large_files",
         "transfers",
         "host_files",

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import threading
 import time
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from nornir_stack.commands import Command, Output, read_script
+from nornir_stack.connections.shell.backlog import Backlog
 from nornir_stack.connections.shell.locks import HostLock
 from nornir_stack.connections.shell.protocol import INLINE_STDIN, Reply, command_script, nonce, shell_script
 from nornir_stack.connections.shell.session import OPEN_SECONDS, Session
@@ -20,6 +22,7 @@ from nornir_stack.errors import (
     NornirStackError,
     OutputTooLongError,
     TimedOutError,
+    UsageError,
 )
 from nornir_stack.secret import reveal
 from nornir_stack.text import format_size
@@ -67,13 +70,21 @@ class ShellConnection:
         """False after the connection was lost or closed."""
         return not self._closed and self._transport.alive
 
-    def run(self, command: Command, *, timeout: float | None = None, before: Callable[[], None] | None = None) -> Output:
+    def run(
+        self,
+        command: Command,
+        *,
+        timeout: float | None = None,
+        before: Callable[[], None] | None = None,
+        receive: Callable[[bytes, bool], None] | None = None,
+    ) -> Output:
         """Run a command and return its output, whatever its exit code is. Other threads wait for their turn.
 
         Args:
             command: The command.
             timeout: The time limit in seconds. It includes the wait for the turn.
             before: Called directly before the command is sent. If it raises, the command is not sent.
+            receive: Gets the output as it arrives, with True for stderr. There is no limit then, and the result has none.
 
         Raises:
             TimedOutError: The message says whether the command was ended. The connection stays usable.
@@ -83,6 +94,10 @@ class ShellConnection:
         """
         started = time.monotonic()
         with self._take_turn(command.line, timeout):
+            if self._running is not None:
+                raise UsageError(
+                    f"{self._transport.name}: `on_line` cannot run a command on this host, because one is running."
+                )
             stdin = reveal(command.stdin)
             mark = nonce()
             reply = self._exchange(
@@ -93,6 +108,7 @@ class ShellConnection:
                 line=command.line,
                 before=before,
                 limit=command.max_output,
+                receive=receive,
             )
             if reply.has_background_writers:
                 self._replace_session()
@@ -186,23 +202,29 @@ class ShellConnection:
         line: str,
         before: Callable[[], None] | None = None,
         limit: int | None = None,
+        receive: Callable[[bytes, bool], None] | None = None,
     ) -> Reply:
         session = self._ready_session()
         if before is not None:
             before()
-        pending, reply = session.exchange(script, mark, stdin, limit=limit)
+        backlog = Backlog(session, receive) if receive else None
+        pending, reply = session.exchange(script, mark, stdin, limit=limit, sink=backlog.add if backlog else None)
         self._running = pending
         if self._interrupted:
             pending.woken.set()
         try:
-            pending.woken.wait(timeout)
-        except BaseException:  # Ctrl-C in this thread
+            if backlog:
+                is_done = self._deliver(backlog, session, pending, timeout)
+            else:
+                pending.woken.wait(timeout)
+                is_done = pending.done
+        except BaseException:  # Ctrl-C in this thread, or an error of `receive`
             self._end_command(session, pending, reply)
             raise
         finally:
             self._running = None
         interrupted, self._interrupted = self._interrupted, False  # the exchanges that end the command are not interrupted
-        if pending.done and not reply.is_too_long:
+        if is_done and not reply.is_too_long:
             return reply
         name = self._transport.name
         if session.ended:
@@ -213,12 +235,25 @@ class ShellConnection:
         outcome = "The command was ended." if ended else "The command could not be ended and may still run on the host."
         if reply.is_too_long:
             raise OutputTooLongError(
-                f"{name}: `{line}` printed more than {format_size(limit or 0)}. {outcome} Filter its output, or redirect it to a"
-                " file on the host."
+                f"{name}: `{line}` printed more than {format_size(limit or 0)}. {outcome} Filter its output, redirect it to a"
+                " file on the host, or pass on_line=FUNCTION."
             )
         if interrupted:
             raise CancelledError(f"{name}: `{line}` was interrupted. {outcome}")
         raise TimedOutError(f"{name}: `{line}` did not end within {timeout:.3g} s. {outcome}")
+
+    def _deliver(self, backlog: Backlog, session: Session, pending: PendingReply, timeout: float | None) -> bool:
+        """Pass the output on until the command ends, the time is over, or something interrupts it. Return whether it is complete."""
+        end = time.monotonic() + (math.inf if timeout is None else timeout)
+        with closing(backlog):
+            while True:
+                pending.woken.wait(None if timeout is None else end - time.monotonic())
+                pending.woken.clear()
+                is_done = pending.done  # first: then the backlog has the last piece
+                is_over = is_done or session.ended or self._interrupted or time.monotonic() >= end
+                backlog.deliver()
+                if is_over:
+                    return is_done
 
     def _ready_session(self) -> Session:
         """Return the shell, with the lock of this connection. Start a new shell if the old one is gone."""

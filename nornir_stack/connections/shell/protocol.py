@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.commands import read_script
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
 # In bytes. Longer stdin does not pass the shell's parser, which in bash reads byte by byte. It waits in the memory of `tail`
 # until it is complete. Shorter stdin is part of the script. This is less than a pipe holds, so a command that reads nothing
@@ -77,10 +77,14 @@ class Reply:
         mark: The mark in the command's script.
         streamed: The command has a long stdin, which it waits for. `began` then says when to write it.
         limit: The most bytes to keep. After more, `is_too_long` is true, and only the end of the command is looked for.
+        sink: Gets the output as it arrives, with True for stderr. Then nothing is kept.
     """
 
-    def __init__(self, mark: str, *, streamed: bool = False, limit: int | None = None) -> None:
+    def __init__(
+        self, mark: str, *, streamed: bool = False, limit: int | None = None, sink: Callable[[bytes, bool], None] | None = None
+    ) -> None:
         self.limit = limit
+        self._sink = sink
         self.is_too_long = False
         self._begin, self._end = f"{mark}b\n".encode(), f"{mark}e".encode()
         self._buffers = (bytearray(), bytearray())
@@ -98,8 +102,20 @@ class Reply:
                 self._seek_end_of_stderr()
             elif self.began or self._seek_begin():
                 self._seek_end_of_stdout()
-            self._limit_length()
+            if self._sink is None:
+                self._limit_length()
+            elif stderr or self.began:
+                self._pass_on(self._sink, stderr=stderr)
         return all(self._ended)
+
+    def _pass_on(self, sink: Callable[[bytes, bool], None], *, stderr: bool) -> None:
+        """Pass what cannot be a part of the mark. A mark has no line end within it."""
+        buffer = self._buffers[stderr]
+        length = len(buffer) if self._ended[stderr] else max(self._searched[stderr], buffer.rfind(b"\n") + 1)
+        if length:
+            sink(bytes(buffer[:length]), stderr)
+            del buffer[:length]
+        self._searched[stderr] = 0
 
     def _limit_length(self) -> None:
         # What follows the searched part of a stream may be its mark.

@@ -24,6 +24,10 @@ class RemoteProcess(Protocol):
     """A program on a host. All threads may call its methods."""
 
     def write(self, data: bytes) -> None: ...
+    def pause(self) -> None:
+        """Stop reading the output, so that the program has to wait. Only the event loop's thread may call this."""
+
+    def resume(self) -> None: ...
     def close(self) -> None: ...
 
 
@@ -125,9 +129,17 @@ class Session:
             ConnectReason.SUDO,
         )
 
-    def exchange(self, script: bytes, mark: str, stdin: bytes = b"", *, limit: int | None = None) -> tuple[PendingReply, Reply]:
+    def exchange(
+        self,
+        script: bytes,
+        mark: str,
+        stdin: bytes = b"",
+        *,
+        limit: int | None = None,
+        sink: Callable[[bytes, bool], None] | None = None,
+    ) -> tuple[PendingReply, Reply]:
         """Send a script. The reply is complete when the PendingReply is woken and done. An output above `limit` wakes it too."""
-        reply = Reply(mark, streamed=bool(stdin), limit=limit)
+        reply = Reply(mark, streamed=bool(stdin), limit=limit, sink=sink)
         pending = PendingReply(lambda data, stderr: self._feed(reply, data, stderr=stderr), stdin)
         self._pending = pending
         self._process.write(script)
@@ -148,6 +160,18 @@ class Session:
     def write(self, data: bytes) -> None:
         """Write to the program that has replaced the shell."""
         self._process.write(data)
+
+    def wake(self) -> None:
+        """Wake the thread that waits for the reply."""
+        self._pending.woken.set()
+
+    def pause(self) -> None:
+        """See `RemoteProcess.pause`."""
+        self._process.pause()
+
+    def resume(self) -> None:
+        """Read the output again after `pause`."""
+        self._process.resume()
 
     @property
     def busy(self) -> bool:
