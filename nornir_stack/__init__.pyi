@@ -29,6 +29,7 @@ from .connections.openstack import OpenStackClient as OpenStackClient
 from .connections.port_probe import find_open_ports as find_open_ports
 from .connections.tempest import TempestClient as TempestClient
 from .connections.tempest import TempestOutcome as TempestOutcome
+from .dry_run_steps import continues_dry_run as continues_dry_run
 from .errors import ApiError as ApiError
 from .errors import AuthenticationError as AuthenticationError
 from .errors import CancelledError as CancelledError

@@ -24,6 +24,7 @@ from nornir_stack.watching import require_watched, watched
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+    from pathlib import Path
 
     from nornir.core.task import Task
 
@@ -67,12 +68,20 @@ class ChangeLog:
         notes: From `Node.explain`.
         is_planning: The task is within `ChangeGate.planning`.
         planned_changes: The changes that it has made there.
+        first_pending: The index of the first change that reads wait for. See `ChangeGate.apart`.
+        before_change: See `ChangeGate.before_first_change`.
+        users_task: The module and the name of the task, unless it is one of this library.
+        marks: Those of `unfinished_writes` that the task removes when it succeeds.
     """
 
     changes: list[Change] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     is_planning: bool = False
     planned_changes: set[Change] = field(default_factory=set)
+    first_pending: int = 0
+    before_change: list[Callable[[], None]] = field(default_factory=list)
+    users_task: str = ""
+    marks: set[Path] = field(default_factory=set)
 
 
 class Deadline:
@@ -333,7 +342,8 @@ class ChangeGate:
     def pending(self) -> Change | None:
         """In a dry run, the last change whose outcome is unknown, since it was not made."""
         known = self._log.planned_changes if self._log.is_planning else set()
-        unknown = [change for change in self._log.changes if not change.path and change not in known]
+        changes = self._log.changes[self._log.first_pending :]
+        unknown = [change for change in changes if not change.path and change not in known]
         return unknown[-1] if self.dry_run and unknown else None
 
     @property
@@ -352,6 +362,25 @@ class ChangeGate:
             yield
         finally:
             self._log.is_planning = outer
+
+    @contextmanager
+    def apart(self) -> Iterator[None]:
+        """Let a dry run read in this block as at the beginning of a task. It still knows the files that it would have changed."""
+        outer, self._log.first_pending = self._log.first_pending, len(self._log.changes)
+        try:
+            yield
+        finally:
+            self._log.first_pending = outer
+
+    @contextmanager
+    def before_first_change(self, prepare: Callable[[], None]) -> Iterator[None]:
+        """Call a function just before the first real change of this block, when the operator has allowed that change."""
+        self._log.before_change.append(prepare)
+        try:
+            yield
+        finally:
+            if prepare in self._log.before_change:
+                self._log.before_change.remove(prepare)
 
     def pending_change_of(self, argv: Sequence[str]) -> Change | None:
         """In a dry run, return the last change of a file that these words mention."""
@@ -451,6 +480,8 @@ class ChangeGate:
         if not self.dry_run:
             self._deadline.lock()
             connect()
+            while self._log.before_change:
+                self._log.before_change.pop(0)()
             self._deadline.check(what)
         SLOT.set(Slot())
         self._log.changes.append(change)

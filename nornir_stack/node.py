@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
-from functools import partial
-from typing import TYPE_CHECKING, Any, cast, overload
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
 
 from nornir.core.task import Result as NornirResult
 
@@ -14,6 +14,7 @@ from nornir_stack.changes import ChangeGate, RunState, change_log_of, join_diffs
 from nornir_stack.command_log import send_logged
 from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
+from nornir_stack.dry_run_steps import plan_if_needed
 from nornir_stack.errors import DryRunUnknownError, NornirStackError, RefusedError, TimedOutError, UsageError
 from nornir_stack.host_files import CHANGE_SECONDS, READ_SECONDS, HostFiles
 from nornir_stack.large_files import write_large
@@ -23,8 +24,10 @@ from nornir_stack.remote_files import batches, files, ini
 from nornir_stack.remote_files.plans import plan_directory, plan_removal, plan_write
 from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
+from nornir_stack.rollback.login import guard_logins
 from nornir_stack.secret import Secret, reveal, trace_secrets
 from nornir_stack.unfiltered import unfiltered
+from nornir_stack.unfinished_writes import counts_as_changed
 from nornir_stack.user_texts import trace_reveals
 
 if TYPE_CHECKING:
@@ -82,6 +85,18 @@ class WatchedShell:
         return self._shell.open_socket(target)
 
 
+def _changes_a_file[**P](method: Callable[Concatenate[Node, str, P], bool]) -> Callable[Concatenate[Node, str, P], bool]:
+    """Add what all changes of one file share: the trial of a login, and the mark for a task that does not finish."""
+
+    @wraps(method)
+    def guarded(node: Node, /, path: str, *positional: P.args, **named: P.kwargs) -> bool:
+        with guard_logins(node, [path]):
+            has_changed = method(node, path, *positional, **named)
+        return counts_as_changed(node.task, path, has_changed=has_changed)
+
+    return guarded
+
+
 class Node:
     """The host of a task. `read` and `change` run commands, other methods work on files, and `result` ends the task.
 
@@ -95,7 +110,8 @@ class Node:
     seconds.
 
     The methods for files follow links. They raise RefusedError if another user controls a link in the path, and that link leads to
-    something that the user does not own.
+    something that the user does not own. They change keys, sudoers and the settings of sshd as `checked_by_login` describes.
+    If your task fails after it has changed a file, the same call returns True once more in its next run from this machine.
 
     Several methods have the parameter `ignore_pending`. In a dry run, a read raises DryRunUnknownError after a change that was
     not made, since the answer may depend on that change. With `ignore_pending=True` the caller states that it does not.
@@ -299,8 +315,8 @@ class Node:
         return None if now is None or now.kind == files.LINK else now
 
     def would_change(self, path: str) -> bool:
-        """Return whether this dry run has changed the file so far, or an entry of the folder. In a real run: False."""
-        return self.dry_run and any(path in {changed, changed.rpartition("/")[0]} for changed in overlay_of(self.task))
+        """Return whether this dry run has changed the file so far, or anything below the folder. In a real run: False."""
+        return self.dry_run and any(f"{changed}/".startswith(f"{path.rstrip('/')}/") for changed in overlay_of(self.task))
 
     def read_file(self, path: str, *, ignore_pending: bool = False) -> str | None:
         """Read a text file as UTF-8. Other bytes survive as surrogates. The result is None if the file does not exist."""
@@ -313,6 +329,7 @@ class Node:
             raise DryRunUnknownError(f"read {path}", f"write {path}")
         return now
 
+    @_changes_a_file
     def write_file(
         self,
         path: str,
@@ -374,7 +391,8 @@ class Node:
             traced = trace_reveals(self.task, content, _content_of(now))
             if change := plan_write(path, now, traced, mode=mode, owner=owner):
                 changes.append(change)
-        self.host_files.apply(*changes)
+        with guard_logins(self, contents):
+            self.host_files.apply(*changes)
         return [change.path for change in changes]
 
     def check_replaceable(self, path: str, content: str | bytes | Secret, *, header: str) -> None:
@@ -405,6 +423,7 @@ class Node:
             raise UsageError(f"{self.name}: {path} is not a directory but a {now.kind}.")
         return self.host_files.apply(plan_directory(path, now, mode=mode, owner=owner))
 
+    @_changes_a_file
     def remove_file(self, path: str) -> bool:
         """Delete a file, or a link but not its target. Return whether it existed. A copy stays as for `write_file`."""
         now = self.host_files.state(path, checksum=True, any_link=True)
@@ -434,6 +453,7 @@ class Node:
         """
         return self._edit(path, lambda old: files.edit_lines(old, edit), mode=mode, owner=owner, ignore_pending=ignore_pending)
 
+    @_changes_a_file
     def _edit(self, path: str, edit: Callable[[str], str], *, mode: str, owner: str, ignore_pending: bool) -> bool:
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=None)
         new = edit((now.content or b"").decode("utf-8", "surrogateescape") if now else "")
@@ -487,8 +507,7 @@ class Node:
                 raise
         else:
             return cast("T", self._value_of(result, task.__name__))
-        words = ", ".join(f"{name}={value}" for name, value in arguments.items())
-        self.gate.change(f"{task.__name__.lstrip('_')}({words}), if needed", lambda: None)
+        plan_if_needed(self.gate, task, arguments)
         return None
 
     def _value_of(self, result: object, name: str) -> object:

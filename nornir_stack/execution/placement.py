@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir.core.exceptions import PluginNotRegistered
 
+from nornir_stack import unfinished_writes
 from nornir_stack.execution import locks
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ class Placement:
 
     def call_task(self, task: Task, function: Callable[..., object], arguments: Mapping[str, Any]) -> object:
         """Call a task function once."""
-        return function(task, **arguments)
+        return unfinished_writes.call_task(task, function, arguments)
 
     def call[T](self, function: Callable[[Host, Config], T], host: Host, config: Config) -> T:
         """Call a function that needs the connections of a host."""

@@ -25,6 +25,7 @@ from nornir_stack.execution.threads import MAX_WORKERS, DeadlineRunner, HostRunn
 from nornir_stack.execution.turns import Turns
 from nornir_stack.results import HostReport, Report, Result, StageReport, Status
 from nornir_stack.unfiltered import unfiltered
+from nornir_stack.unfinished_writes import call_task
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -129,7 +130,7 @@ class _Calls:
 
     def _result_of(self, task: Task, arguments: dict[str, Any]) -> object:
         try:
-            return self.function(task, **arguments)
+            return call_task(task, self.function, arguments)
         except (DryRunUnknownError, NornirSubTaskError) as error:
             cause = innermost_error(error)
             if not isinstance(cause, DryRunUnknownError):

@@ -10,6 +10,7 @@ from nornir_stack.host_files import LONG_SECONDS
 from nornir_stack.large_files import install
 from nornir_stack.node import Node
 from nornir_stack.remote_files import files
+from nornir_stack.rollback.login import guard_logins
 from nornir_stack.transfers import show_transfer
 
 _DOWNLOAD = files.STAGE_FUNCTIONS + read_script("download.sh")
@@ -34,7 +35,8 @@ def download_file(node: Node, url: str, path: str, *, sha256: str, mode: str, ow
             node.host_files.send(command, timeout=LONG_SECONDS)
 
     then = files.after_transfer(now, path, source=shown, size=0, checksum=checksum)
-    return install(node.host_files, path, now, then, load, mode=mode, owner=owner)
+    with guard_logins(node, [path]):
+        return install(node.host_files, path, now, then, load, mode=mode, owner=owner)
 
 
 def _without_secrets(url: str) -> str:

@@ -22,6 +22,7 @@ from nornir_stack.node import Node
 from nornir_stack.remote_files import batches, files
 from nornir_stack.remote_files.files import FileState
 from nornir_stack.remote_files.plans import FileChange, plan_attributes, plan_directory, plan_removal, plan_write
+from nornir_stack.rollback.login import guard_logins
 from nornir_stack.text import format_size
 
 _REMOVE_FOLDER = files.PATH_FUNCTIONS + read_script("remove_folder.sh")
@@ -53,10 +54,11 @@ def write_tree(node: Node, wanted: LocalTree, path: str, *, delete: bool, owner:
     updated = plan.different
     if now.exists and owner and not now.entries and node.make_directory(path, owner=owner, ignore_pending=True):
         updated = ["."]  # for example, an earlier run has created the folder and failed because the user was missing
-    writer.remove(plan.in_the_way)
-    writer.create(plan.new)
-    writer.update(plan.different)
-    writer.remove(plan.surplus)  # last, since the old files may still need them
+    with guard_logins(node, (f"{path}/{name}" for name in (*plan.new, *plan.different, *plan.surplus))):
+        writer.remove(plan.in_the_way)
+        writer.create(plan.new)
+        writer.update(plan.different)
+        writer.remove(plan.surplus)  # last, since the old files may still need them
     created = plan.new if now.exists else [".", *plan.new]
     return TreeChanges(tuple(created), tuple(updated), tuple(sorted(plan.in_the_way + plan.surplus)))
 

@@ -12,6 +12,7 @@ from nornir_stack.node import Node
 from nornir_stack.remote_files import files
 from nornir_stack.remote_files.files import FileState
 from nornir_stack.remote_files.plans import plan_write
+from nornir_stack.rollback.login import guard_logins
 
 
 def upload_file(node: Node, source: str, path: str, *, mode: str, owner: str) -> bool:
@@ -22,12 +23,13 @@ def upload_file(node: Node, source: str, path: str, *, mode: str, owner: str) ->
     now = read_target(node, path)
     if now is None and not mode:
         mode = safe_mode(file.rights, has_secret=file.has_secret, owner=owner)
-    if file.size > files.DIFF_BYTES:
+    with guard_logins(node, [path]):
+        if file.size > files.DIFF_BYTES:
+            create_parent(node, path, now)
+            return send_large_file(node, file, path, now, mode=mode, owner=owner)
+        change = plan_write(path, now, file.read(), mode=mode, owner=owner)
         create_parent(node, path, now)
-        return send_large_file(node, file, path, now, mode=mode, owner=owner)
-    change = plan_write(path, now, file.read(), mode=mode, owner=owner)
-    create_parent(node, path, now)
-    return node.host_files.apply(change)
+        return node.host_files.apply(change)
 
 
 def safe_mode(rights: int, *, has_secret: bool, owner: str) -> str:

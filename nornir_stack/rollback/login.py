@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import posixpath
+import re
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
@@ -10,67 +12,112 @@ from nornir_stack.connections import try_new_login
 from nornir_stack.errors import ConnectError, NornirStackError, RollbackError, RolledBackError, UsageError
 from nornir_stack.remote_files import files
 from nornir_stack.rollback.scripts import steps_script
+from nornir_stack.text import shorten_list
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator, Sequence
+    from contextlib import AbstractContextManager
 
-    from nornir_stack.commands import Output
+    from nornir_stack.commands import Command, Output
     from nornir_stack.node import Node
 
 UNDO_SECONDS = 60
 _SEND_TIMEOUT = 20.0
 _TIMER = read_script("login.sh")
+_RELOAD_SSHD = read_script("reload_sshd.sh")
+_SSHD_SETTINGS = re.compile(r"/+etc/ssh/sshd_config(\.d/[^/]+)?")
+_SUDOERS = re.compile(r"/+etc/sudoers(\.d/[^/]+)?")
+_KEYS = re.compile(r".*/\.ssh/authorized_keys2?")
 
 
 @contextmanager
-def checked_by_login(node: Node, path: str) -> Iterator[None]:
-    """Restore a file after the block, unless a new login works. Use it for a file that each login reads, such as one of sudoers.
+def checked_by_login(node: Node, *paths: str) -> Iterator[None]:
+    """Restore files after the block, unless a new login works. Use it for a file that each login reads, such as one of PAM.
 
         with checked_by_login(node, path):
             node.write_file(path, text)
 
-    The block and the login have a minute. Then the host restores the file by itself, even if the run was killed.
+    From the first change, the block and the login have a minute. Then the host restores the files by itself, even if the run was
+    killed. If they are settings of sshd, it reloads them before the login, and after a restore.
+    The methods of `Node` and the file tasks do all this by themselves for authorized_keys, sudoers and the settings of sshd.
 
     Raises:
-        RolledBackError: The file has its old content.
-        RollbackError: The login failed, and the file may still have the new content.
+        RolledBackError: The files have their old content.
+        RollbackError: The login failed, and the files may still have the new content.
     """
-    if node.dry_run or node.host.get("connection") == "local":
+    if not (paths and _logs_in(node)):
         yield
         return
-    folder = _start_timer(node, path)
+    names = shorten_list(paths)
+    has_sshd_settings = any(_SSHD_SETTINGS.fullmatch(posixpath.normpath(path)) for path in paths)
+    restore = [_restore_command(node, path) for path in paths]
+    if has_sshd_settings:
+        restore.append(sh(_RELOAD_SSHD))
+    timers: list[str] = []
     try:
-        yield
+        with node.gate.before_first_change(lambda: timers.append(_start_timer(node, restore, names))):
+            yield
+        if timers and has_sshd_settings:
+            _reload_sshd(node, names)
     except Exception:
         with suppress(NornirStackError):  # then the timer does it
-            _send(node, "undo", folder)
+            for folder in timers:
+                _send(node, "undo", folder)
         raise
+    for folder in timers:
+        _confirm_by_login(node, folder, names)
+
+
+def guard_logins(node: Node, paths: Iterable[str]) -> AbstractContextManager[None]:
+    """Return `checked_by_login` for those of the paths whose change can lock the run out."""
+    guarded = []
+    for path in paths if _logs_in(node) else ():
+        plain = posixpath.normpath(str(path))
+        # A new file of keys takes no key away.
+        if _SSHD_SETTINGS.fullmatch(plain) or _SUDOERS.fullmatch(plain) or (_KEYS.fullmatch(plain) and node.file_state(path)):
+            guarded.append(path)
+    return checked_by_login(node, *guarded)
+
+
+def _logs_in(node: Node) -> bool:
+    return not node.dry_run and node.host.get("connection") != "local"
+
+
+def _restore_command(node: Node, path: str) -> Command:
+    old = node.file_state(path)
+    if old is None:
+        return command("rm", "-f", "--", path)
+    if old.content is None:
+        raise UsageError(f"{node.name}: cannot save {path}, because it is not a regular file of at most 1 MiB.")
+    return files.write_command(path, old.content, mode=old.mode, owner=f"{old.uid}:{old.gid}")
+
+
+def _start_timer(node: Node, restore: Sequence[Command], names: str) -> str:
+    """Give the host the commands that restore the files. Return their folder."""
+    start = sh(_TIMER, "start", str(UNDO_SECONDS), stdin=steps_script(restore), label=f"start the timer that restores {names}")
+    return node.connection.run(start, timeout=_SEND_TIMEOUT).check().text
+
+
+def _reload_sshd(node: Node, names: str) -> None:
+    done = node.connection.run(sh(_RELOAD_SSHD, "check", label="reload sshd"), timeout=_SEND_TIMEOUT)
+    if not done.ok:
+        raise RolledBackError(f"{node.name}: sshd rejects the change of {names}, so it was restored: {done.stderr.strip()}")
+
+
+def _confirm_by_login(node: Node, folder: str, names: str) -> None:
     try:
         try_new_login(node.host, node.task.nornir.config)
     except ConnectError as error:
-        problem = f"{node.name}: no new login was possible after the change of {path}"
+        problem = f"{node.name}: no new login was possible after the change of {names}"
         if not _send(node, "undo", folder).ok:
             raise RollbackError(f"{problem}, and its restore failed. Look at the file now. {error}") from None
         raise RolledBackError(
-            f"{problem}, so it was restored. Keep the key and the rights with which you log in. {error}"
+            f"{problem}, so it was restored. Keep the port, the key and the rights with which you log in. {error}"
         ) from None
     if not _send(node, "confirm", folder).ok:
         raise RolledBackError(
-            f"{node.name}: the change of {path} took over {UNDO_SECONDS} s, so it was restored. Run this again."
+            f"{node.name}: the change of {names} took over {UNDO_SECONDS} s, so it was restored. Run this again."
         )
-
-
-def _start_timer(node: Node, path: str) -> str:
-    """Give the host the command that restores the file. Return its folder."""
-    old = node.file_state(path)
-    if old is None:
-        restore = command("rm", "-f", "--", path)
-    elif old.content is None:
-        raise UsageError(f"{node.name}: cannot save {path}, because it is not a regular file of at most 1 MiB.")
-    else:
-        restore = files.write_command(path, old.content, mode=old.mode, owner=f"{old.uid}:{old.gid}")
-    start = sh(_TIMER, "start", str(UNDO_SECONDS), stdin=steps_script([restore]), label=f"start the timer that restores {path}")
-    return node.connection.run(start, timeout=_SEND_TIMEOUT).check().text
 
 
 def _send(node: Node, verdict: str, folder: str) -> Output:

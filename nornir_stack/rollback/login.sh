@@ -13,7 +13,7 @@ start)
     setsid sh -c '
         left=$2
         while [ -e "$1/waiting" ] && [ "$left" -gt 0 ]; do sleep 1; left=$((left - 1)); done
-        mv "$1/waiting" "$1/running" && sh "$1/running" && rm -r "$1"
+        mv "$1/waiting" "$1/running" && sh -e "$1/running" && rm -r "$1"
     ' sh "$folder" "$2" </dev/null >/dev/null 2>&1 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&- &
     echo "$folder"
     ;;
@@ -23,7 +23,7 @@ confirm)
     ;;
 undo)
     mv "$2/waiting" "$2/running"
-    sh "$2/running"
+    sh -e "$2/running"
     rm -r "$2"
     ;;
 esac

@@ -2,12 +2,11 @@
 
 import re
 from collections.abc import Sequence
-from contextlib import nullcontext
 from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, checked_by_login, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.people.accounts import find_planned_user
 from nornir_stack.tasks.system.settings import find_public_key
 
@@ -35,13 +34,14 @@ class _KeyPlace:
         return f"{self.home}/.ssh/authorized_keys"
 
 
+@continues_dry_run
 def authorized_keys(
     task: Task, *, user: str, keys: Sequence[str] = (), revoked: Sequence[str] = (), exclusive: bool = False
 ) -> Result[tuple[str, ...]]:
     """Allow SSH keys to log in as a user, or revoke them. Return all keys that can log in.
 
     Raises RefusedError if sshd does not read ~/.ssh/authorized_keys, or if a key that must go is also in another file.
-    If a key is removed or gets other options, the task tries a new login, and restores the file if that fails.
+    After a change of an existing file, the task tries a new login, and restores the file if that fails.
 
     Args:
         user: An existing user of the host.
@@ -67,9 +67,7 @@ def authorized_keys(
         if keys or lines != current:
             owner = f"{user}:{place.group}"
             node.make_directory(f"{place.home}/.ssh", mode="0700", owner=owner)
-            loses_a_line = not set(current) <= set(lines)
-            with checked_by_login(node, place.path) if loses_a_line else nullcontext():
-                node.write_file(place.path, "".join(f"{line}\n" for line in lines), mode="0600", owner=owner)
+            node.write_file(place.path, "".join(f"{line}\n" for line in lines), mode="0600", owner=owner)
     return node.result(active_keys(lines))
 
 

@@ -8,7 +8,7 @@ from typing import Any
 from nornir.core.inventory import Host
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, settings_of
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, settings_of
 from nornir_stack.inventory import declared_names
 from nornir_stack.settings import without_zone
 from nornir_stack.tasks.system.settings import HOST_NAME, System
@@ -23,6 +23,7 @@ _MAX_LENGTH = 64  # HOST_NAME_MAX, gethostname(2)
 _NAME = re.compile(HOST_NAME)
 
 
+@continues_dry_run
 def hostname(task: Task, *, to: str) -> Result[str]:
     """Change the name of a host, also in its own line of /etc/hosts (127.0.1.1) and of cloud-init's template for that file.
 

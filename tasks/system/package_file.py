@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import DesiredPackages, change_packages
 
@@ -12,6 +12,7 @@ _DESCRIBE = read_script("package_managers/describe_file.sh")
 _SUFFIXES = {"apt": ".deb", "dnf": ".rpm"}
 
 
+@continues_dry_run
 def package_file(task: Task, *, path: str, no_start: bool = False) -> Result[Mapping[str, str]]:
     """Install a .deb or .rpm file that is on the host, unless the host has this version. Return the name and the version.
 

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from nornir.core.task import Task
 
-from nornir_stack import Command, CommandError, Node, RefusedError, Result, UsageError
+from nornir_stack import Command, CommandError, Node, RefusedError, Result, UsageError, continues_dry_run
 from nornir_stack.tasks.system.automatic_updates import CLUSTER_PACKAGES
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import apt, dnf
@@ -65,6 +65,7 @@ class DesiredPackages:
         return tuple(dict.fromkeys((*self.present, *self.absent, *self.held, *self.released)))
 
 
+@continues_dry_run
 def packages(
     task: Task,
     *,

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, settings_of, sh
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import dnf
 from nornir_stack.tasks.system.packages import LOCK_SECONDS
@@ -30,6 +30,7 @@ _LIST_PINS = read_script("list_apt_pins.sh")
 _LIST_SOURCES = read_script("list_repository_files.sh")
 
 
+@continues_dry_run
 def repository(
     task: Task,
     *,
@@ -119,6 +120,7 @@ def remove_repository(task: Task, *, names: Sequence[str]) -> Result[None]:
     return node.result()
 
 
+@continues_dry_run
 def pin_packages(
     task: Task, *, label: str, packages: Sequence[str], to: str, priority: int = 1001
 ) -> Result[str] | Result[None]:

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, UsageError, read_script, sh
+from nornir_stack import Node, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.services import MIN_UPTIME, UnitState, reload_service, restart_unit, service
 
 _TIMES = read_script("unit_and_file_times.sh")
@@ -13,6 +13,7 @@ _RELOAD_TIMES = read_script("reload_and_file_times.sh")
 _RELOADS = "/run/nornir-stack-reloads"  # systemd forgets when a unit was reloaded. After a boot its start counts
 
 
+@continues_dry_run
 def restart_if_stale(
     task: Task, *, unit: str, files: Sequence[str], reload: bool = False, min_uptime: float = MIN_UPTIME
 ) -> Result[UnitState]:

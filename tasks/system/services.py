@@ -19,6 +19,7 @@ from nornir_stack import (
     Result,
     UsageError,
     command,
+    continues_dry_run,
     interrupts_host,
     read_script,
     sh,
@@ -115,6 +116,7 @@ def list_running(node: Node, units: Sequence[str]) -> tuple[str, ...]:
     return tuple(unit for unit, state in zip(units, found.lines, strict=True) if state in _RUNNING_STATES)
 
 
+@continues_dry_run
 def service(
     task: Task,
     *,
@@ -161,6 +163,7 @@ def service(
     return node.result(lambda: _wait_for_unit(node, unit, state, min_uptime=0 if current.running else min_uptime))
 
 
+@continues_dry_run
 @interrupts_host
 def restart_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Result[UnitState]:
     """Restart a service, and wait until it is running. Hosts that replace each other restart it one after the other.
@@ -182,6 +185,7 @@ def restart_unit(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Re
     return node.result(lambda: _wait_for_unit(node, unit, "started", min_uptime=min_uptime))
 
 
+@continues_dry_run
 def reload_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Result[UnitState]:
     """Reload the configuration of a running service. Raises RefusedError if it is stopped or cannot reload.
 

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, settings_of, sh
 from nornir_stack.tasks.system.firewall_backends.rules import format_ports, merge_ranges
 from nornir_stack.tasks.system.settings import SYSCTL_KEY, System
 from nornir_stack.text import format_diff
@@ -16,6 +16,7 @@ _LATE_FILES = {"/etc/sysctl.conf": "99-sysctl.conf", "/etc/ufw/sysctl.conf": "~u
 _KEY = re.compile(SYSCTL_KEY)
 
 
+@continues_dry_run
 def sysctl(task: Task, *, values: Mapping[str, str | int] | None = None, label: str = "settings") -> Result[Mapping[str, str]]:
     """Change kernel settings, now and after a reboot. Return their values.
 

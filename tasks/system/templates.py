@@ -21,7 +21,7 @@ from jinja2 import (
 )
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Secret, UsageError
+from nornir_stack import Node, Result, Secret, UsageError, continues_dry_run
 from nornir_stack.caching import shared_cache
 from nornir_stack.secret import trace_secrets
 
@@ -30,6 +30,7 @@ _NOT_IN_YAML = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 _PASSING_FILTERS = {"default", "d", "attr"}  # they do not read the text of their argument
 
 
+@continues_dry_run
 def template(
     task: Task,
     *,

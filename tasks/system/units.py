@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import (
     MIN_UPTIME,
@@ -24,6 +24,7 @@ _DROP_IN = re.compile(r"\w[\w.-]*", re.ASCII)
 _CARRY_THE_LOGIN = frozenset({"ssh", "sshd", "networking", "network", "systemd-networkd", "NetworkManager"})
 
 
+@continues_dry_run
 def unit(
     task: Task, *, unit: str, text: str = "", drop_in: str = "", start: bool = False, present: bool = True
 ) -> Result[UnitState | None]:

@@ -34,6 +34,8 @@ ENGINE = (
         "user_texts",
         "spellings",
         "output_lines",
+        "dry_run_steps",
+        "unfinished_writes",
         "large_files",
         "transfers",
         "host_files",

@@ -29,6 +29,7 @@ from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.execution.subtasks import DrySubtasks
 from nornir_stack.execution.turns import Turns
 from nornir_stack.secret import RESOLVER
+from nornir_stack.unfinished_writes import call_task
 from nornir_stack.watching import FORBIDS_CHANGES
 
 if TYPE_CHECKING:
@@ -169,7 +170,7 @@ class _Call:
                 planned=self.request.planned,
             )
             self._lock()
-            outcome.value = self.request.function(task, **self.request.arguments)
+            outcome.value = call_task(task, self.request.function, self.request.arguments)
         except BaseException as error:  # noqa: BLE001  the host boundary: the controller raises it again
             outcome.error = error
         try:

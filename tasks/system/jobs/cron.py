@@ -4,7 +4,7 @@ import re
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, UsageError, sh
+from nornir_stack import Node, Result, UsageError, continues_dry_run, sh
 from nornir_stack.tasks.system.jobs.job import HEADER, check_job
 from nornir_stack.tasks.system.people.accounts import refuse_missing, require_user
 
@@ -23,6 +23,7 @@ _FIELDS = (
 _PART = re.compile(r"(?P<single>\w+)|(?:\*|(?P<first>\w+)-(?P<last>\w+))(?:/[1-9]\d*)?", re.ASCII)
 
 
+@continues_dry_run
 def cron_job(
     task: Task, *, label: str, command: str = "", schedule: str = "", user: str = "root", present: bool = True
 ) -> Result[str]:

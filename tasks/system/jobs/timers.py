@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run
 from nornir_stack.tasks.system.jobs.job import HEADER, check_job
 from nornir_stack.tasks.system.people.accounts import require_user
 from nornir_stack.tasks.system.services import UnitState, read_unit
@@ -45,6 +45,7 @@ class Timer:
     next_run: str
 
 
+@continues_dry_run
 def timer(
     task: Task, *, label: str, command: str = "", schedule: str = "", user: str = "root", present: bool = True
 ) -> Result[Timer | None]:

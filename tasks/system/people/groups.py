@@ -2,11 +2,12 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result
+from nornir_stack import Node, RefusedError, Result, continues_dry_run
 from nornir_stack.tasks.system.people.accounts import Accounts, Group, check_id, check_name, note_group, read_accounts
 from nornir_stack.text import format_diff, join_words
 
 
+@continues_dry_run
 def group(
     task: Task, *, group: str, present: bool = True, gid: int | None = None, system: bool = False
 ) -> Result[Group | None]:

@@ -4,7 +4,7 @@ import re
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, checked_by_login, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.people.accounts import refuse_missing
 from nornir_stack.text import parse_lists
 
@@ -13,6 +13,7 @@ _FOLDER = "/etc/sudoers.d"
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_-]*")  # sudo skips a file with a dot in its name
 
 
+@continues_dry_run
 def sudoers(task: Task, *, label: str, rules: str = "", present: bool = True) -> Result[str]:
     """Write or remove a file of rules in /etc/sudoers.d. Return its path.
 
@@ -31,16 +32,11 @@ def sudoers(task: Task, *, label: str, rules: str = "", present: bool = True) ->
     node = Node(task)
     path, text = f"{_FOLDER}/{label}", rules.removesuffix("\n") + "\n"
     with node.gate.planning():
-        current = node.file_state(path)
         if present:
             _check_rules(node, label, text)
-            is_as_wanted = current and (current.content, int(current.mode, 8), current.owner) == (text.encode(), 0o440, "root")
-            if not is_as_wanted:
-                with checked_by_login(node, path):
-                    node.write_file(path, text, mode="0440", owner="root:root")
-        elif current:
-            with checked_by_login(node, path):
-                node.remove_file(path)
+            node.write_file(path, text, mode="0440", owner="root:root")
+        else:
+            node.remove_file(path)
     return node.result(path)
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Secret, UsageError, checked_by_login
+from nornir_stack import Node, RefusedError, Result, Secret, UsageError, checked_by_login, continues_dry_run
 from nornir_stack.tasks.system.authorized_keys import authorized_keys, parse_public_key
 from nornir_stack.tasks.system.people.accounts import (
     Accounts,
@@ -37,6 +37,7 @@ _PATH = re.compile(r"/[^:\x00-\x1f]*")
 _COMMENT = re.compile(r"[^:\x00-\x1f]*")
 
 
+@continues_dry_run
 def user(
     task: Task,
     *,

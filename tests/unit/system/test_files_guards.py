@@ -66,7 +66,7 @@ def test_other_keys_are_removed_only_on_request(site: Site, arguments: dict[str,
     answer_logins(site)
     assert site.run(bind(authorized_keys, user="ops", keys=[NEW_KEY], **arguments)).ok
     assert site["db1"].files[KEYS_FILE].splitlines() == keys
-    assert list_verdicts(site) == (["start", "confirm"] if arguments else [])
+    assert list_verdicts(site) == ["start", "confirm"]
 
 
 def answer_logins(site: Site, *, login: int = 0, verdict: int = 0) -> None:
