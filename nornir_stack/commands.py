@@ -30,6 +30,9 @@ class Command:
     label: str = ""
     secret_output: bool = False
     max_output: int | None = MAX_OUTPUT  # bytes. A command that prints more is ended
+    is_piece: bool = (
+        False  # stdin is a piece of a file whose checksum is compared later. The command starts before it is complete
+    )
 
     def __post_init__(self) -> None:
         words: tuple[object, ...] = self.argv
@@ -42,7 +45,7 @@ class Command:
                 raise ValueError("argv cannot contain a NUL byte")
         if not self.argv:
             raise ValueError("a command needs at least one word")
-        require_no_placeholder(*self.argv, self.stdin)
+        require_no_placeholder(*self.argv, None if self.is_piece else self.stdin)
 
     @cached_property
     def line(self) -> str:

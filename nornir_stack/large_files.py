@@ -1,6 +1,7 @@
 """Replace a file of a host by a content that is too large for one command. It travels in pieces, and a later run continues."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 
 from nornir_stack.commands import sh
@@ -8,7 +9,7 @@ from nornir_stack.host_files import LONG_SECONDS, HostFiles
 from nornir_stack.remote_files import batches, files
 from nornir_stack.remote_files.files import FileState
 from nornir_stack.remote_files.plans import plan_attributes, require_text_mode
-from nornir_stack.secret import Secret, reveal
+from nornir_stack.secret import Secret, require_no_placeholder, reveal
 from nornir_stack.transfers import Counter
 
 
@@ -20,6 +21,7 @@ def write_large(
     now = host.regular_file(path, ignore_pending=ignore_pending, limit=files.DIFF_BYTES)
     mode = files.choose_mode(path, content, now, mode=mode, owner=owner)
     wanted = reveal(content)
+    require_no_placeholder(wanted)
     then = files.after_write(now, path, wanted, mode="", owner="")
     transfer = partial(send_pieces, host, path, then, lambda offset, size: wanted[offset : offset + size])
     return install(host, path, now, then, transfer, mode=mode, owner=owner, backup=backup)
@@ -54,10 +56,10 @@ def install(
 
 def send_pieces(host: HostFiles, path: str, then: FileState, read_piece: Callable[[int, int], bytes]) -> None:
     """Send what the stage of a file lacks of the content `then`. `read_piece` takes an offset and a size."""
-    checksum = then.sha256
+    receive = sh(files.RECEIVE_PIECE, path, then.sha256, label=f"send a piece of {path}")
 
     def append(piece: bytes) -> int:
-        return int(host.send(sh(files.RECEIVE_PIECE, path, checksum, stdin=piece, label=f"send a piece of {path}")).text)
+        return int(host.send(replace(receive, stdin=piece, is_piece=True)).text)
 
     arrived = append(b"")
     counter = Counter(arrived, then.size)

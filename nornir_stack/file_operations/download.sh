@@ -12,7 +12,7 @@ elif command -v wget >/dev/null; then
 else
     refuse "Neither curl nor wget is installed. Run system.packages present=curl."
 fi
-is_complete() { [ "$(sha256sum <"$transferred")" = "$1  -" ]; }
+is_complete() { [ "$(print_checksum <"$transferred")" = "$1" ]; }
 open_transfer "$1" "$2"
 code=0
 if [ -s "$transferred" ]; then

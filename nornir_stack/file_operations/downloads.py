@@ -13,7 +13,7 @@ from nornir_stack.remote_files import files
 from nornir_stack.rollback.login import guard_logins
 from nornir_stack.transfers import show_transfer
 
-_DOWNLOAD = files.STAGE_FUNCTIONS + read_script("download.sh")
+_DOWNLOAD = files.STAGE_FUNCTIONS + files.CHECKSUM_FUNCTION + read_script("download.sh")
 _MEASURE = files.STAGE_FUNCTIONS + read_script("measure_download.sh")
 
 

@@ -16,7 +16,7 @@ from nornir_stack.remote_files import batches, files
 from nornir_stack.remote_files.files import FileState
 from nornir_stack.transfers import Counter
 
-_READ_PART = files.PATH_FUNCTIONS + read_script("read_part.sh")
+_READ_PART = files.PATH_FUNCTIONS + files.CHECKSUM_FUNCTION + read_script("read_part.sh")
 
 
 @dataclass(frozen=True)

@@ -5,4 +5,4 @@ resolve "$1" && [ -f "$path" ] || { echo "$1 no longer exists" >&2; exit 1; }
 exec 3<"$path"
 require_opened /proc/self/fd/3 "$path"
 part() { dd bs=1M iflag=skip_bytes,count_bytes skip="$1" count="$2" status=none <&3; }
-if [ "${4-}" = sum ]; then part "$2" "$3" | sha256sum; else part "$2" "$3"; fi
+if [ "${4-}" = sum ]; then part "$2" "$3" | print_checksum; else part "$2" "$3"; fi

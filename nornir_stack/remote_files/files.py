@@ -23,14 +23,15 @@ if TYPE_CHECKING:
 
 _SET_ATTRIBUTES = read_script("paths.sh", "set_attributes.sh")
 _MAKE_DIRECTORY = read_script("paths.sh", "make_directory.sh")
-_READ_STATE = read_script("paths.sh", "store.sh", "read_state.sh")
+_READ_STATE = read_script("paths.sh", "store.sh", "checksum.sh", "read_state.sh")
 _RECORD_FORMAT = StoredFormat("the record of its checksum")
 _SET_FORMAT = f"format={shlex.quote(_RECORD_FORMAT.format_text('', as_comment=True))}\n"
 _WRITE = _SET_FORMAT + "transferred=\n" + read_script("paths.sh", "store.sh", "write.sh")
-_INSTALL = _SET_FORMAT + read_script("paths.sh", "store.sh", "stage.sh", "check_transfer.sh", "write.sh")
+_INSTALL = _SET_FORMAT + read_script("paths.sh", "store.sh", "stage.sh", "checksum.sh", "check_transfer.sh", "write.sh")
 _CREATE = _SET_FORMAT + read_script("paths.sh", "store.sh", "stage.sh", "create.sh")
 _REMOVE = read_script("paths.sh", "store.sh", "remove.sh")
 PATH_FUNCTIONS = read_script("paths.sh")
+CHECKSUM_FUNCTION = read_script("checksum.sh")
 STAGE_FUNCTIONS = read_script("paths.sh", "stage.sh")
 RECEIVE_PIECE = STAGE_FUNCTIONS + read_script("receive_piece.sh")
 _OVERLAP_BYTES = 1 << 16  # more than the length of a secret

@@ -27,8 +27,8 @@ state=$(stat ${opened:+-L} -c '%F|%a|%U:%u|%G:%g|%s' -- "$file") || exit 1
 size=${state##*|}
 case $state in regular*) ;; *) skip=always ;; esac
 if [ -z "$skip" ] && [ "$3" ] && [ "$size" -gt "$3" ]; then skip=yes; fi
-if [ "$skip$4" = yesyes ] && [ "$opened" ]; then now=$(sha256sum <&3); fi
-printf '%s\n' "$state|$link|$store|$sum|${now%% *}|$path"
+if [ "$skip$4" = yesyes ] && [ "$opened" ]; then now=$(print_checksum <&3); fi
+printf '%s\n' "$state|$link|$store|$sum|$now|$path"
 [ -z "$skip" ] || exit 0
 [ "$opened" ] || { echo "cannot read $path: Permission denied" >&2; exit 1; }
 exec cat <&3

@@ -101,7 +101,7 @@ class ShellConnection:
             stdin = reveal(command.stdin)
             mark = nonce()
             reply = self._exchange(
-                command_script(command.argv, stdin, mark),
+                command_script(command.argv, stdin, mark, is_piece=command.is_piece),
                 mark,
                 stdin=stdin if len(stdin) > INLINE_STDIN else b"",
                 timeout=None if timeout is None else max(timeout - (time.monotonic() - started), 0.0),

@@ -86,18 +86,28 @@ _wait() {
 }
 
 # _run_streamed MARK SIZE WORD...: run a command that reads SIZE bytes of the shell's stdin. The command starts only after all
-# bytes have arrived: `read` finds the line end behind them, and then the mark passes `tail`. What the command does not read is
-# drained, because the shell would take the rest for a script.
+# bytes have arrived: `read` finds the line end behind them, and then the mark passes `tail`.
 _run_streamed() {
     echo "${1}b"
     { { head -c "$2" && read -r _ && echo "$1" >&8; } | tail -c "$2"; } 8>&1 | {
         read -r _found && [ "$_found" = "$1" ] || exit 1
-        _mark=$1
-        shift 2
-        # Behind &, a command has /dev/null as stdin, unless it is redirected.
-        # shellcheck disable=SC2086  # several words
-        { (trap - $_signals; exec setsid -- "$@") <&3 3<&- & } 3<&0
-        _wait "$_mark" $!
-        cat >/dev/null
+        _run_with_stdin "$@"
     } || exit 1
+}
+
+# _run_piece MARK SIZE WORD...: as _run_streamed, but the command starts immediately. If not all bytes were read, the shell must end.
+_run_piece() {
+    echo "${1}b"
+    { { dd bs=64K iflag=count_bytes,fullblock count="$2" status=none && read -r _; } || kill -KILL $$; } | _run_with_stdin "$@"
+}
+
+# _run_with_stdin MARK SIZE WORD...: what the command does not read is drained, because the shell would take the rest for a script.
+_run_with_stdin() {
+    _mark=$1
+    shift 2
+    # Behind &, a command has /dev/null as stdin, unless it is redirected.
+    # shellcheck disable=SC2086  # several words
+    { (trap - $_signals; exec setsid -- "$@") <&3 3<&- & } 3<&0
+    _wait "$_mark" $!
+    cat >/dev/null
 }

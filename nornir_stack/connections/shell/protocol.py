@@ -10,7 +10,8 @@ output is binary-safe. The output begins where the last one ended. The caller th
 write into its streams.
 
 A connection can end in the middle of a script. Each script is one `{ ...; }`, which a shell reads completely before it runs any
-part. No command starts before its stdin has arrived completely. So no half file is written, and no half dump is loaded.
+part. No command starts before its stdin has arrived completely. So no half file is written, and no half dump is loaded. The
+exception is a piece of a file (`Command.is_piece`), of which any beginning is of use.
 """
 
 from __future__ import annotations
@@ -41,14 +42,15 @@ def nonce() -> str:
     return secrets.token_hex(16)
 
 
-def command_script(argv: Sequence[str], stdin: bytes, mark: str) -> bytes:
+def command_script(argv: Sequence[str], stdin: bytes, mark: str, *, is_piece: bool = False) -> bytes:
     """Return the script that runs a command once.
 
     If `stdin` is longer than INLINE_STDIN, write it as soon as `Reply.began` is true, followed by STDIN_END.
     """
     words = " ".join(map(shlex.quote, argv)).encode("utf-8", "surrogateescape")
     if len(stdin) > INLINE_STDIN:
-        return b"{ _run_streamed %s %d %s\n}\n" % (mark.encode(), len(stdin), words)
+        function = b"_run_piece" if is_piece else b"_run_streamed"
+        return b"{ %s %s %d %s\n}\n" % (function, mark.encode(), len(stdin), words)
     call = b"( trap - $_signals; exec $_session %s )" % words
     given = b"printf %%b '%s' | %s" % (_escape(stdin), call) if stdin else call + b" </dev/null"
     return b"{ %s & _wait %s $!\n}\n" % (given, mark.encode())

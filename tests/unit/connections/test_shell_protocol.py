@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import pytest
@@ -106,3 +107,21 @@ def test_a_command_does_not_show_its_stdin() -> None:
     for wanted in (write, command("cat", stdin="tr0ub4dor"), Command(("cat",), b"tr0ub4dor")):
         assert b"tr0ub4dor" in reveal(wanted.stdin)
         assert "tr0ub4dor" not in repr(wanted) + wanted.line
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=lambda words: words[0])
+def test_the_beginning_of_a_piece_arrives(shell: list[str], tmp_path: Path) -> None:
+    """The next run can continue there."""
+    mark, path = nonce(), tmp_path / "part"
+    sent(shell, command_script(sh('cat >"$1"', str(path)).argv, DATA, mark, is_piece=True), mark, DATA[:17])
+    assert path.read_bytes() == DATA[:17]
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=lambda words: words[0])
+@pytest.mark.parametrize("before", ["", "dd() { return 1; }\n"], ids=["unread", "dd fails"])
+def test_a_piece_never_runs_as_a_script(shell: list[str], before: str, tmp_path: Path) -> None:
+    mark, piece = nonce(), f"\n: >{tmp_path}/ran\n".encode() * 300
+    script = before.encode() + command_script(("true",), piece, mark, is_piece=True)
+    with suppress(BrokenPipeError):
+        sent(shell, script, mark, piece + STDIN_END)
+    assert list(tmp_path.iterdir()) == []

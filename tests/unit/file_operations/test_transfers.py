@@ -77,6 +77,11 @@ def test_write_file_sends_a_large_content_in_pieces(host):
     assert Path(host.changes[0].description.rpartition(" as ")[2]).read_bytes() == LARGE
 
 
+def test_a_large_content_with_an_unrevealed_secret_is_refused(host):
+    content = LARGE + f"{Secret(literal='correct-horse-battery')}".encode()
+    assert "reveal" in host.refusal(write, path=f"{host.root}/file", content=content)
+
+
 def test_a_secret_across_two_windows_makes_a_file_private(host):
     secret = Secret(literal="correct-horse-battery").reveal()
     host.change(write, path=f"{host.root}/file", content="." * (DIFF_BYTES - 5) + secret)
@@ -215,9 +220,7 @@ def server(request, tmp_path, monkeypatch):
     monkeypatch.setattr(transfers, "INTERVAL_SECONDS", 60)
     programs = tmp_path / "programs"
     programs.mkdir()
-    needed = (
-        "sh setsid id cat stat readlink cksum mkdir rm rmdir sha256sum mktemp mv chmod chown cp sync sleep head tail flock ln"
-    )
+    needed = "sh setsid id cat stat readlink cksum mkdir rm rmdir sha256sum mktemp mv chmod chown cp sync sleep head tail flock ln dd"
     for name in [request.param, *needed.split()]:
         (programs / name).symlink_to(shutil.which(name))
     monkeypatch.setattr(session, "PRELUDE", f"{session.PRELUDE}PATH={programs}\nexport no_proxy=127.0.0.1\n")
