@@ -18,6 +18,7 @@ from nornir_stack.redaction import MASK, MIN_LENGTH, SecretText, hide_in_outputs
 from nornir_stack.reveals import note_reveal
 
 _COMMAND_SECONDS = 30
+_EXACT = "exact:"
 # Of Secret.__str__, even if a text was escaped for a URL, XML or JSON.
 _PLACEHOLDER = re.compile(rb"unrevealed(?: |%20|\+)secret(?: |%20|\+)(?:(?:env|file|cmd)(?::|%3A)|\*|%2A)")
 _UNREVEALED = "A secret was put into a text without its value. Write secret.reveal() there."
@@ -34,16 +35,18 @@ class Secret:
 
     Args:
         reference: `env:NAME`, `file:PATH` or `cmd:COMMAND LINE`. Each `reveal()` resolves it again, so a long-running notebook
-            gets a rotated secret.
+            gets a rotated secret. `exact:` before it states that spaces at the ends and invisible characters are meant.
         literal: The value itself, for secrets that code creates.
         where: The file and line of the reference, for errors.
     """
 
-    __slots__ = ("_literal", "reference", "where")
+    __slots__ = ("_literal", "is_exact", "reference", "where")
 
     def __init__(self, reference: str | None = None, *, literal: str | None = None, where: str = "") -> None:
         if (reference is None) == (literal is None):
             raise SecretError("A secret needs either a reference (env:NAME, file:PATH, cmd:COMMAND) or a literal.")
+        self.is_exact = bool(reference and reference.startswith(_EXACT))
+        reference = reference and reference.removeprefix(_EXACT)
         kind, _, rest = (reference or "").partition(":")
         if reference is not None and (kind not in _RESOLVERS or not rest.strip()):
             # A wrong reference may be the secret itself, so the error does not show it.
@@ -178,7 +181,28 @@ _RESOLVERS = {"env": _from_env, "file": _from_file, "cmd": _from_command}
 
 def is_reference(text: str) -> bool:
     """Tell whether a text begins like the reference of a secret."""
-    return text.startswith(tuple(f"{kind}:" for kind in _RESOLVERS))
+    return text.removeprefix(_EXACT).startswith(tuple(f"{kind}:" for kind in _RESOLVERS))
+
+
+def describe_doubt(secret: Secret, value: str) -> str:
+    """Say why the value of a reference is probably not what its writer meant, or return ''."""
+    has_margin = value != value.strip() and "\n" not in value.strip()
+    is_visible = value.replace("\n", "").replace("\t", "").isprintable()
+    if secret.is_exact or not secret.reference or (is_visible and not has_margin):
+        return ""
+    return (
+        f"the secret {secret.reference} has a space at one end, or an invisible character, which is a part of it. If it is new,"
+        f" delete that and save it as UTF-8. If hosts or backups use it already, keep it, and write {_EXACT}{secret.reference}."
+    )
+
+
+def require_no_doubt(secret: Secret) -> None:
+    """Raise SecretError for a doubtful secret. Call this only where it is about to be used for the first time.
+
+    A secret that is in use is never trimmed or refused, because passwords and keys derive from its bytes.
+    """
+    if doubt := describe_doubt(secret, secret.reveal()):
+        raise SecretError(f"{secret.where}: {doubt}".removeprefix(": "))
 
 
 def resolve_reference(reference: str) -> str:

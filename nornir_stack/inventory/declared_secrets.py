@@ -9,10 +9,9 @@ from nornir.core.inventory import Defaults, Host, Inventory
 
 from nornir_stack.errors import SecretError
 from nornir_stack.inventory.problems import ProblemList
-from nornir_stack.inventory.spelling import is_invisible
 from nornir_stack.inventory.yaml_source import Problem
 from nornir_stack.redaction import hide_in_outputs
-from nornir_stack.secret import Secret, resolve_reference
+from nornir_stack.secret import Secret, describe_doubt, resolve_reference
 
 _LARGEST_FILE = 1 << 20  # bytes. Keys with their certificates have some thousands
 
@@ -34,17 +33,12 @@ def hide_declared_secrets(inventory: Inventory, *, run_commands: bool = False) -
 
 
 def check_declared_secrets(problems: ProblemList) -> None:
-    """Warn about secrets with invisible characters. They are never removed: passwords and keys may derive from them."""
+    """Warn about secrets with invisible characters. Only hosts can tell whether one is new, so the tasks refuse it."""
     for secret in declared_secrets(problems.inventory):
-        value = peek(secret)
         file, _, line = secret.where.rpartition(":")
-        has_margin = value != value.strip() and "\n" not in value.strip()
-        if line.isdecimal() and (has_margin or "\0" in value or any(map(is_invisible, value))):
-            text = (
-                f"the secret {secret.reference} has a space at one end, or an invisible character, which is a part of it."
-                " If it is new, delete that and save it as UTF-8. If hosts or backups use it already, keep it as it is."
-            )
-            problems.warnings.append(Problem(file, int(line), text))
+        doubt = describe_doubt(secret, peek(secret))
+        if doubt and line.isdecimal():
+            problems.warnings.append(Problem(file, int(line), doubt))
 
 
 def declared_secrets(inventory: Inventory) -> list[Secret]:

@@ -26,7 +26,7 @@ SCHEMA_FILE = ".schema.json"  # in the folder of the inventory. The first line o
 _DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _REFERENCE = {
     "type": "string",
-    "pattern": "^(env|file|cmd):.",
+    "pattern": "^(exact:)?(env|file|cmd):.",
     "patternErrorMessage": "expected !secret env:NAME, !secret file:PATH or !secret cmd:COMMAND",
 }
 _create_model: Any = create_model  # its types do not allow fields with names from a mapping

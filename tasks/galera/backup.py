@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, UsageError, bind, chain, hosts
+from nornir_stack.secret import require_no_doubt
 from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, can_stream, start_stream, stop_receiver, stop_stream
 from nornir_stack.tasks.galera.backups.bucket import UNENCRYPTED_PROBLEM, delete_copies, install_rclone, upload_backups
 from nornir_stack.tasks.galera.backups.catalog import (
@@ -16,6 +17,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
     BackupStore,
     restore_chain,
 )
+from nornir_stack.tasks.galera.backups.encryption import declared_password
 from nornir_stack.tasks.galera.backups.observe import (
     OBSERVE_SECONDS,
     backup_hosts,
@@ -125,6 +127,7 @@ def back_up_to(
     survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
     comparison = compare(run, member_survey(rolling_targets(survey)), quick=True)
     plan = choose_source(survey, storage_host=storage_host, incremental=incremental, avoid=comparison.odd_members)
+    _refuse_doubtful_new_password(run, survey, plan.password_id)
     doubts = comparison.backup_doubts(plan.member)
     if doubts:  # a backup is still better than none, but an older one may have the right data
         keep_full = keep_days = 0
@@ -158,6 +161,18 @@ def back_up_to(
         run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
     run.refuse(doubts)
     run.conclude(describe_backup(plan, after))
+
+
+def _refuse_doubtful_new_password(run: Run, survey: Survey[BackupInputs], password_id: str) -> None:
+    """Raise SecretError for a doubtful password that no backup has. A host that does not answer may have such a backup."""
+    stores = [inputs.store for inputs in survey.values() if inputs.store]
+    stores += [store.bucket for store in stores if store.bucket]
+    for store in stores:
+        if any(stored.password_id == password_id for stored in (*store.backups, *store.foreign)):
+            return
+    password = declared_password(run.inventory)
+    if password and not survey.missing:
+        require_no_doubt(password)
 
 
 def read_backup_hosts(run: Run, name: str, *, folder: str, storage_host: str) -> Survey[BackupInputs]:

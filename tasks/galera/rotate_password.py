@@ -7,6 +7,7 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, bind, chain
+from nornir_stack.secret import require_no_doubt
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.setup.accounts import require_hashes_accepted
@@ -60,6 +61,8 @@ def set_password(task: Task, *, user: str, drop_old_password: bool) -> Result[di
             raise RefusedError(f"{node.name}: the database has no user {account}.", run="galera.deploy")
         new = native_hash(one.password.reveal())
         privileges = json.loads(rows[0]["Priv"])
+        if new not in password_hashes(privileges, account):
+            require_no_doubt(one.password)
         hashes = target_hashes(privileges, new, account, drop_old_password=drop_old_password)
         result[account] = _NEW if len(hashes or password_hashes(privileges, account)) == 1 else _BOTH
         if hashes:

@@ -46,7 +46,7 @@ from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.permissions import protect_files
-from nornir_stack.tasks.openstack.secret_record import record_secret
+from nornir_stack.tasks.openstack.secret_record import record_secret, refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
@@ -109,6 +109,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
     cloud_settings(inventory, NeutronSettings)  # raises unless the inventory has exactly one cloud
     topology = get_topology(inventory)
     require_strong(topology.secret)
+    refuse_doubtful_new_secret(run)
     get_layout(inventory)
     expected_agents(inventory)
     if topology.uses_iscsi:

@@ -2,9 +2,11 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Secret
+from nornir_stack import Node, RefusedError, Result, Run, Secret
+from nornir_stack.paths import RESTORE_MARKER
+from nornir_stack.secret import describe_doubt, require_no_doubt
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.openstack.topology import cloud_secret, derive_password
+from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret, derive_password
 
 RECORD = "/etc/nornir-stack/cloud-secret-check"
 _FORMAT = StoredFormat("the record of the secret")
@@ -33,6 +35,21 @@ def check_secret(task: Task) -> Result[None]:
     node = Node(task)
     require_same_secret(node, cloud_secret(task.nornir.inventory))
     return node.result()
+
+
+def refuse_doubtful_new_secret(run: Run) -> None:
+    """Raise SecretError if the secret has invisible characters, and no controller shows that the cloud exists already."""
+    secret = cloud_secret(run.inventory)
+    if describe_doubt(secret, secret.reveal()):
+        controllers = run.read(has_cloud, CONTROLLER, name="secret", allow_missing=True)
+        if not any(controllers.values()):
+            require_no_doubt(secret)
+
+
+def has_cloud(task: Task) -> Result[bool]:
+    """Tell whether this controller belongs to a cloud that was deployed, or that is being restored."""
+    node = Node(task)
+    return node.result(any(node.file_state(path, ignore_pending=True) for path in (RECORD, RESTORE_MARKER)))
 
 
 def record_secret(task: Task) -> Result[None]:

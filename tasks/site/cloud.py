@@ -34,6 +34,7 @@ from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import download_image
 from nornir_stack.tasks.openstack.nova.instances import deploy_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
+from nornir_stack.tasks.openstack.secret_record import refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
@@ -69,6 +70,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
         confirm: The token that a refusal printed. Necessary if a new disk of Ceph is not empty: all its data are deleted.
     """
     untried_kvm = check_site(run, confirm)
+    refuse_doubtful_new_secret(run)
     nova = cloud_settings(run.inventory, NovaSettings)
     instances = declared_instances(run.inventory)
     run.refuse(image_file_blockers(nova))

@@ -19,7 +19,7 @@ from nornir_stack.errors import CommandError, RefusedError, SecretError
 from nornir_stack.inventory import load
 from nornir_stack.redaction import MASK, redact
 from nornir_stack.results import Result
-from nornir_stack.secret import Secret, reveal
+from nornir_stack.secret import Secret, require_no_doubt, reveal
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -319,3 +319,13 @@ def test_a_host_never_gets_the_placeholder(scripted: Script, send: Callable[[Nod
     site = scripted(fleet({"db": ["db1"]}))
     for dry_run in (True, False):
         assert "Write secret.reveal()" in site.refusal(configure, dry_run=dry_run)
+
+
+@pytest.mark.parametrize("value", ["sesame ", " sesame", "sesame\r", "ses\u200bame", "sesame\u00a0", "ses\x1bame"])
+def test_a_doubtful_secret_keeps_its_bytes_and_can_be_meant(monkeypatch, value):
+    monkeypatch.setenv("WORD", value)
+    with pytest.raises(SecretError, match="write exact:env:WORD") as refusal:
+        require_no_doubt(Secret("env:WORD"))
+    assert "ses" not in str(refusal.value)
+    require_no_doubt(Secret("exact:env:WORD"))
+    assert Secret("exact:env:WORD").reveal() == Secret("env:WORD").reveal() == value

@@ -19,10 +19,15 @@ ENCRYPT = read_script("encrypt.sh")
 DECRYPT = read_script("decrypt.sh")
 
 
+def declared_password(inventory: Inventory) -> Secret | None:
+    """Return `galera.backup_password`."""
+    members = DB.resolve(inventory)
+    return settings_of(inventory.hosts[members[0]], Galera).backup_password if members else None
+
+
 def get_password(inventory: Inventory) -> str:
     """Return the declared password of the backups, or ''. Raise RefusedError if it has several lines."""
-    members = DB.resolve(inventory)
-    password = settings_of(inventory.hosts[members[0]], Galera).backup_password if members else None
+    password = declared_password(inventory)
     text = password.reveal() if password else ""
     if "\n" in text:
         raise RefusedError("galera.backup_password has several lines. Use a password of one line.")

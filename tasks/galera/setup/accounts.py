@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from nornir.core.task import Task
 
 from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Secret, refuse
+from nornir_stack.secret import require_no_doubt
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import Accounts
 from nornir_stack.tasks.galera.planning.member import Member
@@ -156,6 +157,7 @@ def _sync_root(sql: MySqlClient, accounts: Accounts, password: Secret) -> None:
     rows = sql.read("SELECT Priv FROM mysql.global_priv WHERE User = 'root' AND Host = 'localhost'", ignore_pending=True)
     ways = json.loads(rows[0]["Priv"]) if rows else {}
     if wanted not in json.dumps(ways):
+        require_no_doubt(password)
         require_hashes_accepted(sql, accounts)
         sql.change(
             "ALTER USER 'root'@'localhost' IDENTIFIED VIA unix_socket OR mysql_native_password USING %s",
@@ -193,6 +195,7 @@ def sync_user(sql: MySqlClient, accounts: Accounts, user: User) -> None:
     row = rows[0] if rows else {}
     login, secret = "", []
     if change := login_change(user, row, accounts.password_plugin):
+        require_no_doubt(user.password)
         require_hashes_accepted(sql, accounts)
         plugin, stored = change
         login, secret = f" {accounts.identified.format(plugin=plugin)}", [stored]

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack.paths import RESTORE_MARKER
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKUP, parse_record
@@ -13,7 +14,6 @@ from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.text import parse_lists
 
-RESTORE_MARKER = "/var/lib/nornir-stack/site-restore"
 BEGUN, HAS_FILES, HAS_DATABASES = "begun", "files", "databases"
 _MARKER_FORMAT = StoredFormat("the marker of a restore")
 _READ = read_script("read_host.sh")

@@ -248,3 +248,19 @@ def test_no_test_row_on_a_member_that_does_not_serve(scripted: Script) -> None:
     assert "did not apply the writes of others" in site.refusal(write_replication_probe, on=DB1)
     site["db1"].answer_sql("SHOW GLOBAL STATUS", [{"Variable_name": "wsrep_cluster_status", "Value": "non-Primary"}])
     assert "needs a Primary member" in site.refusal(write_replication_probe, on=DB1)
+
+
+def test_a_doubtful_password_is_refused_unless_the_user_has_it(scripted, monkeypatch):
+    monkeypatch.setenv("WORD", "long enough ")
+    users = [{**APP, "password": Secret("env:WORD")}]
+    site = server(scripted, users=users)
+    assert "a space at one end" in site.refusal(sync_accounts, on=DB1)
+    assert "a space at one end" in site.refusal(rotate_password(user="app"))
+    stored = native_hash("long enough ")
+    site["db1"].answer_sql(LOGIN, [{"plugin": NATIVE, "way": stored, "ssl_type": ""}])
+    assert site.run(sync_accounts, on=DB1).ok
+
+
+def test_a_doubtful_password_of_root_is_refused(scripted, monkeypatch):
+    monkeypatch.setenv("WORD", "long enough ")
+    assert "a space at one end" in server(scripted, root_password=Secret("env:WORD")).refusal(sync_accounts, on=DB1)

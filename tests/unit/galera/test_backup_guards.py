@@ -11,6 +11,7 @@ from nornir_stack import Secret, bind, hosts
 from nornir_stack.tasks.galera.backup import backup, backup_before_change
 from nornir_stack.tasks.galera.backups.bucket import delete_copies, upload_backups
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
+from nornir_stack.tasks.galera.backups.encryption import password_id
 from nornir_stack.tasks.galera.backups.observe import has_site_backup
 from nornir_stack.tasks.galera.backups.plan import choose_source
 from nornir_stack.tasks.galera.backups.run import install_tools, take_backup
@@ -417,3 +418,12 @@ def test_the_storage_host_follows_an_upgrade(scripted: Script, versions: list[st
     assert (report.ok, problem in reasons(report)) == (not problem, True)
     assert "store: install mariadb-backup, without starting services" in cluster.site.changes
     assert source["uri"] in store.files["/etc/apt/sources.list.d/nornir-stack-mariadb.sources"]
+
+
+def test_a_doubtful_password_is_refused_unless_a_backup_has_it(scripted, monkeypatch):
+    monkeypatch.setenv("WORD", "long enough ")
+    cluster = Cluster(scripted, backup_password=Secret("env:WORD"))
+    Apt(cluster.site["db3"])
+    assert "a space at one end" in cluster.site.refusal(backup())
+    cluster["db3"].add(replace(OLDEST, password_id=password_id("long enough ")))
+    assert cluster.site.run(backup()).exit_code == 0

@@ -10,11 +10,12 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
+from nornir_stack.paths import RESTORE_MARKER
 from nornir_stack.tasks.ceph.parts.identity import derive_key, derive_uuid
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
-from nornir_stack.tasks.openstack.secret_record import RECORD, check_secret, record_secret
+from nornir_stack.tasks.openstack.secret_record import RECORD, check_secret, record_secret, refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
@@ -115,6 +116,20 @@ def test_another_secret_is_refused(site: Site, master: Path, task: Any) -> None:
     assert "has another secret" in site.refusal(task, on=CONTROL)
     del site["control1"].files[RECORD]
     assert site.run(task, on=CONTROL).ok
+
+
+@pytest.mark.parametrize("evidence", [RECORD, RESTORE_MARKER])
+def test_a_doubtful_secret_is_refused_only_for_a_new_cloud(site, master, evidence):
+    @nornir_stack.chain("check", hosts=CONTROL)
+    def check(run):
+        refuse_doubtful_new_secret(run)
+
+    master.write_text("q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9 \n")
+    del site["control1"].files[RECORD]
+    assert "a space at one end" in site.refusal(check())
+    assert "a space at one end" in site.refusal(deploy())
+    site["control1"].files[evidence] = "there"
+    assert site.run(check()).ok
 
 
 def test_an_interrupted_change_continues_with_the_same_secret(
