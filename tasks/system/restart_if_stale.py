@@ -8,8 +8,8 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.services import MIN_UPTIME, UnitState, reload_service, restart_unit, service
 
-_TIMES = read_script("unit_and_file_times.sh")
-_RELOAD_TIMES = read_script("reload_and_file_times.sh")
+_TIMES = read_script("written_times.sh", "unit_and_file_times.sh")
+_RELOAD_TIMES = read_script("written_times.sh", "reload_and_file_times.sh")
 _RELOADS = "/run/nornir-stack-reloads"  # systemd forgets when a unit was reloaded. After a boot its start counts
 
 
@@ -24,7 +24,8 @@ def restart_if_stale(
 
     Args:
         unit: The systemd unit.
-        files: Absolute paths. A folder counts as written when a file in it is added, replaced or removed.
+        files: Absolute paths. A folder counts as written when anything below it is added, changed or removed, so do not name one
+            into which the service writes. A path also counts as written when a link in it is switched.
         reload: Reload the service instead of restarting it.
         min_uptime: Seconds for which the service must stay up afterwards.
     """

@@ -137,7 +137,7 @@ def service(
         masked: Prevent every start.
         min_uptime: Seconds for which the service must stay up after its start.
     """
-    _check_min_uptime(min_uptime)
+    check_min_uptime(min_uptime)
     node = Node(task)
 
     def is_as_wanted(seen: UnitState) -> bool:
@@ -177,7 +177,7 @@ def restart_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) ->
 
 def restart_unit(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Result[UnitState]:
     """Restart a service as a step of another task. Only a service that may have clients waits for its turn."""
-    _check_min_uptime(min_uptime)
+    check_min_uptime(min_uptime)
     node = Node(task)
     current = read_unit(node, unit)
     _check_exists(node, current)
@@ -193,7 +193,7 @@ def reload_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> 
         unit: The systemd unit.
         min_uptime: Seconds for which the service must stay up afterwards.
     """
-    _check_min_uptime(min_uptime)
+    check_min_uptime(min_uptime)
     node = Node(task)
     current = read_unit(node, unit)
     _check_exists(node, current)
@@ -285,7 +285,7 @@ def run_systemctl(node: Node, verb: str, unit: UnitState) -> None:
         raise _unit_error(node, unit.name, done)
 
 
-def _check_min_uptime(seconds: float) -> None:
+def check_min_uptime(seconds: float) -> None:
     if not 0 <= seconds <= _START_SECONDS:
         raise UsageError(f"min_uptime: {seconds:g} is not between 0 and {_START_SECONDS:g} seconds.")
 

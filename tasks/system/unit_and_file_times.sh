@@ -3,4 +3,4 @@
 export LC_ALL=C
 unit=$1; shift
 systemctl show --timestamp=us+utc -p InactiveExitTimestamp --value -- "$unit"
-for file; do if [ -e "$file" ]; then stat -L -c %.6Y -- "$file"; fi; done
+print_times "$@"

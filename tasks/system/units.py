@@ -11,6 +11,7 @@ from nornir_stack.tasks.system.services import (
     MIN_UPTIME,
     SETTLE_SECONDS,
     UnitState,
+    check_min_uptime,
     read_unit,
     run_systemctl,
     systemctl_verbs,
@@ -26,7 +27,14 @@ _CARRY_THE_LOGIN = frozenset({"ssh", "sshd", "networking", "network", "systemd-n
 
 @continues_dry_run
 def unit(
-    task: Task, *, unit: str, text: str = "", drop_in: str = "", start: bool = False, present: bool = True
+    task: Task,
+    *,
+    unit: str,
+    text: str = "",
+    drop_in: str = "",
+    start: bool = False,
+    present: bool = True,
+    min_uptime: float = MIN_UPTIME,
 ) -> Result[UnitState | None]:
     """Write or remove the file of a systemd unit, or a drop-in. Return the unit's state, or None if a dry run would change it.
 
@@ -39,7 +47,9 @@ def unit(
         drop_in: The name of a drop-in, such as `limits`. The unit's own file then stays as it is.
         start: Also enable and start the unit.
         present: With no, remove the drop-in. Without `drop_in`: stop and disable the unit, and remove its file.
+        min_uptime: Seconds for which a service must stay up after its start.
     """
+    check_min_uptime(min_uptime)
     _check_arguments(unit, text, drop_in, start=start, present=present)
     node = Node(task)
     if unit.rpartition(".")[0] in _CARRY_THE_LOGIN:
@@ -59,10 +69,10 @@ def unit(
             state = load_unit(node, state, has_changed=node.write_file(path, text))
             if not state.exists and not drop_in and "[Install]" not in text:  # only in a dry run
                 state = replace(state, file_state="static")
-            run_with_file(node, state, path, start=start)
+            run_with_file(node, state, path, start=start, min_uptime=min_uptime)
         elif drop_in:
             state = load_unit(node, state, has_changed=node.remove_file(path))
-            run_with_file(node, state, path.rpartition("/")[0], start=start)
+            run_with_file(node, state, path.rpartition("/")[0], start=start, min_uptime=min_uptime)
         else:
             remove_unit(node, state)
     if not node.gate.changes:
@@ -104,7 +114,7 @@ def load_unit(node: Node, state: UnitState, *, has_changed: bool) -> UnitState:
     return replace(state, needs_daemon_reload=False) if node.dry_run else read_unit(node, state.name)
 
 
-def run_with_file(node: Node, state: UnitState, path: str, *, start: bool) -> None:
+def run_with_file(node: Node, state: UnitState, path: str, *, start: bool, min_uptime: float = MIN_UPTIME) -> None:
     """Restart a unit that runs and is older than a file or folder. With `start`, also enable and start it."""
     verbs = list(systemctl_verbs(state, state="started", enabled=True, masked=None)) if start else []
     if state.running and (node.would_change(path) or is_stale(node, state.name, [path])):
@@ -112,7 +122,7 @@ def run_with_file(node: Node, state: UnitState, path: str, *, start: bool) -> No
     for verb in verbs:
         run_systemctl(node, verb, state)
     if {"start", "restart"}.intersection(verbs) and not node.dry_run:
-        wait_for_start(node, state.name, MIN_UPTIME)
+        wait_for_start(node, state.name, min_uptime)
 
 
 def remove_unit(node: Node, state: UnitState) -> None:

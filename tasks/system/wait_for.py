@@ -47,16 +47,9 @@ def wait_for(
         status: The HTTP status to wait for.
         timeout: Seconds.
     """
-    if (port is None) == (not url):
-        raise UsageError("Set either port or url.")
-    if url:
-        address, port = _parse_url(url)
-    if port is None or port not in _PORTS:
-        raise UsageError(f"port: {port!r} is not a number from 1 to {_PORTS[-1]}.")
-    if not timeout >= 0:
-        raise UsageError(f"timeout: {timeout} is not a number of seconds.")
+    peer = check_endpoint(port=port, address=address, url=url, timeout=timeout)
     node = Node(task)
-    target, peer = url or f"{url_host(address)}:{port}", (address, port)
+    target = url or f"{url_host(address)}:{port}"
 
     def ask() -> Endpoint:
         problem = node.gate.read(f"ask {target}", lambda: _find_problem(node, peer, url, status), ignore_pending=True)
@@ -70,6 +63,19 @@ def wait_for(
     elif not endpoint.is_ready:
         raise TimedOutError(f"{node.name}: {target} is not ready after {timeout:g} s ({endpoint.problem}). Check its service.")
     return node.result(endpoint)
+
+
+def check_endpoint(*, port: int | None, address: str = "localhost", url: str, timeout: float) -> tuple[str, int]:
+    """Return the address and the port for the arguments of `wait_for`. Raise UsageError if they are wrong."""
+    if (port is None) == (not url):
+        raise UsageError("Set either port or url.")
+    if url:
+        address, port = _parse_url(url)
+    if port is None or port not in _PORTS:
+        raise UsageError(f"port: {port!r} is not a number from 1 to {_PORTS[-1]}.")
+    if not timeout >= 0:
+        raise UsageError(f"timeout: {timeout} is not a number of seconds.")
+    return address, port
 
 
 def _parse_url(url: str) -> tuple[str, int]:

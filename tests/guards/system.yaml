@@ -20,6 +20,9 @@ dangerous:
   tasks/system/jobs/cron.py:
     danger: Replaces and removes files of cron.
     tests: [tests/unit/system/test_units.py]
+  tasks/system/roll_out.py:
+    danger: Changes the version of a package, and restarts its service.
+    tests: [tests/unit/system/test_roll_out.py]
   tasks/system/reboot.py:
     danger: Reboots a host.
     tests: [tests/unit/system/test_units.py]

@@ -1,11 +1,15 @@
 """A service runs with its files, whichever run has written them."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 from nornir_stack import Node, bind
 from nornir_stack.tasks import system
 from nornir_stack.tasks.system import services
+from nornir_stack.tasks.system.restart_if_stale import _TIMES, started_before_change
 from tests.unit.fleets import fleet
+from tests.unit.script_shell import Shell
 from tests.unit.scripted import Reply
 
 START = "Thu 1970-01-01 00:00:10 UTC"
@@ -53,7 +57,7 @@ def test_a_reload_that_failed_is_not_noted(site):
     assert site.changes == RELOAD[:1]
 
 
-@pytest.mark.parametrize("watched", ["/etc/app/main.conf", "/etc/app"])
+@pytest.mark.parametrize("watched", ["/etc/app/main.conf", "/etc/app", "/etc/"])
 def test_a_dry_run_shows_the_reload_for_its_own_write(site, watched):
     """The host still has the old times."""
 
@@ -69,3 +73,25 @@ def test_a_dry_run_shows_the_reload_for_its_own_write(site, watched):
 def test_a_relative_path_is_refused(site):
     """It would never be found, and so never cause a restart."""
     assert "not an absolute path" in site.refusal(bind(system.restart_if_stale, unit="app", files=["app.conf"]))
+
+
+@pytest.mark.parametrize(
+    ("watched", "change", "is_stale"),
+    [
+        ("/app", "chmod 600 app/v1/lib/code", False),
+        ("/app/v1/lib/code", "chmod 600 app/v1/lib/code", False),
+        ("/app/v1", "echo new >app/v1/lib/code", True),
+        ("/app/v1", "rm app/v1/lib/code", True),
+        ("/app/v1/lib/code", "touch -d @5 new && mv new app/v1/lib/code", True),
+        ("/app/current/", "ln -sfn v1 app/current", True),
+        ("/app/current/lib/code", "ln -sfn v1 app/current", True),
+    ],
+)
+def test_each_way_to_new_content_counts(tmp_path, watched, change, is_stale):
+    """A file deep in a tree, one that a package brings with an old time, and a link that goes back to the former release."""
+    shell = Shell(tmp_path, "systemctl")
+    shell.write({"app/v1/lib/code": "1", "app/v2/lib/code": "2"})
+    shell.run("ln -s v2 app/current; sleep 0.05")
+    shell.replace("systemctl", f"echo {datetime.now(UTC):%a %F %T.%f UTC}")
+    shell.run(f"sleep 0.05; {change}")
+    assert started_before_change(shell.run(_TIMES, "app", watched, "/missing").stdout) == is_stale
