@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, overload
 from nornir_stack.arguments import check_texts
 from nornir_stack.errors import UsageError, as_sentences
 from nornir_stack.node import Node
+from nornir_stack.redaction import escape_controls
 from nornir_stack.results import function_name
 from nornir_stack.selection import require_selector
 from nornir_stack.signatures import signature_of
@@ -203,6 +204,7 @@ class Stage:
     background: bool = False
 
     def __post_init__(self) -> None:
+        object.__setattr__(self, "name", escape_controls(self.name))
         require_selector(f"Stage '{self.name}'", self.hosts)  # first, because it also finds hosts and tasks in the wrong order
         if not isinstance(self.tasks, Iterable):
             raise UsageError(f"Stage '{self.name}': the tasks are a list, even if there is only one.")
@@ -239,6 +241,7 @@ class Plan[T]:
     hosts: Selector
 
     def __post_init__(self) -> None:
+        object.__setattr__(self, "name", escape_controls(self.name))
         require_selector(f"Plan '{self.name}'", self.hosts)
         if isinstance(self.decide, partial):  # chains pass their parameters on in this way
             check_texts(self.decide.func, self.decide.keywords)
@@ -271,7 +274,7 @@ class Chain:
         warnings: Sequence[str] = (),
         needs: Sequence[type[Client[Any]]] = (),
     ) -> None:
-        self.name = name
+        self.name = escape_controls(name)
         self.parts = parts
         self.uninterruptible = uninterruptible
         self.reasons = tuple(reasons)

@@ -11,6 +11,7 @@ import subprocess
 import urllib.error
 import urllib.request
 from email.message import EmailMessage
+from http.client import HTTPException
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import NornirStackError, SecretError, UsageError
@@ -112,5 +113,5 @@ def ping(url: Secret) -> None:
     except urllib.error.HTTPError as error:
         error.close()
         raise NornirStackError(f"schedule.ping: {url.reference}: HTTP status {error.code}") from None
-    except (OSError, ValueError) as error:
+    except (OSError, ValueError, HTTPException) as error:  # their texts can have a part of the URL
         raise NornirStackError(f"schedule.ping: {url.reference}: {type(error).__name__}") from None

@@ -5,7 +5,6 @@ from pathlib import Path
 
 HOST_FOLDER = "/var/lib/nornir-stack"
 ROLLBACK_FOLDER = f"{HOST_FOLDER}/rollback"
-RESTORE_MARKER = f"{HOST_FOLDER}/site-restore"
 
 
 def state_folder() -> Path:

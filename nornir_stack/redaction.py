@@ -46,6 +46,8 @@ _FIRST_WORD = re.compile(r"\s*['\"]?[^\s=:('\"]*")
 _SEPARATOR = re.compile(r"[\s=:('\"]*")
 # the password in scheme://user:password@host; there may be several in one value (transport_url)
 _URL_PASSWORD = re.compile(r"(://[^:/@\s]*:)\S+(@)")
+# In any text, such as an error: not a port before a path with an @, and not the PASSWORD of an example.
+_URL_LOGIN = re.compile(r"(://[^:/@\s\[]*:)(?!\d+[/,?]|PASSWORD@)\S{1,256}?@(?![^\s/,]{0,256}@)")
 
 
 class SecretText(str):  # noqa: SLOT000  a subclass of str cannot have slots
@@ -162,7 +164,8 @@ def _escaped(value: str) -> tuple[str, ...]:
     in_url = (quote(data), quote(data, safe=""), quote_plus(data))
     in_xml = (html.escape(value), html.escape(value, quote=False))
     in_shell = (value.replace("'", "'\"'\"'"), value.replace("'", "'\\''"))
-    return (*in_url, *in_xml, *in_shell, b64encode(data).decode(), *(text[1:-1] for text in quoted))
+    in_base64 = (b64encode(data).decode(), b64encode(data + b"\n").decode())  # `echo` adds the line end
+    return (*in_url, *in_xml, *in_shell, *in_base64, *(text[1:-1] for text in quoted))
 
 
 def escape_controls(text: str) -> str:
@@ -171,12 +174,13 @@ def escape_controls(text: str) -> str:
 
 
 def redact(text: str) -> str:
-    """Hide every secret that this process has revealed, and escape control characters.
+    """Hide every secret that this process has revealed and the passwords of URLs, and escape control characters.
 
     Task authors do not need this. Errors, changes, events and reports redact their texts when they are created, and
     `results.to_plain_data` redacts values before they are shown or written.
     """
-    return escape_controls(_hide_secrets(text))
+    text = _hide_secrets(text)
+    return escape_controls(_URL_LOGIN.sub(rf"\1{MASK}@", text) if "@" in text else text)
 
 
 def _hide_secrets(text: str) -> str:

@@ -99,7 +99,9 @@ def arguments(function: Callable[..., Any], words: Sequence[str], *, name: str =
         key, equals, text = word.partition("=")
         key = key.replace("-", "_")
         if not equals:
-            raise UsageError(f"'{word}': write parameters as name=value, and hosts as --limit HOST. {_all(name, known)}")
+            raise UsageError(
+                f"'{redact_line(word)}': write parameters as name=value, and hosts as --limit HOST. {_all(name, known)}"
+            )
         if key not in known and key in {"limit", "hosts"}:
             raise UsageError(f"{name}: '{key}' is not a parameter. Choose the hosts with --limit {text}")
         if key not in known:
@@ -179,9 +181,9 @@ def _one(name: str, annotation: Any, text: str) -> Any:
     except ValidationError as error:
         first = error.errors()[0]
         if first["type"] not in _ONLY_PYTHON:
-            raise UsageError(
-                f"{redact_line(f'{name}={text}')}: {first['msg'].lower()}. Expected: {type_name(annotation)}"
-            ) from None
+            is_json = text.startswith(("{", "["))  # any of its values may be a password
+            shown = name if is_json else redact_line(f"{name}={text}")
+            raise UsageError(f"{shown}: {first['msg'].lower()}. Expected: {type_name(annotation)}") from None
     except PydanticSchemaGenerationError, PydanticUserError:
         pass  # a type that pydantic does not support
     raise UsageError(f"{name}: only Python code can pass a {type_name(annotation)}")

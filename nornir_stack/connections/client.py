@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import fields, is_dataclass
 from functools import partial
 from types import FunctionType
 from typing import TYPE_CHECKING, ClassVar
@@ -84,8 +85,8 @@ class Client[C]:
             return send_logged(self._host.name, description, lambda: call(connection, self._gate.remaining(None)))
 
 
-def _texts_in(call: object) -> Iterator[str]:
-    """Yield the texts that a function has captured, also those in lists, mappings and other functions. It may send any of them."""
+def _texts_in(call: object) -> Iterator[str | bytes]:
+    """Yield the texts that a function has captured, also those in containers and other functions. It may send any of them."""
     waiting = [call]
     visited: set[int] = set()
     while waiting:
@@ -94,16 +95,20 @@ def _texts_in(call: object) -> Iterator[str]:
             continue
         visited.add(id(value))
         match value:
-            case str():
+            case str() | bytes():
                 yield value
             case list() | tuple() | set():
                 waiting += value
             case dict():
-                waiting += value.values()
+                waiting += [*value, *value.values()]
+            case _ if is_dataclass(value) and not isinstance(value, type):
+                waiting += [getattr(value, field.name, None) for field in fields(value)]
             case partial():
                 waiting += [value.func, value.args, value.keywords]
             case FunctionType():
                 waiting += value.__defaults__ or ()
+                used = map(value.__globals__.get, value.__code__.co_names)  # as in a script or a notebook
+                waiting += [variable for variable in used if isinstance(variable, (str, bytes, list, tuple, dict))]
                 for cell in value.__closure__ or ():
                     with suppress(ValueError):  # the variable has no value yet
                         waiting.append(cell.cell_contents)

@@ -14,7 +14,7 @@ from nornir_stack.connections.routes import jump_hosts_of
 from nornir_stack.inventory.address_plan import AddressOwner
 from nornir_stack.inventory.common_keys import data_keys
 from nornir_stack.inventory.roles import classes_of
-from nornir_stack.redaction import MASK, redact_lines
+from nornir_stack.redaction import MASK, redact, redact_lines
 from nornir_stack.secret import Secret
 from nornir_stack.settings import join_path, settings_of
 
@@ -87,9 +87,9 @@ def _row(host: Host, loaded: LoadedInventory) -> HostRow:
     return HostRow(
         host=host.name,
         roles=tuple(group.name for group in host.extended_groups()),
-        address=host.hostname or "",
-        connection=_connection(host),
-        skip=str(host.get("skip") or ""),
+        address=redact(host.hostname or ""),
+        connection=redact(_connection(host)),
+        skip=redact(str(host.get("skip") or "")),
         settings={cls.key: _to_plain_data(settings_of(host, cls)) for _, cls in classes_of(host, loaded.roles)},
     )
 

@@ -1053,3 +1053,8 @@ def test_a_chain_refuses_what_is_not_a_part() -> None:
     stages: Any = [Stage("a", [look], DB)]
     with pytest.raises(UsageError, match="each as one argument, but got a list"):
         Chain("c", stages)
+
+
+def test_names_cannot_act_on_a_terminal():
+    stage = Stage("fill \x1b[2J", [], all_hosts)
+    assert stage.name == Chain("fill \x1b[2J", stage).name == "fill \\x1b[2J"

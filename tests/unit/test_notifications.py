@@ -207,3 +207,9 @@ def test_ping(server: Server) -> None:
     """The dead man's switch gets one request."""
     ping(Secret(literal=f"http://{server.address}/backup"))
     assert server.requests == [("/backup", "")]
+
+
+def test_a_ping_does_not_repeat_the_password_of_its_url():
+    """Python takes the password for a port, and names it in an error that is not an OSError."""
+    with pytest.raises(NornirStackError, match=r"InvalidURL$"):
+        ping(Secret(literal="http://ann:sesame@127.0.0.1/backup"))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nornir_stack.redaction import MASK, redact_data, redact_line, redact_lines, redacted_diff
+from nornir_stack.redaction import MASK, redact, redact_data, redact_line, redact_lines, redacted_diff
 from nornir_stack.secret import Secret
 
 OLD = "[DEFAULT]\ntransport_url = rabbit://a:pw1@h1:5672,a:pw2@h2:5672/\n[x]\nadmin_password = old1\ndebug = false\n"
@@ -144,3 +144,13 @@ def test_many_secrets_are_all_hidden():
     """Above some hundred secrets, an index finds them."""
     values = [Secret(literal=f"{number:x}-of-host-{number}.").reveal() for number in range(500)]
     assert redact_data(f"a {values[0]} b{values[499]}") == f"a {MASK} b{MASK}"
+
+
+@pytest.mark.parametrize("password", ["sesame", "se/sa+me=", "se@same", "4711"])
+def test_any_text_hides_the_password_of_a_url(password):
+    assert redact(f"no answer from 'amqp://ann:{password}@elm/x'") == f"no answer from 'amqp://ann:{MASK}@elm/x'"
+
+
+@pytest.mark.parametrize("text", ["http://elm:80/to/ann@example.org", "http://[::1]/a@b", "mailtos://USER:PASSWORD@HOST"])
+def test_a_url_without_a_password_stays(text):
+    assert redact(text) == text

@@ -1,5 +1,6 @@
 """Content is secret because a secret went into it, whatever its length and spelling."""
 
+from dataclasses import dataclass
 from functools import partial
 
 import pytest
@@ -117,6 +118,14 @@ class Mailbox(Client):
         return host.data.setdefault("sent", [])
 
 
+OF_THE_SCRIPT = f"app:{KEY}"
+
+
+@dataclass
+class Login:
+    word: bytes
+
+
 def _send(sent, _, body):
     sent.append(body)
 
@@ -127,7 +136,16 @@ def _captures():
 
 
 @pytest.mark.parametrize("method", ["_read", "_change"])
-@pytest.mark.parametrize("call", [_captures(), partial(_send, body=f"{KEY}"), lambda sent, _: sent.append(f"app:{KEY}")])
+@pytest.mark.parametrize(
+    "call",
+    [
+        _captures(),
+        lambda sent, _: sent.append(OF_THE_SCRIPT),
+        partial(_send, body=Login(f"{KEY}".encode())),
+        partial(_send, body=f"{KEY}"),
+        lambda sent, _: sent.append(f"app:{KEY}"),
+    ],
+)
 def test_no_client_sends_a_placeholder(nr, method, call):
     result = run(nr, lambda node: getattr(Mailbox(node), method)("send", call))
     assert isinstance(result.exception, SecretError)

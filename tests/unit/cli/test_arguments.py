@@ -138,3 +138,12 @@ def test_hyphens_in_names_are_underscores() -> None:
     def tuned(*, buffer_pool_size: str = "") -> None: ...
 
     assert arguments(tuned, ["buffer-pool-size=4G"]) == {"buffer_pool_size": "4G"}
+
+
+@pytest.mark.parametrize("word", ["values={password: sesame", "password:sesame"])
+def test_a_mistake_does_not_repeat_a_password(word):
+    def task(task, *, values: dict[str, str]): ...
+
+    with pytest.raises(UsageError) as error:
+        arguments(task, [word])
+    assert "sesame" not in str(error.value)
