@@ -459,7 +459,7 @@ def batches(hosts: Sequence[str], serial: Serial) -> list[tuple[str, ...]]:
 
 
 def _batch_size(size: object, total: int) -> int:
-    if isinstance(size, str) and size.endswith("%") and size[:-1].strip().isdigit():
+    if isinstance(size, str) and size.endswith("%") and size[:-1].strip().isdecimal():
         return max(1, total * int(size[:-1]) // 100)
     if isinstance(size, int) and not isinstance(size, bool) and size > 0:
         return size

@@ -29,20 +29,30 @@ import math
 import os
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from fractions import Fraction
-from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Protocol
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, Protocol
 
 from pydantic import AfterValidator, BeforeValidator, Field, Strict, StringConstraints
 from pydantic_core import core_schema
 
 from nornir_stack.errors import InventoryError
 from nornir_stack.validation import DataPath, ValidationProblem, list_keys, validate
+from nornir_stack.values import (
+    DEVICE_NAME,
+    HOST_NAME,
+    LAST_PORT,
+    as_address,
+    parse_address,
+    parse_duration,
+    parse_network,
+    parse_switch,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from ipaddress import IPv4Network, IPv6Network
 
     from nornir.core.inventory import Host
     from pydantic import GetCoreSchemaHandler, GetJsonSchemaHandler
@@ -55,30 +65,41 @@ class Settings(Protocol):
     key: ClassVar[str]
 
 
-def without_zone(text: str) -> str:
-    """Return the text of an IP address, interface or network.
-
-    Raises:
-        ValueError: The text has a zone, such as `fe80::1%eth0`. Python accepts any zone, even one with a second line.
-    """
-    if "%" in text:
-        raise ValueError(f"{text!r} has a zone. Write the address without '%' and the text after it.")
-    return text
-
-
 def address_from_hostname(host: Host) -> Mapping[str, Any]:
     """Return the hostname as the default of the setting `address`, if it is an address. This is a `from_host`."""
-    try:
-        return {"address": ip_address(without_zone(host.hostname or ""))}
-    except ValueError:
-        return {}
+    address = as_address(host.hostname)
+    return {} if address is None else {"address": address}
 
 
 def _address(value: Any) -> Any:
-    try:
-        return ip_address(without_zone(value)) if isinstance(value, str) else value
-    except ValueError:
-        raise ValueError(f"expected an IP address, found {value!r}") from None
+    # pydantic would take the number 10 as 0.0.0.10
+    return parse_address(str(value)) if isinstance(value, (str, int, float)) else value
+
+
+def check_network(value: Any) -> Any:
+    """Parse the network of a setting. `10.0.0.0` alone is refused, because it hardly means one address."""
+    if not isinstance(value, (str, int, float)):
+        return value
+    text = str(value)
+    network = parse_network(text)
+    if "/" not in text and text.endswith((".0", "::")):
+        raise ValueError(f"{text} has no prefix length. Add that of the network, or /{network.prefixlen} for one address")
+    return network
+
+
+def _seconds(value: Any) -> Any:
+    return parse_duration(str(value), bare_unit="s") if isinstance(value, (str, bool)) else value
+
+
+def _whole_seconds(value: Any) -> Any:
+    seconds = _seconds(value)
+    return int(seconds) if isinstance(seconds, float) and seconds.is_integer() else seconds
+
+
+def _switch(value: Any) -> Any:
+    with suppress(ValueError):
+        return parse_switch(value) if isinstance(value, str) else value
+    return value
 
 
 def _fraction_as_text(value: Any) -> Any:
@@ -119,9 +140,16 @@ def matching(pattern: str, what: str) -> AfterValidator:
 
 # One error for a wrong address, not one for each family.
 Address = Annotated[IPv4Address | IPv6Address, BeforeValidator(_address)]
+Ipv4 = Annotated[IPv4Address, BeforeValidator(_address)]
+Cidr = Annotated[IPv4Network | IPv6Network, BeforeValidator(check_network)]
+Ipv4Cidr = Annotated[IPv4Network, BeforeValidator(check_network)]
+Seconds = Annotated[float, Field(gt=0), BeforeValidator(_seconds, json_schema_input_type=Annotated[float, Field(gt=0)] | str)]
+# For a setting that is a mapping, or else switched off.
+Off = Annotated[Literal[False], BeforeValidator(_switch)]
 PositiveInt = Annotated[int, Strict(), Field(ge=1)]
+WholeSeconds = Annotated[PositiveInt, BeforeValidator(_whole_seconds, json_schema_input_type=PositiveInt | str)]
 NonNegativeInt = Annotated[int, Strict(), Field(ge=0)]
-Port = Annotated[int, Strict(), Field(ge=1, le=65535)]
+Port = Annotated[int, Strict(), Field(ge=1, le=LAST_PORT)]
 # A second line could be another setting of a configuration file. `str.splitlines` also ends a line at the last three characters.
 _LINE = matching(r"[^\x00-\x1f\x7f\x85\u2028\u2029]*", "one line of text")
 Line = Annotated[str, _LINE]
@@ -138,12 +166,9 @@ LocalPath = Annotated[
     AfterValidator(os.path.expanduser),
 ]
 PathPattern = Annotated[str, matching(r"/[\w./+:@~*?\[\]-]*", "an absolute path, also with the wildcards * ? [ ]")]
-# IFNAMSIZ of the kernel is 16, including the NUL byte.
+HostName = Annotated[str, matching(HOST_NAME, "a host name: letters, digits, - and dots")]
 Domain = Annotated[str, matching(r"[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?", "a domain, such as example.net")]
-Device = Annotated[
-    str,
-    matching(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,14}", "the name of a network interface (up to 15 letters, digits, dots, - and _)"),
-]
+Device = Annotated[str, matching(DEVICE_NAME, "the name of a network interface (up to 15 letters, digits, dots, - and _)")]
 
 
 @dataclass(frozen=True)
@@ -218,14 +243,15 @@ def _has_value(data: Any, path: DataPath) -> bool:
 
 def raw_settings(host: Host, cls: type[Settings]) -> Any:
     """Merge the data of a host under `cls.key`, without checks. The result is a mapping if the data are correct."""
-    merged: Any = {}
-    known = getattr(cls, "from_host", None)
-    if known is not None:
-        merged = dict(known(host))
+    from_host = getattr(cls, "from_host", None)
+    known = dict(from_host(host)) if from_host else {}
+    merged: Any = known
     for layer in reversed(list(data_layers(host))):
         if cls.key in layer:
             merged = merge_data(merged, layer[cls.key])
-    return dict(known(host) if known else {}) if merged is None else merged
+    if isinstance(merged, Mapping):
+        return {**merged, **{key: value for key, value in known.items() if merged.get(key) is None}} if known else merged
+    return known if merged is None else merged
 
 
 def data_layers(host: Host) -> Iterator[Mapping[str, Any]]:

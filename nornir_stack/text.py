@@ -10,13 +10,13 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.values import parse_time
+from nornir_stack.values import parse_duration, parse_time
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
 _MINUTE, _HOUR, _DAY = 60, 3600, 86400
-_AGE = re.compile(r"([0-9]{1,5})d")
+_AGE = re.compile(r"[0-9]{1,5} ?d")  # only days: `6m` would be minutes, but mean months
 
 _SLIP = 0.8  # difflib's ratio for one wrong letter of five
 
@@ -30,8 +30,8 @@ def parse_cutoff(text: str, now: datetime) -> datetime:
     Raises:
         UsageError: The text is not a date, or the date is in the future. Then everything would be older.
     """
-    if age := _AGE.fullmatch(text):
-        return now - timedelta(days=int(age[1]))
+    if _AGE.fullmatch(text):
+        return now - timedelta(seconds=parse_duration(text))
     try:
         when = parse_time(text).replace(microsecond=0)
     except ValueError as error:

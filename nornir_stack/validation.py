@@ -12,6 +12,7 @@ from nornir_stack.redaction import MASK, MIN_LENGTH, is_secret_key, redact_line
 from nornir_stack.secret import Secret, is_reference
 from nornir_stack.signatures import without_alias
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import parse_whole_number
 
 DataPath = tuple[str | int, ...]
 _MAX_LISTED_KEYS = 12
@@ -146,6 +147,8 @@ def _problems(cls: type, data: Any, error: ValidationError) -> list[ValidationPr
             text = f"wrong key: {text}"
         if text not in found.setdefault(path, []):
             found[path].append(text)
+        if kind == "string_type" and loc == path and type(one["input"]) in {int, float}:  # not a type of a union
+            found[path] = [f"{text}. Put it in quotes"]
     return [ValidationProblem(path, " or ".join(_join_alternatives(texts))) for path, texts in found.items()]
 
 
@@ -191,9 +194,17 @@ def _describe_error(cls: type, path: DataPath, kind: str, error: Any) -> str:
         return describe_secret(value)
     if kind == "value_error":
         return str(context["error"])
-    if kind == "int_type" and isinstance(value, str) and re.fullmatch("[1-9][0-9]*", value):
-        return f"expected a whole number, found the text {value!r}. Remove the quotes"
+    if kind == "int_type" and isinstance(value, str):
+        return _describe_text_for_number(value)
     return _COMPLETE_SENTENCES.get(kind) or f"{_describe_expected(kind, error, context)}{_describe_found(value)}"
+
+
+def _describe_text_for_number(text: str) -> str:
+    try:
+        parse_whole_number(text)
+    except ValueError as error:
+        return str(error)
+    return f"expected a whole number, found the text {text!r}. Remove the quotes"
 
 
 def describe_secret(value: Any) -> str:

@@ -3,15 +3,42 @@
 A parser raises ValueError with the right spelling, and the caller adds the place. `settings.Size` parses sizes.
 """
 
+import math
 import re
+import unicodedata
 from datetime import UTC, datetime, timedelta
+from ipaddress import (
+    IPv4Address,
+    IPv4Interface,
+    IPv4Network,
+    IPv6Address,
+    IPv6Interface,
+    IPv6Network,
+    ip_address,
+    ip_interface,
+    ip_network,
+)
+
+# Editors use these patterns too, so they are also valid in JavaScript.
+_LABEL = "[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?"
+DNS_NAME = rf"(?=.{{1,253}}$){_LABEL}(\.{_LABEL})*"  # RFC 1123, section 2.1
+# The resolver reads a name of numbers as an address: 10.0.0.010 as 10.0.0.8, 10.1 as 10.0.0.1, and 0x7f.1 as 127.0.0.1.
+_NUMBERS = r"((0[xX][0-9A-Fa-f]*|[0-9]+)(\.|$))+"
+HOST_NAME = rf"(?!{_NUMBERS}$){DNS_NAME}"
+DEVICE_NAME = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,14}"  # IFNAMSIZ of the kernel is 16, including the NUL byte
+LAST_PORT = 65535
 
 _SWITCHES = dict.fromkeys(("true", "yes", "on", "y", "t", "1"), True) | dict.fromkeys(
     ("false", "no", "off", "n", "f", "0"), False
 )
+_WHOLE_NUMBER = re.compile(r"[+-]?(0|[1-9](_?[0-9]){0,29})")
+_LEADING_ZERO = re.compile(r"0+([0-9]+)")
+_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}([.,'\s][0-9]{3})+")
+_NUMBER = re.compile(r"[+-]?([0-9](_?[0-9])*(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+)?")
+_INVISIBLE = {"Zs", "Zl", "Zp", "Cf"}  # Unicode's spaces, and its marks without a width
 _MODE = re.compile(r"0*[0-7]{1,4}")
 _DURATION = re.compile(r"([0-9]{1,12}(?:\.[0-9]+)?) ?([a-z]*)")
-_SECONDS = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}
+_SECONDS = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
 # Python also takes any character between date and time, and reads `18.30` as a fraction of the hour, which it then drops.
 _TIME = re.compile(
     r"(?P<date>(?P<year>\d{4})-?(?P<month>\d\d)-?(?P<day>\d\d))"
@@ -35,6 +62,42 @@ def parse_switch(text: str) -> bool:
     return _SWITCHES[text.lower()]
 
 
+def parse_whole_number(text: str) -> int:
+    """Parse a whole number. Programs disagree about `010`, and countries about `1.000`, so both are refused.
+
+    >>> parse_whole_number("-1"), parse_whole_number("10_000")
+    (-1, 10000)
+    """
+    if _WHOLE_NUMBER.fullmatch(text):
+        return int(text)
+    advice = ""
+    if padded := _LEADING_ZERO.fullmatch(text):
+        advice = f". A leading zero can mean octal. For a decimal number, write {padded[1]}"
+    elif _THOUSANDS.fullmatch(text):
+        advice = f". For thousands, write {re.sub('[^0-9]', '', text)}"
+    raise ValueError(f"expected a whole number, found {text!r}{advice}")
+
+
+def parse_number(text: str) -> float:
+    """Parse a finite number, with a point before its fraction.
+
+    >>> parse_number("1.5"), parse_number("1e3")
+    (1.5, 1000.0)
+    """
+    if _NUMBER.fullmatch(text) and math.isfinite(float(text)):
+        return float(text)
+    advice = ". Write a fraction as 1.5, and thousands as 1500" if "," in text else ""
+    raise ValueError(f"expected a number, found {text!r}{advice}")
+
+
+def parse_port(text: str) -> int:
+    """Parse a port of TCP or UDP."""
+    port = parse_whole_number(text)
+    if not 1 <= port <= LAST_PORT:
+        raise ValueError(f"expected a port from 1 to {LAST_PORT}, found {text!r}")
+    return port
+
+
 def parse_mode(text: str) -> int:
     """Parse the mode of a file.
 
@@ -55,7 +118,7 @@ def parse_duration(text: str, *, bare_unit: str = "") -> float:
     match = _DURATION.fullmatch(text.strip())
     unit = (match[2] or bare_unit) if match else ""
     if not match or unit not in _SECONDS:
-        raise ValueError(f"{text!r} is not a duration. Write a number with s, m, h or d, such as 26h.")
+        raise ValueError(f"{text!r} is not a duration. Write a number with s, m, h, d or w, such as 26h.")
     return float(match[1]) * _SECONDS[unit]
 
 
@@ -86,3 +149,93 @@ def _advise_spelling(text: str) -> str:
         return f"Write a colon before the minutes: {dotted[1]} {dotted[2]:0>2}:{dotted[3]}."
     cause = "The order of day and month differs by country. " if _SLASHED_DATE.match(text) else ""
     return f"{cause}Write year, month and day, such as 2026-11-24 18:00:00. That is UTC, unless you add an offset (+01:00)."
+
+
+def parse_address(text: str) -> IPv4Address | IPv6Address:
+    """Parse an IP address."""
+    address = as_address(text)
+    if address is None:
+        raise ValueError(f"expected an IP address, found {text!r}{_advise_address(text)}")
+    return address
+
+
+def as_address(text: str | None) -> IPv4Address | IPv6Address | None:
+    """Return the IP address that a text is, or None for any other text, such as a name.
+
+    A zone (`fe80::1%eth0`) is no part of an address. Python accepts any zone, even one with a second line.
+
+    >>> as_address("192.0.2.5"), as_address("db1")
+    (IPv4Address('192.0.2.5'), None)
+    """
+    if not text or "%" in text:
+        return None
+    try:
+        return ip_address(text)
+    except ValueError:
+        return None
+
+
+def parse_interface(text: str) -> IPv4Interface | IPv6Interface:
+    """Parse an address with the length of its network's prefix, such as `192.0.2.5/24`."""
+    interface = _parse_with_prefix(text, "an address such as 192.0.2.5/24")
+    if "/" not in text:
+        raise ValueError(f"{text} has no prefix length. Write it as {text}/24.")
+    return interface
+
+
+def parse_network(text: str) -> IPv4Network | IPv6Network:
+    """Parse a network. A single address is the network that has only this address.
+
+    >>> parse_network("192.0.2.0/24"), parse_network("192.0.2.5")
+    (IPv4Network('192.0.2.0/24'), IPv4Network('192.0.2.5/32'))
+    """
+    interface = _parse_with_prefix(text, "a network such as 192.0.2.0/24")
+    if interface.ip != interface.network.network_address:
+        raise ValueError(f"{text} has host bits set. Write {interface.network}, or {interface.ip} for one address")
+    return ip_network(text)
+
+
+def _parse_with_prefix(text: str, what: str) -> IPv4Interface | IPv6Interface:
+    error = ValueError(f"expected {what}, found {text!r}{_advise_address(text.partition('/')[0])}")
+    if "%" in text:
+        raise error
+    try:
+        return ip_interface(text)
+    except ValueError:
+        raise error from None
+
+
+def _advise_address(text: str) -> str:
+    if "%" in text:
+        return ". It has a zone: remove '%' and the text after it"
+    without_zeros = re.sub(r"\b0+(?=[0-9])", "", text)
+    if "." in text and without_zeros != text and as_address(without_zeros):
+        return f". A leading zero can mean octal. For decimal numbers, write {without_zeros}"
+    before_prefix = text.partition("/")[0]
+    if before_prefix != text and as_address(before_prefix):
+        return f". Write {before_prefix}, without the prefix length"
+    return ""
+
+
+def parse_host(text: str) -> str:
+    """Check the address or name by which a host is reached. Any name is valid, because ssh_config can define it."""
+    if re.fullmatch(_NUMBERS, text) or not text.strip("0123456789."):
+        parse_address(text)
+    if any(map(str.isspace, text)):  # also a no-break space from a web page
+        raise ValueError(f"{text!r} has a space")
+    return text
+
+
+def is_host_name(text: str) -> bool:
+    """Tell whether a text is a name that a host can have in DNS."""
+    return bool(re.fullmatch(HOST_NAME, text))
+
+
+def is_device_name(text: str) -> bool:
+    """Tell whether a text is a name that a network interface can have."""
+    return bool(re.fullmatch(DEVICE_NAME, text))
+
+
+def is_invisible(character: str) -> bool:
+    """Tell whether a character looks like a space, or like nothing, without being a space of ASCII."""
+    return not character.isascii() and unicodedata.category(character) in _INVISIBLE

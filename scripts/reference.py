@@ -86,6 +86,8 @@ _TYPES: dict[Any, str] = {
     settings.PositiveInt: "number from 1",
     settings.NonNegativeInt: "number from 0",
     settings.Port: "port",
+    settings.Seconds: "seconds, or a duration",
+    settings.WholeSeconds: "seconds, or a duration",
     settings.AbsolutePath: "path",
     settings.PathPattern: "path, also with wildcards",
     settings.Device: "network interface",

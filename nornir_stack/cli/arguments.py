@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections.abc
 import inspect
 from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin
 
 lazy from pydantic import PydanticSchemaGenerationError, PydanticUserError, TypeAdapter, ValidationError
@@ -18,6 +19,7 @@ from nornir_stack.secret import Secret
 from nornir_stack.settings import Size
 from nornir_stack.signatures import alternatives, signature_of, types_of, without_alias
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import is_invisible, parse_address, parse_number, parse_switch, parse_whole_number
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -33,6 +35,14 @@ _MANY = (
     collections.abc.Set,
 )
 _NAMES: dict[Any, str] = {bool: "yes|no", Secret: "secret", Size: "size", Cluster: "module:name"}
+_PARSERS: Sequence[tuple[tuple[type, ...], Callable[[str], Any]]] = (
+    ((bool,), parse_switch),
+    ((int,), parse_whole_number),
+    ((float,), parse_number),
+    ((Size,), Size.parse_large),
+    ((Size, str), Size.parse_large),
+    ((IPv4Address, IPv6Address), parse_address),
+)
 _ONLY_PYTHON = {"callable_type", "is_instance_of"}
 _REQUIRED: Any = inspect.Parameter.empty
 
@@ -161,6 +171,8 @@ def _parsed(parameter: Parameter, texts: list[str]) -> Any:
 
 
 def _one(name: str, annotation: Any, text: str) -> Any:
+    if any(map(is_invisible, text[:1] + text[-1:])):
+        raise UsageError(f"{name}: the value begins or ends with an invisible character. Type it again.")
     kinds = alternatives(annotation)
     if not text and type(None) in get_args(without_alias(annotation)):
         return None
@@ -170,10 +182,14 @@ def _one(name: str, annotation: Any, text: str) -> Any:
         return text
     if kinds == [Cluster]:
         return _cluster(name, text)
-    if Size in kinds and {Size, str}.issuperset(kinds):
-        return _size(name, text)
+    for types, parse in _PARSERS:
+        if len(kinds) == len(types) and all(kind in types for kind in kinds):
+            return _parse_with(parse, name, text)
+    return _parse_other(name, annotation, text)
 
-    plain = [kind for kind in kinds if kind is not Secret]
+
+def _parse_other(name: str, annotation: Any, text: str) -> Any:
+    plain = [kind for kind in alternatives(annotation) if kind is not Secret]
     try:
         union: Any = Union[tuple(plain)]  # noqa: UP007  made of a list
         adapter: TypeAdapter[Any] = TypeAdapter(union)
@@ -197,11 +213,14 @@ def _cluster(name: str, text: str) -> Cluster:
     return found
 
 
-def _size(name: str, text: str) -> Size:
+def _parse_with(parse: Callable[[str], Any], name: str, text: str) -> Any:
     try:
-        return Size.parse_large(text)
+        return parse(text.strip())
     except ValueError as error:
-        raise UsageError(f"{name}={text}: {error}") from None
+        word = f"{name}={text}"
+        if redact_line(word) != word:
+            raise UsageError(f"{name}: the value is not valid. It is not shown, because it may be a secret.") from None
+        raise UsageError(f"{word}: {error}") from None
 
 
 def _secret(name: str, text: str) -> Secret:

@@ -16,12 +16,15 @@ from nornir_stack.cli.cloud_uplink import CloudUplink, choose_uplink, describe_u
 from nornir_stack.cli.output import print_line
 from nornir_stack.errors import ConnectError, UsageError
 from nornir_stack.importers.machine import read_machine
+from nornir_stack.inventory.roles import EVERYONE
 from nornir_stack.inventory.writer import to_host_names
+from nornir_stack.settings import Size
 from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT
 from nornir_stack.tasks.site.machine_space import FIRST_SPACE
 from nornir_stack.tasks.vm.capacity import SIZES_BY_ROLE
 from nornir_stack.tasks.vm.kvm import describe_kvm_problem
 from nornir_stack.text import shorten_list
+from nornir_stack.values import as_address, is_device_name, is_host_name
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -30,8 +33,8 @@ if TYPE_CHECKING:
 
     from nornir_stack.importers.machine import Machine
 
-# Groups and hosts of the templates
-_TAKEN_HOST_NAMES = ("control1", "control2", "control3", "instance1", "backups")  # a machine may have the name of a group
+# Groups and hosts of the templates. A machine may have the name of a group.
+_TAKEN_HOST_NAMES = ("control1", "control2", "control3", "instance1", "backups", EVERYONE)
 _GROUPS = ("hypervisor", "compute", "controller", "network", "storage", "ceph", "db", "loadbalancer", "cloud", "vm", "instance")
 TAKEN_NAMES = frozenset((*_GROUPS, *_TAKEN_HOST_NAMES))
 QUESTIONS = {
@@ -54,6 +57,7 @@ USUAL_NETWORKS = {
 # The upper halves of these are rare in LANs, and neither Docker nor libvirt takes them first.
 _SPARE_RANGES = tuple(map(IPv4Network, ("172.16.0.0/16", "10.200.0.0/16", "192.168.0.0/16")))
 _GUESSES = {"interface": "eth0", "host_name": "host1", "memory": "64"}
+_GIB = 1 << 30
 _MIN_MEMORY = 12  # GiB: the control VM needs 6, and the machine itself with Ceph 3
 _MAX_MEMORY = 8191  # GiB. A larger number was meant as MiB
 _MIN_DISK, _USUAL_DISK = 30, 100  # GiB: instances may use 38 % of it, and the first one needs 10
@@ -101,7 +105,7 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
     Raises:
         UsageError: An answer is not valid.
     """
-    name = _parse_name(_ask(args, "name", "my-cloud" if folder.name in TAKEN_NAMES else folder.name))
+    name = _parse_name(_ask(args, "name", _to_cloud_name(folder.name) or "my-cloud"))
     addresses = _parse_addresses(_ask(args, "address"))
     if len(addresses) == MACHINES:
         return _ask_for_three(args, name, addresses)
@@ -157,7 +161,7 @@ def _describe_cloud(
         raise UsageError("--interface is only valid with --public-addresses")
 
     known = {"interface": machine.interface, "host_name": machine.name, "memory": str(machine.memory)} if machine else {}
-    if known.get("host_name") in _TAKEN_HOST_NAMES:  # a warning says how to rename it
+    if known.get("host_name", "").lower() in _TAKEN_HOST_NAMES:  # a warning says how to rename it
         known["host_name"] = _GUESSES["host_name"]
     answers, guessed = {"interface": ""}, [] if machine else ["networks"]
     for option in _GUESSES if public else ("host_name", "memory"):
@@ -273,39 +277,46 @@ def _check(cloud: CloudMachine, machine: Machine | None) -> None:
         raise UsageError(f"--memory: expected GiB, but {cloud.memory} looks like MiB")
     if cloud.disk < _MIN_DISK:
         raise UsageError(f"--disk: a cloud with one instance needs {_MIN_DISK} GiB for Ceph, found {cloud.disk}")
-    if not re.fullmatch(r"(?=.*[A-Za-z])[A-Za-z0-9][A-Za-z0-9.-]*", cloud.host):
+    if not is_host_name(cloud.host):
         raise UsageError(f"--host-name: '{cloud.host}' is not a host name, such as host1")
-    if cloud.host in _TAKEN_HOST_NAMES:
+    if cloud.host.lower() in _TAKEN_HOST_NAMES:
         raise UsageError(f"--host-name: '{cloud.host}' is the name of a part of the cloud. Choose another one, such as host1.")
-    if cloud.name == cloud.host:
+    if cloud.name.lower() == cloud.host.lower():
         raise UsageError(f"--name: the machine is called {cloud.host} too. Choose another name, such as my-cloud.")
-    if cloud.interface and not re.fullmatch(r"[\w.-]{1,15}", cloud.interface):
+    if cloud.interface and not is_device_name(cloud.interface):
         raise UsageError(f"--interface: '{cloud.interface}' is not the name of a NIC, such as eno1")
     if machine and cloud.interface and cloud.interface not in machine.links:
         raise UsageError(f"--interface: {machine.name} has no {cloud.interface}, only {shorten_list(machine.links) or 'lo'}")
 
 
 def _parse_name(text: str) -> str:
-    name = next(iter(to_host_names([text]).values()))
-    if name in TAKEN_NAMES or not re.search("[A-Za-z]", name):
+    name = _to_cloud_name(text)
+    if not name:
         raise UsageError(
-            f"--name: '{name}' is a number, or the name of a part of the cloud. Choose another one, such as my-cloud."
+            f"--name: '{text}' is a number, or the name of a part of the cloud, or no name for DNS."
+            " Choose another one, such as my-cloud."
         )
     return name
 
 
+def _to_cloud_name(text: str) -> str:
+    """Return the name of a cloud that is nearest to a text, or ''."""
+    name = to_host_names([text])[text]
+    return name if is_host_name(name) and re.search("[A-Za-z]", name) and name.lower() not in TAKEN_NAMES else ""
+
+
 def _parse_gib(option: str, text: str) -> int:
-    number = text.upper().removesuffix("G")
-    if not number.isascii() or not number.isdigit() or not int(number):
-        raise UsageError(f"--{option}: expected a number of GiB, found '{text}'")
-    return int(number)
+    """Parse a size. The question names the unit, so a bare number is GiB."""
+    try:
+        return Size.parse(f"{text}G" if text[-1].isdigit() else text) // _GIB
+    except ValueError as error:
+        raise UsageError(f"--{option}: expected a number of GiB, found '{text}' ({error})") from None
 
 
 def _parse_addresses(text: str) -> list[str]:
-    try:
-        addresses = [str(IPv4Address(word)) for word in text.replace(",", " ").split()]
-    except ValueError:
-        raise UsageError(f"--address: expected the IPv4 address of the machine, found '{text}'") from None
+    addresses = text.replace(",", " ").split()
+    if not all(isinstance(as_address(word), IPv4Address) for word in addresses):
+        raise UsageError(f"--address: expected the IPv4 address of the machine, found '{text}'")
     if len(addresses) > 1 and not len(addresses) == len(set(addresses)) == MACHINES:
         raise UsageError("--address: name one machine, or three different ones. Two would stop whenever one of them does.")
     return addresses

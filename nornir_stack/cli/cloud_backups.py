@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from nornir_stack.errors import UsageError
 from nornir_stack.tasks.site.settings import DEFAULT_FOLDER
+from nornir_stack.values import as_address, is_host_name
 
 _FOLDER = re.compile(r"(?:(?P<address>[A-Za-z0-9][A-Za-z0-9.-]*):)?(?P<folder>(?:/[\w.-]+)+)/?", re.ASCII)
 _BUCKET = re.compile(r"(?P<scheme>https?://)(?P<key>[\w-]+)@(?P<server>[\w.:-]+)/(?P<bucket>[a-z0-9][a-z0-9.-]+)/?", re.ASCII)
@@ -29,6 +30,8 @@ def parse_backup_place(text: str, machine_address: str) -> BackupPlace:
         return BackupPlace(url=match["scheme"] + match["server"], bucket=match["bucket"], access_key=match["key"])
     if match := _FOLDER.fullmatch(text):
         address = match["address"] or ""
+        if address and not as_address(address) and not is_host_name(address):
+            raise UsageError(f"--backups: '{address}' is not an address or a host name.")
         return BackupPlace(folder=match["folder"], address="" if address == machine_address else address)
     # The text is not repeated, because a URL may have the secret key.
     raise UsageError("--backups: write /FOLDER, HOST:/FOLDER, or https://ACCESS_KEY@SERVER/BUCKET without the secret key.")

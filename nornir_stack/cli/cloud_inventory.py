@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass
-from ipaddress import IPv4Address
 from pathlib import Path
 from secrets import token_hex
 from typing import TYPE_CHECKING, Any
@@ -16,6 +15,7 @@ from nornir_stack.cli.cloud_backups import describe_backup_place
 from nornir_stack.cli.cloud_machines import Hypervisor
 from nornir_stack.cli.output import print_line
 from nornir_stack.lab.keys import create_key_pair, create_password
+from nornir_stack.values import as_address
 
 if TYPE_CHECKING:
     from nornir_stack.cli.cloud_answers import CloudMachine
@@ -34,7 +34,7 @@ _IGNORE_ALL = "\n# Passwords and keys do not belong in git. Keep a copy in anoth
 _PLAIN = re.compile(r"([A-Za-z/]|~/)[\w./+@=~-]*([ :][\w./+@=~-]+)*", re.ASCII)
 _YAML_WORDS = {"null", "true", "false", "yes", "no", "on", "off"}  # openstacksdk reads YAML 1.1, which has the last four
 _NAME_SERVER = "9.9.9.9"
-_DNS_NAME = re.compile(r"([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]{2,63}")
+_TOP_LEVEL_DOMAIN = re.compile(r"\.[a-z]{2,}$")
 
 
 @dataclass(frozen=True)
@@ -64,9 +64,9 @@ def sizes_for(memory: int) -> Sizes:
 
 def _domain_of(name: str) -> str:
     """Return the DNS name of a cloud: its own name if that is one, and otherwise a name below `internal`."""
-    if _DNS_NAME.fullmatch(name.lower()):
+    if _TOP_LEVEL_DOMAIN.search(name.lower()):
         return name.lower()
-    return f"{re.sub('[^a-z0-9]+', '-', name.lower()).strip('-')[:63]}.internal"
+    return f"{re.sub('[^a-z0-9]+', '-', name.lower())[:63].strip('-')}.internal"
 
 
 def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, public_key: str) -> dict[str, str]:
@@ -111,10 +111,8 @@ def render(machine: CloudMachine, *, folder: str, secrets: str, image: str, publ
 
 def _is_outside(address: str, machine: CloudMachine) -> bool:
     """Tell whether a host needs a network for its address in the inventory. A host with a DNS name does not."""
-    try:
-        return IPv4Address(address) not in machine.networks["public"]
-    except ValueError:
-        return False
+    parsed = as_address(address)
+    return parsed is not None and parsed not in machine.networks["public"]
 
 
 def create_secrets_folder(folder: Path) -> None:

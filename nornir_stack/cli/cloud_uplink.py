@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.errors import UsageError
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES
+from nornir_stack.values import parse_network
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -46,7 +47,7 @@ class CloudUplink:
 def parse_public_addresses(text: str) -> list[IPv4Network]:
     """Parse blocks and single addresses, with commas between them."""
     try:
-        return [IPv4Network(word) for word in text.replace(",", " ").split()]
+        return [IPv4Network(parse_network(word)) for word in text.replace(",", " ").split()]
     except ValueError as error:
         raise UsageError(f"--public-addresses: {error}. Write 203.0.113.8/29, or 203.0.113.5,203.0.113.77.") from None
 

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import argparse
 import os
+from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.completion import (
@@ -18,7 +20,7 @@ from nornir_stack.cli.completion import (
     complete_parameters,
     complete_runs,
 )
-lazy from nornir_stack.values import parse_duration
+lazy from nornir_stack.values import parse_duration, parse_whole_number
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -245,7 +247,7 @@ examples:
     _running(run)
     run.add_argument("--dry-run", action="store_true", help="change nothing, show what would change")
     run.add_argument(
-        "--wait", type=float, default=10.0, metavar="SECONDS", help="wait for the lock of another run (default: 10)"
+        "--wait", type=_duration, default=10.0, metavar="SECONDS", help="wait for the lock of another run (default: 10)"
     )
     run.add_argument("--ask", action="store_true", help="show what would change, and ask before anything is changed")
     check = _command(
@@ -336,7 +338,7 @@ def _running(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_timeout(parser: argparse.ArgumentParser, text: str, default: float | None = None) -> None:
-    parser.add_argument("--timeout", type=_seconds, default=default, metavar="SECONDS", help=text)
+    parser.add_argument("--timeout", type=partial(_duration, allow_zero=False), default=default, metavar="SECONDS", help=text)
 
 
 def _add_forks(parser: argparse.ArgumentParser) -> None:
@@ -356,20 +358,20 @@ def _add_output(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _seconds(text: str) -> float:
-    try:
+def _duration(text: str, *, allow_zero: bool = True) -> float:
+    with suppress(ValueError):
         seconds = parse_duration(text, bare_unit="s")
-    except ValueError:
-        seconds = 0.0
-    if not seconds:
-        raise argparse.ArgumentTypeError(f"'{text}' is not a number of seconds, such as 90, or a duration such as 5m")
-    return seconds
+        if seconds or allow_zero:
+            return seconds
+    raise argparse.ArgumentTypeError(f"'{text}' is not a number of seconds, such as 90, or a duration such as 5m")
 
 
 def _count(text: str) -> int:
-    if not text.isdecimal() or int(text) == 0:
-        raise argparse.ArgumentTypeError(f"'{text}' is not a number of hosts, such as 5")
-    return int(text)
+    with suppress(ValueError):
+        count = parse_whole_number(text)
+        if count > 0:
+            return count
+    raise argparse.ArgumentTypeError(f"'{text}' is not a number of hosts, such as 5")
 
 
 def _list(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Protocol
 from nornir.core.inventory import Defaults
 
 from nornir_stack.paths import state_folder
+from nornir_stack.values import as_address
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -68,9 +69,8 @@ def find_jump_hosts(address: str | None, defaults: Defaults) -> list[Host]:
     """
     if not isinstance(defaults, RoutedDefaults) or not defaults.routes:
         return []
-    try:
-        target = ip_address(address or "")
-    except ValueError:
+    target = as_address(address)
+    if target is None:
         return []
     hosts = [defaults.hosts[name] for name in choose_jump_hosts(target, defaults.routes, _own_address(target))]
     return [host for host in hosts if not host.get("skip")] or hosts

@@ -9,6 +9,7 @@ import json
 import os
 import subprocess
 from collections import defaultdict
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.errors import UsageError
@@ -16,18 +17,19 @@ from nornir_stack.inventory.roles import EVERYONE, known_roles
 from nornir_stack.inventory.writer import InventoryData, format_yaml, to_host_names
 from nornir_stack.redaction import redact_lines
 from nornir_stack.text import join_words
+from nornir_stack.values import parse_port
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
 # The later name wins, as in Ansible's ssh plugin.
 _LOGIN = {
-    "ansible_ssh_host": "hostname",
     "ansible_host": "hostname",
-    "ansible_ssh_port": "port",
+    "ansible_ssh_host": "hostname",
     "ansible_port": "port",
-    "ansible_ssh_user": "username",
+    "ansible_ssh_port": "port",
     "ansible_user": "username",
+    "ansible_ssh_user": "username",
 }
 _KEYS = ("ansible_private_key_file", "ansible_ssh_private_key_file")
 _SSH = {"ssh", "smart", "paramiko", "paramiko_ssh", "ansible.builtin.ssh", "ansible.builtin.paramiko_ssh"}
@@ -59,7 +61,11 @@ def read_ansible(path: str) -> InventoryData:
         ) from None
     if done.returncode:
         raise UsageError(f"Ansible cannot read {path}:\n{done.stderr.strip()}")
-    return convert(json.loads(done.stdout), f"Ansible's inventory {path}")
+    data = convert(json.loads(done.stdout), f"Ansible's inventory {path}")
+    # Ansible only warns if it skips a misspelled key, or one file of a folder.
+    if warnings := "\n".join(redact_lines(done.stderr.strip())):
+        return replace(data, notes=(*data.notes, f"Ansible may have skipped parts of its inventory:\n{warnings}"))
+    return data
 
 
 def convert(listed: Mapping[str, Any], origin: str) -> InventoryData:
@@ -107,9 +113,9 @@ def _parents(listed: Mapping[str, Any]) -> tuple[dict[str, list[str]], dict[str,
 def _entry(variables: Mapping[str, Any]) -> dict[str, Any]:
     """Convert the variables of a host, without its groups."""
     entry: dict[str, Any] = {key: variables[name] for name, key in _LOGIN.items() if name in variables}
-    if "port" in entry:  # it may be a template
-        entry["port"] = int(entry["port"]) if str(entry["port"]).isdecimal() else None
-    if key := next((variables[name] for name in _KEYS if name in variables), None):
+    if isinstance(entry.get("port"), str):
+        entry["port"] = _port(entry["port"])
+    if key := next((variables[name] for name in reversed(_KEYS) if name in variables), None):
         entry["connection_options"] = {"ssh": {"extras": {"client_keys": [key]}}}
     data: dict[str, Any] = {}
     connection = variables.get("ansible_connection", "ssh")
@@ -124,6 +130,14 @@ def _entry(variables: Mapping[str, Any]) -> dict[str, Any]:
     if own := {key: value for key, value in variables.items() if not key.startswith("ansible_") and key not in left_out}:
         data["vars"] = own
     return {**entry, "data": data} if data else entry
+
+
+def _port(text: str) -> int | str | None:
+    """Convert a port. The host of a template is skipped, and the check of the inventory reports any other text."""
+    try:
+        return parse_port(text)
+    except ValueError:
+        return None if "{{" in text else text
 
 
 def _left_out(variables: Mapping[str, Any]) -> list[str]:

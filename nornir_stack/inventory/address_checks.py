@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import IPv4Address, IPv6Address
 from typing import TYPE_CHECKING
 
 from nornir_stack.inventory.roles import has_role
 from nornir_stack.selection import role
 from nornir_stack.settings import AddressClaim, join_path
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import as_address
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -42,7 +43,7 @@ def check_addresses(problems: ProblemList, settings: SettingsByHost, networks: M
 
     Two hosts without a role may have the same hostname, with a warning: Nornir's users list a device twice to try two logins.
     """
-    literals = {host: _literal(host.hostname) for host in problems.inventory.hosts.values()}
+    literals = {host: as_address(host.hostname) for host in problems.inventory.hosts.values()}
     claims = [*_hostnames(literals), *_claims(problems, settings)]
     for taken in claims:
         if taken.path == _HOSTNAME:
@@ -58,13 +59,6 @@ def _hostnames(literals: Mapping[Host, IPv4Address | IPv6Address | None]) -> Ite
     for host, address in literals.items():
         if address is not None and not address.is_loopback:
             yield _Taken(host, AddressClaim("hostname", address), _HOSTNAME)
-
-
-def _literal(text: str | None) -> IPv4Address | IPv6Address | None:
-    try:
-        return ip_address(text or "")
-    except ValueError:
-        return None
 
 
 def _claims(problems: ProblemList, settings: SettingsByHost) -> Iterator[_Taken]:

@@ -12,6 +12,7 @@ from nornir_stack.connections import login_parameters
 from nornir_stack.inventory.common_keys import OWN_KEYS
 from nornir_stack.inventory.roles import EVERYONE, classes_of, has_role
 from nornir_stack.settings import validate_settings
+from nornir_stack.values import DNS_NAME
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -24,10 +25,10 @@ if TYPE_CHECKING:
     from nornir_stack.settings import Settings
 
 
-_LABEL = "[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?"
-_HOST = re.compile(rf"{_LABEL}(\.{_LABEL})*")  # RFC 1123, section 2.1: the name becomes the host's hostname
+_HOST = re.compile(DNS_NAME)  # the name becomes the host's hostname
 # Other names must still be safe in paths, in configuration files and after --limit.
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
+_LOGIN_KEYS = ("port", "username", "password", "platform")
 
 
 def check_names(problems: ProblemList, roles: Roles) -> None:
@@ -68,6 +69,20 @@ def check_hostnames(problems: ProblemList) -> None:
         if kind in {"ssh", "netmiko"} and not host.get("skip") and not login_parameters(host, kind)["hostname"]:
             text = "runs cannot connect to this host. Set 'hostname' to its address or its name in DNS"
             problems.add_at(problems.sources.hosts, (name,), text, name, warning=True)
+
+
+def check_empty_logins(problems: ProblemList) -> None:
+    """Warn about login keys without a value that inherit one. As in Nornir, null removes an inherited value only under `data`."""
+    source = problems.sources.hosts
+    if source.problems:  # a wrong value is null too
+        return
+    for name, entry in source.data.items():
+        for key in _LOGIN_KEYS if isinstance(entry, dict) else ():
+            if key in entry and entry[key] is None and getattr(problems.inventory.hosts[name], key) is not None:
+                text = (
+                    "without a value, the host inherits that of its groups or of the defaults. Write a value, or remove the key"
+                )
+                problems.add_at(source, (name, key), text, name, warning=True)
 
 
 SettingsByHost = dict[type["Settings"], dict[str, "Settings"]]

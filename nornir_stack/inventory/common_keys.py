@@ -16,6 +16,7 @@ from nornir_stack.peers import ALWAYS_PEERS
 from nornir_stack.secret import Secret
 from nornir_stack.settings import AbsolutePath, NonNegativeInt, PositiveInt, Text, matching
 from nornir_stack.text import did_you_mean, near_miss
+from nornir_stack.values import parse_switch
 
 InterfaceName = Annotated[
     str,
@@ -28,7 +29,11 @@ SiteName = Annotated[str, matching(r"[\w.-]+", "the name of a site (letters, dig
 
 
 def _refuse_no(reason: str) -> str:
-    if reason.lower() in {"no", "off", "false"}:  # false for Ansible, but text in YAML 1.2
+    try:
+        is_no = not parse_switch(reason)  # false for Ansible, but text in YAML 1.2
+    except ValueError:
+        return reason
+    if is_no:
         raise ValueError(f"{reason!r} would be a reason to skip the host. To use the host, remove the key or write null")
     return reason
 

@@ -2,20 +2,17 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Annotated, Any
+from typing import Any
 
 from nornir.core.plugins.connections import CONNECTIONS_PLUGIN_PATH, ConnectionPluginRegister
-from pydantic import Field
 
 from nornir_stack import validation as schema
 from nornir_stack.entry_points import entry_points
 from nornir_stack.redaction import is_secret_key
 from nornir_stack.secret import Secret
-from nornir_stack.settings import Port, Text
+from nornir_stack.settings import Port, Seconds, Text
 from nornir_stack.text import near_miss
 from nornir_stack.values import parse_switch
-
-Seconds = Annotated[float, Field(gt=0)]
 
 
 @dataclass(frozen=True, kw_only=True)

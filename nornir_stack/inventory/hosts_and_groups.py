@@ -1,9 +1,7 @@
 """Read the entries of hosts.yaml, groups.yaml and defaults.yaml, and build Nornir's inventory."""
 
-import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, fields
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -22,19 +20,11 @@ from nornir_stack.secret import Secret, is_reference
 from nornir_stack.selection import DeclaredGroups
 from nornir_stack.settings import Port, Text, join_path
 from nornir_stack.text import did_you_mean, near_miss
+from nornir_stack.values import parse_host, parse_port
 
 # Lists the keys under `data:` that the library reads. The first call is slow, and few inventories need the answer.
 DataKeys = Callable[[], Collection[str]]
 FILE_NAMES = ("hosts.yaml", "groups.yaml", "defaults.yaml")
-
-
-def _unmistakable(value: str) -> str:
-    # The resolver reads 10.0.0.010 as octal (10.0.0.8), and 10.1 as 10.0.0.1. Both are other hosts.
-    if not value.strip("0123456789."):
-        ip_address(value)
-    if any(map(str.isspace, value)):  # also a no-break space from a web page
-        raise ValueError(f"{value!r} has a space")
-    return value
 
 
 def _check_password(value: Any) -> Any:
@@ -56,13 +46,13 @@ def _number_as_text(value: Any) -> Any:
 
 
 def _text_as_number(value: Any) -> Any:
-    return int(value) if isinstance(value, str) and re.fullmatch(r"[1-9][0-9]{0,4}", value) else value
+    return parse_port(value) if isinstance(value, str) else value
 
 
 # Nornir takes `port: "22"` and `username: 1001` too.
 Username = Annotated[Text, AfterValidator(_check_username), BeforeValidator(_number_as_text)]
 LoginPort = Annotated[Port, BeforeValidator(_text_as_number)]
-Hostname = Annotated[Text, AfterValidator(_unmistakable)]
+Hostname = Annotated[Text, AfterValidator(parse_host)]
 Password = Annotated[Secret | str, BeforeValidator(_check_password)]  # text stays text, as scripts for Nornir expect it
 
 

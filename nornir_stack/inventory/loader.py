@@ -18,7 +18,7 @@ from nornir_stack.connections.passwords import hide_inventory_passwords
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import InventoryError
 from nornir_stack.inventory.address_checks import check_addresses
-from nornir_stack.inventory.checks import check_hostnames, check_names, check_settings
+from nornir_stack.inventory.checks import check_empty_logins, check_hostnames, check_names, check_settings
 from nornir_stack.inventory.common_keys import check_data, data_keys
 from nornir_stack.inventory.declared_secrets import check_declared_secrets, hide_declared_secrets
 from nornir_stack.inventory.hosts_and_groups import (
@@ -130,6 +130,7 @@ def _check(problems: ProblemList, roles: Roles) -> dict[str, Network]:
     settings_by_host = check_settings(problems, roles)
     check_addresses(problems, settings_by_host, networks, roles)
     check_hostnames(problems)
+    check_empty_logins(problems)
     add_routes(problems, settings_by_host)
     check_plain_secrets(problems)
     check_declared_secrets(problems)

@@ -2,20 +2,15 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
-from typing import Annotated, Any, ClassVar, Literal
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from typing import Any, ClassVar, Literal
 
 from nornir.core.inventory import Defaults
-from pydantic import BeforeValidator
 
 from nornir_stack import validation as schema
 from nornir_stack.errors import InventoryError
-from nornir_stack.settings import Address, Device, Domain, Text, without_zone
+from nornir_stack.settings import Address, Cidr, Device, Domain, Text
 from nornir_stack.validation import ValidationProblem
-
-
-def _cidr(value: Any) -> Any:
-    return ip_network(without_zone(value)) if isinstance(value, str) else value
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -48,7 +43,7 @@ class Network:
         search_domains: Domains in which new VMs look up short names.
     """
 
-    cidr: Annotated[IPv4Network | IPv6Network, BeforeValidator(_cidr)]
+    cidr: Cidr
     kind: Literal["private", "public"] = "private"
     gateway: Address | None = None
     pools: tuple[Pool, ...] = ()

@@ -144,8 +144,5 @@ def _to_sources(inventory: Inventory, file: str) -> Sources:
 
 
 def _to_entry(owner: Host | Defaults) -> dict[str, Any]:
-    # Plugins that read tables have empty text for missing values, and text for numbers.
-    entry = {key: value for key, value in owner.dict().items() if key != "name" and (value or key == "password")}
-    if isinstance(entry.get("port"), str) and entry["port"].isdecimal():
-        entry["port"] = int(entry["port"])
-    return entry
+    # Plugins that read tables have empty text for missing values.
+    return {key: value for key, value in owner.dict().items() if key != "name" and (value or key == "password")}

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import cache
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import IPv4Address, IPv6Address
 from typing import TYPE_CHECKING
 
 from nornir.core.inventory import ConnectionOptions
@@ -17,6 +17,7 @@ from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import InventoryError
 from nornir_stack.selection import ROLE_ENTRY_POINTS
 from nornir_stack.settings import AddressClaim, Settings, settings_of, validate_settings
+from nornir_stack.values import as_address
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -127,21 +128,17 @@ def service_address(host: Host, network: str) -> IPv4Address | IPv6Address:
     claims = _claims(host, everyone=False)
     if claims:
         return next((claim for claim in claims if claim.network == network), claims[0]).address
-    try:
-        return ip_address(host.hostname or "")
-    except ValueError:
-        raise InventoryError(
-            [f"{host.name}: the host has no address in network {network!r}. Use an address as its hostname."]
-        ) from None
+    address = as_address(host.hostname)
+    if address is None:
+        raise InventoryError([f"{host.name}: the host has no address in network {network!r}. Use an address as its hostname."])
+    return address
 
 
 def addresses_of(host: Host) -> set[IPv4Address | IPv6Address]:
     """Return all addresses of a host: those in its settings, and its hostname. Virtual IPs that hosts share are not included."""
     found = {claim.address for claim in _claims(host, everyone=True)}
-    try:
-        return {*found, ip_address(host.hostname or "")}
-    except ValueError:
-        return found
+    address = as_address(host.hostname)
+    return found if address is None else {*found, address}
 
 
 def declared_names(inventory: Inventory) -> dict[str, str]:

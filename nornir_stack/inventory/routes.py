@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from graphlib import CycleError, TopologicalSorter
-from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from nornir_stack.connections import login_parameters
@@ -11,6 +10,7 @@ from nornir_stack.connections.routes import RoutedDefaults, choose_jump_hosts, d
 from nornir_stack.inventory.roles import declared_names
 from nornir_stack.selection import has_shell
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import as_address
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -68,9 +68,8 @@ def _jumps(inventory: Inventory, routes: Sequence[Route]) -> Iterator[tuple[str,
             continue
         if not routes:
             continue
-        try:
-            address = ip_address(login_parameters(host, "ssh")["hostname"] or "")
-        except ValueError:
+        address = as_address(login_parameters(host, "ssh")["hostname"])
+        if address is None:
             continue
         if jump_hosts := choose_jump_hosts(address, routes, None):
             yield name, jump_hosts

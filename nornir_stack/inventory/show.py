@@ -5,8 +5,6 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Mapping
-from contextlib import suppress
-from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.connections import login_parameters
@@ -17,6 +15,7 @@ from nornir_stack.inventory.roles import classes_of
 from nornir_stack.redaction import MASK, redact, redact_lines
 from nornir_stack.secret import Secret
 from nornir_stack.settings import join_path, settings_of
+from nornir_stack.values import as_address
 
 if TYPE_CHECKING:
     from nornir.core.inventory import Host
@@ -74,8 +73,8 @@ def address_owners(loaded: LoadedInventory) -> list[AddressOwner]:
     loaded.require()
     found = []
     for host in loaded.inventory.hosts.values():
-        with suppress(ValueError):
-            found.append(AddressOwner(ip_address(host.hostname or ""), host.name, "hostname"))
+        if address := as_address(host.hostname):
+            found.append(AddressOwner(address, host.name, "hostname"))
         for _, cls in classes_of(host, loaded.roles):
             settings = settings_of(host, cls)
             claims = getattr(settings, "addresses", tuple)

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from nornir_stack.text import near_miss
+from nornir_stack.values import is_invisible
 
-_QUOTED_SECRET = re.compile(r"\s*!?\s*secret\s+['\"]?(env|file|cmd):", re.IGNORECASE)
+_QUOTED_SECRET = re.compile(r"[\s\u201c\u201e\u2018\u201a\u00ab]*!?\s*secret\s+['\"]?(env|file|cmd):", re.IGNORECASE)
 _TYPOGRAPHIC_QUOTES = re.compile("[\u201c\u201e\u2018\u201a\u00ab].*[\u201c\u201d\u2018\u2019\u00bb]")
-_INVISIBLE = {"Zs", "Zl", "Zp", "Cf"}  # Unicode's spaces, and its marks without a width
 _SPACES_OF_SYNTAX = re.compile(r"^\s+|[:-]\s")
 _YAML_SUFFIX = re.compile(r"(\.(ya?ml|txt))*$", re.IGNORECASE)
 QUOTED_REFERENCE = 'this text would itself become the password. Write `!secret` before the quotes: !secret "env:NAME"'
@@ -29,13 +29,24 @@ def describe_pasted(text: str, written: str) -> str:
     """
     if text.isascii():
         return ""
-    for character in (text[0], text[-1]):
-        if is_invisible(character) and character in written:
-            code = f"{ord(character):04x}"
-            name = unicodedata.name(character).lower()
-            return f'the text begins or ends with an invisible {name}. Delete it. If it is meant, write "\\u{code}" in quotes'
+    if invisible := _describe_invisible(text[0] + text[-1], written):
+        return f"the text begins or ends with {invisible}"
     if _TYPOGRAPHIC_QUOTES.fullmatch(text) and f'"{text}"' not in written and f"'{text}'" not in written:
         return 'typographic quotes are a part of the text. Replace them by " or, if they are meant, put " around them'
+    return ""
+
+
+def describe_inner(text: str, written: str) -> str:
+    """Describe an invisible character anywhere in a text, or return ''. Some languages need them there."""
+    invisible = _describe_invisible(text, written)
+    return f"the text has {invisible}" if invisible else ""
+
+
+def _describe_invisible(characters: str, written: str) -> str:
+    for character in filter(is_invisible, characters):
+        if character in written:
+            name, escape = unicodedata.name(character).lower(), character.encode("unicode_escape").decode()
+            return f'an invisible {name}. Delete it. If it is meant, write "{escape}" in quotes'
     return ""
 
 
@@ -47,11 +58,6 @@ def describe_wrong_space(line: str) -> str:
         if character := next(filter(is_invisible, space), ""):
             return f"the line has a {unicodedata.name(character).lower()}. Replace it by a normal space."
     return ""
-
-
-def is_invisible(character: str) -> bool:
-    """Tell whether a character looks like a space, or like nothing, without being a space of ASCII."""
-    return not character.isascii() and unicodedata.category(character) in _INVISIBLE
 
 
 def similar_files(path: Path) -> Iterator[Path]:

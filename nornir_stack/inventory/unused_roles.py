@@ -10,6 +10,9 @@ from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import EVERYONE, Roles
 from nornir_stack.inventory.yaml_source import Source
 from nornir_stack.settings import Settings
+from nornir_stack.text import near_miss
+
+_LONGEST_COMMON_WORD = len("router")  # groups such as `routers`, `vms` and `clouds` are rarely meant as roles
 
 
 def check_unused_roles(problems: ProblemList, roles: Roles) -> None:
@@ -45,9 +48,14 @@ def _list_companions(problems: ProblemList) -> dict[str, set[str]]:
 
 def _check_name(problems: ProblemList, group: Group, roles: Roles, given: set[str]) -> None:
     role = re.sub(r"[-_.]", "", group.name.lower())
-    if role != group.name and role in roles and role != EVERYONE and given and role not in given:
+    if not given or group.name in roles:
+        return
+    lacking = [name for name in roles if name != EVERYONE and name not in given]
+    if role in lacking:
         text = f"this group gives no role. Did you mean {role!r}?"
         problems.add_near_miss(problems.sources.groups, (group.name,), text, group.name)
+    elif hint := near_miss(role, [name for name in lacking if len(name) > _LONGEST_COMMON_WORD]):
+        problems.add_at(problems.sources.groups, (group.name,), f"this group gives no role{hint}", group.name, warning=True)
 
 
 def _find_readers(key: str, roles: Roles, given: set[str]) -> dict[str, type[Settings]]:

@@ -38,8 +38,13 @@ _TEXT = "tag:yaml.org,2002:str"
 _LATE_ERRORS = ("while scanning a simple key", "while scanning a quoted scalar", "while parsing a flow")
 # YAML 1.2 reads 0660 as 660, and YAML 1.1 as 432. As text it reaches the host as written. Settings for numbers refuse it.
 _LEADING_ZERO = re.compile(r"0[0-9]+")
-# As a number, version 2.10 would be 2.1. Settings for numbers take this text too.
-_TRAILING_ZERO = re.compile(r"[0-9]+\.[0-9]*[1-9]0+")
+# As a number, version 2.10 would be 2.1, and 10.000 would be 10. Settings for fractions take this text too.
+_TRAILING_ZERO = re.compile(r"[0-9]+\.[0-9]+0")
+# Numbers that may be meant as text: the commit 1234e5, the vendor 0x8086, the telephone +4930123, and in YAML 1.1 the ports 22:22.
+_DOUBTFUL_NUMBER = re.compile(r"[0-9]+[eE][0-9]+|0[xob].+|\+[0-9]+|-0[0-9]+|[0-9]+:.+")
+_DATE = "tag:yaml.org,2002:timestamp"
+_NOT_TEXT = (f"{_CORE}int", f"{_CORE}float", f"{_CORE}bool", _DATE)
+_LOGIN_TEXTS = ("username", "password", "platform")
 _NO_SPACE = re.compile(r"[a-z_]+:[^:]")
 _LOST_PASSWORD = re.compile(r"['\"]?\s*:\s+[#&]\S")
 _QUOTED = re.compile(r"'.{2,}'|\".{2,}\"")
@@ -202,6 +207,16 @@ def _unreadable(source: Source, line: int, text: str) -> Source:
     return source
 
 
+def _is_meant_as_text(node: Node, path: DataPath) -> bool:
+    """Tell whether a value that YAML reads as a number, a switch or a date must stay as it is written."""
+    if not node.value or node.tag not in _NOT_TEXT:
+        return False
+    is_login = path[-1] in _LOGIN_TEXTS and "data" not in path
+    if is_login or path[1:-1] == ("groups",):
+        return True
+    return node.tag == _DATE or bool(_LEADING_ZERO.fullmatch(node.value) or _TRAILING_ZERO.fullmatch(node.value))
+
+
 class _Reader:
     """Convert nodes into plain data. Collect lines and errors."""
 
@@ -240,9 +255,13 @@ class _Reader:
         if node.tag == _TEXT:
             self._check_text(node, path)
             return node.value
-        if (_LEADING_ZERO.fullmatch(node.value) or _TRAILING_ZERO.fullmatch(node.value)) and not self.is_foreign(path):
+        if _is_meant_as_text(node, path) and not self.is_foreign(path):
             return node.value
-        return self._scalar(node)
+        value = self._scalar(node)
+        if value is not None and _DOUBTFUL_NUMBER.fullmatch(node.value) and not self.is_foreign(path):
+            shown = "a number" if any(map(is_secret_key, path[-1:])) else f"the number {value}"
+            self.add_problem(node, f"YAML reads this as {shown}. Write plain digits, or put text in quotes", warning=True)
+        return value
 
     def _check_text(self, node: Node, path: DataPath) -> None:
         if spelling.is_quoted_secret(node.value):
@@ -253,6 +272,8 @@ class _Reader:
                 # Hosts may have a password with exactly these bytes already.
                 may_be_meant = self.is_foreign(path) or any(map(is_secret_key, path[-1:]))
                 self.add_problem(node, problem, warning=may_be_meant)
+            elif (problem := spelling.describe_inner(node.value, written)) and not self.is_foreign(path):
+                self.add_problem(node, problem, warning=True)
 
     def _is_torn(self, node: MappingNode, number: int, path: DataPath) -> bool:
         """Report a key without a value, if it is the rest of the value before it, or if its value was lost."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from ipaddress import IPv4Interface, IPv4Network, ip_address
+from ipaddress import IPv4Interface, IPv4Network
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -13,6 +13,7 @@ from nornir_stack.errors import UsageError
 from nornir_stack.inventory.networks import read_networks
 from nornir_stack.paths import state_folder
 from nornir_stack.secret import Secret
+from nornir_stack.values import as_address
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -211,10 +212,8 @@ def _secret_files(data: object) -> Iterator[Path]:
 
 
 def _is_in_network(address: str, network: IPv4Network) -> bool:
-    try:
-        return ip_address(address) in network
-    except ValueError:
-        return False
+    parsed = as_address(address)
+    return parsed is not None and parsed in network
 
 
 def _host_spec(name: str, host: Host, network: IPv4Network) -> HostSpec:

@@ -16,11 +16,13 @@ from nornir_stack.settings import (
     LargeSize,
     Line,
     NonNegativeInt,
+    Off,
     OptionValue,
     PositiveInt,
     SettingsProblem,
     Size,
     Text,
+    WholeSeconds,
     address_from_hostname,
     matching,
 )
@@ -149,8 +151,8 @@ class Galera:
     binlog_expire_days: NonNegativeInt = 7
     gcache_size: LargeSize = _GCACHE_SIZE  # the write sets that a member can miss and still join by IST
     sst_method: Literal["rsync", "mariabackup", "xtrabackup-v2"] = "mariabackup"  # needs no password
-    join_timeout: PositiveInt = STUCK_SECONDS  # seconds that a joining member may go without a change in its data folder
-    tls: Tls | Literal[False] | None = None  # None: certificates of this library. A running cluster keeps its mode
+    join_timeout: WholeSeconds = STUCK_SECONDS  # seconds that a joining member may go without a change in its data folder
+    tls: Tls | Off | None = None  # None: certificates of this library. A running cluster keeps its mode
     root_password: Secret | None = None  # None: root can only log in by the socket
     databases: tuple[Identifier, ...] = ()
     users: tuple[User, ...] = ()

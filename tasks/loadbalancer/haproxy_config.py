@@ -4,7 +4,7 @@ import hashlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,7 @@ from nornir_stack.tasks.loadbalancer.settings import Listener, LoadBalancer, bac
 from nornir_stack.tasks.system.metrics_clients import metrics_clients
 from nornir_stack.tasks.system.templates import render
 from nornir_stack.text import did_you_mean, url_host
+from nornir_stack.values import as_address
 
 CONFIG = "/etc/haproxy/haproxy.cfg"
 CHROOT = "/var/lib/haproxy"
@@ -143,11 +144,8 @@ def find_port_conflicts(mine: LoadBalancer, foreign: str) -> list[str]:
 
 def _may_be(text: str, address: IPv4Address | IPv6Address) -> bool:
     """Return whether HAProxy may mean an address by a text: it can be a wildcard, a name or a variable."""
-    try:
-        found = ip_address(text)
-    except ValueError:
-        return True
-    return found.is_unspecified or found == address
+    found = as_address(text)
+    return found is None or found.is_unspecified or found == address
 
 
 def config_id(text: str) -> str:

@@ -19,8 +19,8 @@ from nornir_stack.settings import (
     address_from_hostname,
     matching,
 )
-from nornir_stack.tasks.system.settings import HOST_NAME
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import HOST_NAME
 
 LOADBALANCER = role("loadbalancer")
 ListenerName = Annotated[str, matching(r"[A-Za-z0-9_-]+", "a listener's name: letters, digits, _ and -")]

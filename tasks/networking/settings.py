@@ -9,8 +9,6 @@ from ipaddress import (
     IPv6Address,
     IPv6Interface,
     IPv6Network,
-    ip_address,
-    ip_interface,
     ip_network,
 )
 from typing import Annotated, Any, ClassVar, Literal
@@ -20,18 +18,17 @@ from pydantic import BeforeValidator, Field, Strict
 
 from nornir_stack import role
 from nornir_stack.inventory import read_networks
-from nornir_stack.settings import Address, AddressClaim, Device, Domain, SettingsProblem, join_path, matching, without_zone
+from nornir_stack.settings import Address, AddressClaim, Device, Domain, SettingsProblem, check_network, join_path, matching
 from nornir_stack.tasks.networking.validation import networking_problems
+from nornir_stack.values import as_address, parse_interface
 
 
 def _interface(value: Any) -> Any:
-    if isinstance(value, str) and "/" not in without_zone(value):
-        raise ValueError(f"{value} has no prefix length. Write it as {value}/24.")
-    return ip_interface(value) if isinstance(value, str) else value
+    return parse_interface(str(value)) if isinstance(value, (str, int, float)) else value
 
 
 def _target(value: Any) -> Any:
-    return ip_network(without_zone(value)) if isinstance(value, str) and value != "default" else value
+    return value if value == "default" else check_network(value)
 
 
 AnyNetwork = IPv4Network | IPv6Network
@@ -149,16 +146,9 @@ class NetworkSettings:
                         yield SettingsProblem(host, join_path("links", name, "addresses", index), text)
 
 
-def _login_address(host: Host) -> AnyAddress | None:
-    try:
-        return ip_address(host.hostname or "")
-    except ValueError:
-        return None
-
-
 def _login_problems(host: Host, settings: NetworkSettings) -> Iterator[SettingsProblem]:
     """Find a link whose declared address is next to the one for logins. `networking.links` would cut off the host."""
-    login = _login_address(host)
+    login = as_address(host.hostname)
     if login is None or login in settings.declared_addresses:
         return
     for name, link in settings.links.items():
@@ -173,7 +163,9 @@ def _unlike_others(mine: Mapping[str, NetworkSettings], inventory: Inventory) ->
 
     A site can have a management network that no host declares. So a single host proves nothing.
     """
-    logins = {host: _login_address(inventory.hosts[host]) for host, settings in mine.items() if settings.declared_addresses}
+    logins = {
+        host: as_address(inventory.hosts[host].hostname) for host, settings in mine.items() if settings.declared_addresses
+    }
     usual = [host for host, login in logins.items() if login in mine[host].declared_addresses]
     for host, login in logins.items():
         groups = {group.name for group in inventory.hosts[host].groups}

@@ -9,11 +9,12 @@ from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Node, RefusedError, role, settings_of, sh
 from nornir_stack.inventory import Network, networks_of, read_networks
-from nornir_stack.settings import Address, Device, SettingsProblem, Text, join_path
+from nornir_stack.settings import Address, Device, Ipv4, SettingsProblem, Text, join_path
 from nornir_stack.tasks.networking.observe import LinkState, NetworkState, is_virtual_ip
 from nornir_stack.tasks.networking.settings import AnyInterface, Link, NetworkSettings, Route
 from nornir_stack.tasks.system.firewall_backends.rules import IPV4, IPV6
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import as_address
 
 _LINK_LOCAL = IPv6Network("fe80::/64")  # the kernel gives each link this route
 UplinkMode = Literal["bridged", "routed", "proxy_arp", "nat"]
@@ -35,7 +36,7 @@ class Uplink:
     interface: Device
     bridge: Device
     next_hop: Address | None = None  # for `routed`; by default the hostname
-    addresses: Mapping[IPv4Address, IPv4Address] = field(default_factory=dict)  # for `nat`: from outside to inside
+    addresses: Mapping[Ipv4, Ipv4] = field(default_factory=dict)  # for `nat`: from outside to inside
 
     def __post_init__(self) -> None:
         if self.addresses and self.mode != "nat":
@@ -218,8 +219,5 @@ def _current_routes(now: NetworkState, link: LinkState, bridge: str, version: in
 
 def next_hop(host: Host, uplink: Uplink) -> IPv4Address | None:
     """Return the address to which the upstream router sends a routed network; None if the inventory does not have it."""
-    try:
-        found = uplink.next_hop or ip_address(host.hostname or "")
-    except ValueError:
-        return None
+    found = uplink.next_hop or as_address(host.hostname)
     return found if isinstance(found, IPv4Address) else None

@@ -2,13 +2,13 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from ipaddress import ip_network
 from typing import Annotated, ClassVar
 
 from pydantic import AfterValidator
 
 from nornir_stack import role
-from nornir_stack.settings import AbsolutePath, LargeSize, matching
+from nornir_stack.settings import AbsolutePath, LargeSize, check_network, matching
+from nornir_stack.values import parse_interface
 
 STORAGE = role("storage")
 
@@ -24,8 +24,10 @@ _OPTION = (
 
 
 def _check_client(value: str) -> str:
-    if set("/:") & set(value) or not value.strip("0123456789."):
-        ip_network(value, strict=False)
+    if "/" in value:
+        parse_interface(value)  # exports(5) allows host bits
+    elif ":" in value or not value.strip("0123456789."):
+        check_network(value)
     return value
 
 

@@ -3,7 +3,6 @@
 import hashlib
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
-from ipaddress import ip_address, ip_network
 from typing import cast
 
 from cryptography import x509
@@ -14,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from nornir_stack import Node, Secret
+from nornir_stack.values import as_address, parse_network
 
 RENEWAL = timedelta(days=30)  # at the latest. A certificate is renewed in the last quarter of its life
 _CLOCK_ERROR = timedelta(days=1)  # of a host
@@ -68,7 +68,7 @@ def derive_authority(secret: Secret, permitted: Sequence[str] = ()) -> Secret:
 
 def _subtree(text: str) -> x509.GeneralName:
     try:
-        return x509.IPAddress(ip_network(text))
+        return x509.IPAddress(parse_network(text))
     except ValueError:
         return x509.DNSName(text)
 
@@ -128,10 +128,8 @@ def _signed(
 
 
 def _general_name(name: str) -> x509.GeneralName:
-    try:
-        return x509.IPAddress(ip_address(name))
-    except ValueError:
-        return x509.DNSName(name)
+    address = as_address(name)
+    return x509.IPAddress(address) if address else x509.DNSName(name)
 
 
 def authority_certificate(authority: Secret) -> bytes:

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from ipaddress import ip_address
 from typing import Any
 
 from nornir.core.inventory import Host
@@ -10,9 +9,9 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, settings_of
 from nornir_stack.inventory import declared_names
-from nornir_stack.settings import without_zone
-from nornir_stack.tasks.system.settings import HOST_NAME, System
+from nornir_stack.tasks.system.settings import System
 from nornir_stack.text import format_diff
+from nornir_stack.values import as_address, is_host_name
 
 BEGIN = "# BEGIN nornir-stack: names of the inventory"
 END = "# END nornir-stack"
@@ -20,7 +19,6 @@ END = "# END nornir-stack"
 _TEMPLATE = re.compile(r"^#.*(/etc/cloud/templates/hosts\.\w+\.tmpl)", re.MULTILINE)
 _OWN_NAMES = ("{{fqdn}}", "{{hostname}}")
 _MAX_LENGTH = 64  # HOST_NAME_MAX, gethostname(2)
-_NAME = re.compile(HOST_NAME)
 
 
 @continues_dry_run
@@ -30,7 +28,7 @@ def hostname(task: Task, *, to: str) -> Result[str]:
     Args:
         to: The new name, with or without a domain.
     """
-    if not _NAME.fullmatch(to):
+    if not is_host_name(to):
         raise UsageError(f"to: {to!r} is not a host name")
     if len(to) > _MAX_LENGTH:
         raise UsageError(
@@ -88,11 +86,8 @@ def inventory_entries(
     """Map the address of each host to its names. A host without an address, or with a loopback address, is left out."""
     found: dict[str, list[str]] = {}
     for host in hosts:
-        try:
-            address = ip_address(without_zone(str(host.hostname)))
-        except ValueError:
-            continue
-        if not address.is_loopback and _NAME.fullmatch(host.name):  # a host can have an address as its name
+        address = as_address(host.hostname)
+        if address and not address.is_loopback and is_host_name(host.name):  # a host can have an address as its name
             found.setdefault(str(address), []).append(host.name)
     for key, names in (extra_hosts or {}).items():
         found.setdefault(str(key), []).extend(names)
@@ -104,12 +99,11 @@ def check_entries(entries: Mapping[str, Sequence[str]]) -> dict[str, tuple[str, 
     found: dict[str, tuple[str, ...]] = {}
     addresses: dict[tuple[str, int], str] = {}
     for text, names in entries.items():
-        try:
-            address = ip_address(without_zone(text))
-        except ValueError:
-            raise UsageError(f"/etc/hosts: {text!r} is not an IP address") from None
+        address = as_address(text)
+        if address is None:
+            raise UsageError(f"/etc/hosts: {text!r} is not an IP address")
         for name in names:
-            if not _NAME.fullmatch(name):
+            if not is_host_name(name):
                 raise UsageError(f"/etc/hosts: {name!r} is not a host name")
             other = addresses.setdefault((name, address.version), str(address))
             if other != str(address):

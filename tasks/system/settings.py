@@ -9,15 +9,14 @@ from typing import Annotated, ClassVar
 
 from pydantic import AfterValidator, BeforeValidator
 
-from nornir_stack.settings import Address, OptionValue, Text, matching
+from nornir_stack.settings import Address, HostName, OptionValue, Text, matching
+from nornir_stack.values import parse_host
 
 # No quote, because apt's files have the URL in quotes.
 _URL_PATH = r"/[\w.~:/?\[\]@!$&()*+,;=%-]*"
 URL = (
     r"(https?|ftp)://([\w.~:!$&*+,;=%-]+@)?([\w.-]+|\[[0-9A-Fa-f:.]+\])(:[1-9]\d{0,4})?" + rf"({_URL_PATH})?|file://{_URL_PATH}"
 )
-# The resolver reads a name of numbers, such as 10.1 or 0x7f, as an address.
-HOST_NAME = r"(?=.{1,253}$)(?!((0[xX][0-9A-Fa-f]*|\d+)(\.|$))+$)[A-Za-z0-9][A-Za-z0-9-]{0,62}(\.[A-Za-z0-9][A-Za-z0-9-]{0,62})*"
 # sysctl(8) ignores errors of a key that begins with `-`.
 SYSCTL_KEY = r"(?!.*\.\.)[A-Za-z0-9_][A-Za-z0-9_-]*([./][A-Za-z0-9_.@:-]+)+"
 _PUBLIC_KEY = re.compile(r"(?:^|\s)((?:ssh-|ecdsa-|sk-)[A-Za-z0-9@.-]+)\s+([A-Za-z0-9+/]{16,}={0,3})(?:\s|$)")
@@ -53,12 +52,13 @@ def _check_public_key(line: str) -> str:
 
 Url = Annotated[str, matching(URL, "a URL such as http://mirror.example.net:3142")]
 Suite = Annotated[str, matching(r"[\w./+~:-]*", "a suite or component, such as bookworm or main")]
-HostName = Annotated[str, matching(HOST_NAME, "a host name: letters, digits, - and dots")]
 # A line of authorized_keys, with options and comment. A block of YAML ends with a line break.
 PublicKey = Annotated[
     Text, BeforeValidator(lambda key: key.rstrip("\n") if isinstance(key, str) else key), AfterValidator(_check_public_key)
 ]
-TimeServer = Annotated[str, matching(r"[A-Za-z0-9][A-Za-z0-9.:-]*", "the name or address of a time server")]
+TimeServer = Annotated[
+    str, matching(r"[A-Za-z0-9][A-Za-z0-9.:-]*", "the name or address of a time server"), AfterValidator(parse_host)
+]
 SysctlKey = Annotated[str, matching(SYSCTL_KEY, "a kernel setting, such as net.ipv4.ip_forward")]
 
 

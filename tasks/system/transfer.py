@@ -5,7 +5,7 @@ other certificate can take part. Both hosts delete the key after the transfer.
 """
 
 from datetime import UTC, datetime, timedelta
-from ipaddress import IPv6Address, ip_address
+from ipaddress import IPv6Address
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
@@ -16,6 +16,7 @@ from cryptography.x509.oid import NameOID
 from nornir_stack import Node, Secret, read_script, sh
 from nornir_stack.tasks.system.transient_unit import RUN_DIRECTORY, TLS_FILE, run_transient_unit
 from nornir_stack.text import url_host
+from nornir_stack.values import as_address
 
 PORT = 4569
 COMMON_NAME = "nornir-stack-backup"
@@ -51,7 +52,8 @@ def new_tls_identity(address: str = "", *, days: int = _VALIDITY_DAYS) -> Secret
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
     )
     if address:
-        subject = x509.IPAddress(ip_address(address)) if _is_address(address) else x509.DNSName(address)
+        literal = as_address(address)
+        subject = x509.IPAddress(literal) if literal else x509.DNSName(address)
         builder = builder.add_extension(x509.SubjectAlternativeName([subject]), critical=False)
     certificate = builder.sign(key, hashes.SHA256())
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
@@ -96,13 +98,5 @@ def wait_received(node: Node, folder: str) -> None:
     node.change(sh(_FINISH, folder, RECEIVE_UNIT, str(_ATTEMPTS), label="check that the transfer is complete"))
 
 
-def _is_address(text: str) -> bool:
-    try:
-        ip_address(text)
-    except ValueError:
-        return False
-    return True
-
-
 def _is_ipv6(text: str) -> bool:
-    return _is_address(text) and isinstance(ip_address(text), IPv6Address)
+    return isinstance(as_address(text), IPv6Address)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Annotated, ClassVar, Literal
 
 from nornir.core.inventory import Host, Inventory
@@ -13,7 +13,9 @@ from nornir_stack.settings import (
     AbsolutePath,
     Address,
     AddressClaim,
+    Device,
     Domain,
+    Ipv4Cidr,
     LargeSize,
     PositiveInt,
     Route,
@@ -27,8 +29,8 @@ from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.system.settings import PublicKey
 from nornir_stack.tasks.vm.naming import DISK_NAME, RESERVED_DISKS, is_nova_name, mac_of, volume_of
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import as_address
 
-Device = Annotated[str, matching(r"[A-Za-z0-9_.-]{1,15}", "a device name: up to 15 letters, digits, dots, - and _")]
 Name = Annotated[str, matching(r"[A-Za-z0-9][A-Za-z0-9_.-]*", "a name: letters, digits, dots, - and _")]
 Checksum = Annotated[str, matching(r"[0-9a-f]{64}", "a SHA-256 checksum: 64 digits 0-9 and a-f")]
 DiskName = Annotated[str, matching(DISK_NAME, "a disk name: a lowercase letter, then up to 19 lowercase letters, digits and -")]
@@ -125,7 +127,7 @@ class HypervisorSettings:
     image_pool: Name = "default"
     accelerator: Literal["auto", "kvm", "emulated"] = "auto"
     reserved: LargeSize = field(default=Size(1 << 30))
-    open_to_instances: tuple[IPv4Network, ...] = ()
+    open_to_instances: tuple[Ipv4Cidr, ...] = ()
 
     @staticmethod
     def jump_routes(mine: Mapping[str, HypervisorSettings], inventory: Inventory) -> Iterator[Route]:
@@ -244,10 +246,8 @@ def _unrouted_bridges(hypervisor: Host) -> Iterator[IPv4Network | IPv6Network]:
 
 def contains(cidr: IPv4Network | IPv6Network, hostname: str | None) -> bool:
     """Tell whether a hostname is an address of a network."""
-    try:
-        return ip_address(hostname or "") in cidr
-    except ValueError:
-        return False
+    address = as_address(hostname)
+    return address is not None and address in cidr
 
 
 def _own_addresses(hypervisor: Host) -> dict[object, str]:

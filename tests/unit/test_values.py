@@ -1,7 +1,9 @@
 """Each kind of value has one parser. It gives what the writer meant, or names the right spelling."""
 
+import socket
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone
+from ipaddress import ip_interface
 
 import pytest
 from hypothesis import given
@@ -11,7 +13,22 @@ from nornir_stack import UsageError
 from nornir_stack.remote_files.files import choose_mode, new_directory
 from nornir_stack.settings import Size
 from nornir_stack.tasks.galera.backups.target import parse_target
-from nornir_stack.values import parse_duration, parse_mode, parse_switch, parse_time
+from nornir_stack.values import (
+    as_address,
+    is_device_name,
+    is_host_name,
+    parse_address,
+    parse_duration,
+    parse_host,
+    parse_interface,
+    parse_mode,
+    parse_network,
+    parse_number,
+    parse_port,
+    parse_switch,
+    parse_time,
+    parse_whole_number,
+)
 
 
 @pytest.mark.parametrize(
@@ -71,9 +88,61 @@ def test_numbers_survive_their_text(count, mode):
     assert parse_duration(f"{mode}m") == mode * 60
 
 
-@given(st.text("0123456789-+:., TZMGBhms²٣\n", max_size=25))
+@given(st.integers(-(10**20), 10**20), st.floats(allow_nan=False, allow_infinity=False), st.integers(1, 65535))
+def test_a_number_survives_its_text(whole, number, port):
+    assert (parse_whole_number(str(whole)), parse_number(str(number)), parse_port(str(port))) == (whole, number, port)
+
+
+@given(st.ip_addresses(), st.integers(0, 32))
+def test_an_address_survives_its_text(address, length):
+    interface = ip_interface((address, length))
+    assert parse_address(str(address)) == as_address(parse_host(address.exploded)) == address
+    assert parse_interface(str(interface)) == interface
+    assert parse_network(str(interface.network)) == interface.network
+
+
+@given(st.lists(st.sampled_from(["0", "1", "10", "010", "0x7f", "256", "a"]), min_size=1, max_size=5).map(".".join))
+def test_no_host_is_another_address_for_the_resolver(text):
+    with suppress(OSError, ValueError):
+        resolved = socket.inet_ntoa(socket.inet_aton(text))
+        assert not is_host_name(text)
+        assert parse_host(text) == resolved
+
+
+@pytest.mark.parametrize(
+    ("parse", "text", "advice"),
+    [
+        (parse_whole_number, "10,000", "write 10000"),
+        (parse_whole_number, "٣", "expected a whole number"),
+        (parse_number, "1e999", "expected a number"),
+        (parse_port, "65536", "from 1 to 65535"),
+        (parse_address, "192.0.2.5/24", "Write 192.0.2.5,"),
+        (parse_address, "192.000.002.005", "write 192.0.2.5"),
+        (parse_network, "192.0.2.5/24", "Write 192.0.2.0/24"),
+        (parse_network, "fe80::%eth0/64", "has a zone"),
+        (parse_interface, "192.0.2.5", "192.0.2.5/24"),
+    ],
+)
+def test_the_error_has_the_right_spelling(parse, text, advice):
+    with pytest.raises(ValueError, match=advice):
+        parse(text)
+
+
+def test_names():
+    assert list(filter(is_host_name, ["db1.example.net", "1a", "db-", "a..b", "a_b", "db1\n", "a" * 64])) == [
+        "db1.example.net",
+        "1a",
+    ]
+    assert list(filter(is_device_name, ["eno1.99", "-a", "..", "é", "a" * 16])) == ["eno1.99"]
+
+
+NUMBER_PARSERS = (parse_whole_number, parse_number, parse_port, parse_duration, parse_mode, Size.parse, Size.parse_large)
+ADDRESS_PARSERS = (parse_address, parse_interface, parse_network, parse_host)
+
+
+@given(st.text("0123456789-+:.,/%_ TZMGBehms²٣\n", max_size=25))
 def test_parsers_raise_only_value_errors(text):
-    for parse in (parse_time, parse_duration, parse_mode, parse_switch, Size.parse, Size.parse_large):
+    for parse in (parse_time, parse_switch, *NUMBER_PARSERS, *ADDRESS_PARSERS):
         with suppress(ValueError):
             parse(text)
 

@@ -1,6 +1,5 @@
 """Create an Open vSwitch bridge with physical interfaces as its ports."""
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -12,9 +11,9 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import UnitState, service
 from nornir_stack.text import parse_pairs
+from nornir_stack.values import is_device_name
 
 _UNITS = "/etc/systemd/system"
-_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,14}")  # the kernel's IFNAMSIZ without the final NUL
 _OBSERVE = read_script("ovs_bridge.sh")
 _CREATE = read_script("ovs_bridge_create.sh")
 
@@ -64,7 +63,7 @@ def ovs_bridge(task: Task, *, bridge: str, ports: Sequence[str]) -> Result[OvsBr
             other devices above it, which would lose their connection.
     """
     for name in (bridge, *ports):
-        if not _NAME.fullmatch(name):
+        if not is_device_name(name):
             raise UsageError(f"{name!r} is not a valid device name. Use up to 15 letters, digits, dots, - and _.")
     node = Node(task)
     now = _read_bridge(node, bridge, ports)

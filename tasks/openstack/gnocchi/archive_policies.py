@@ -9,9 +9,9 @@ from nornir.core.task import Task
 
 from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result, UsageError
 from nornir_stack.text import format_days, format_diff
+from nornir_stack.values import parse_duration
 
 _URL = "/v1/archive_policy"
-_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 _HTTP_ERRORS = 400
 # The maximum for one point of one aggregation method (Gnocchi's manual, "How to plan for Gnocchi's storage"). Compressed points
 # need less.
@@ -111,10 +111,10 @@ def parse_step(text: str) -> PolicyStep:
     >>> parse_step("5m:30d")
     PolicyStep(granularity=300, timespan=2592000)
     """
-    found = re.fullmatch(r"(\d+)([smhdw]):(\d+)([smhdw])", text.strip())
-    if not found or not int(found[1]):
+    found = re.fullmatch(r"([1-9][0-9]{0,9}[smhdw]):([0-9]{1,10}[smhdw])", text.strip())
+    if not found:
         raise UsageError(f"{text!r} is not a step of a policy. Write granularity:timespan, such as 5m:30d.")
-    granularity, timespan = int(found[1]) * _UNITS[found[2]], int(found[3]) * _UNITS[found[4]]
+    granularity, timespan = int(parse_duration(found[1])), int(parse_duration(found[2]))
     if timespan < granularity or timespan % granularity:
         raise UsageError(f"{text!r}: the timespan must be a multiple of the granularity.")
     return PolicyStep(granularity, timespan)

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from nornir_stack import Node, RefusedError, Secret, read_script, sh
-from nornir_stack.tasks.openstack.keystone.service_address import is_address
 from nornir_stack.tasks.openstack.keystone.settings import LdapDomain
+from nornir_stack.values import as_address
 
 _TRY_DIRECTORY = read_script("try_directory.sh")
 _NO_CONNECTION = frozenset({"SERVER_DOWN", "CONNECT_ERROR", "TIMEOUT"})
@@ -78,6 +78,6 @@ def _explain_connection(failure: Failure, domain: LdapDomain) -> str:
         f"does not answer, or its TLS certificate is refused ({failure.text}). The certificate must have the name in the"
         " setting url, and be signed by the CA in the setting ca."
     )
-    if any(is_address(urlsplit(url).hostname or "") for url in domain.url.split(",")):
+    if any(as_address(urlsplit(url).hostname) for url in domain.url.split(",")):
         return f"{problem} FreeIPA's certificates have no addresses, so use the server's DNS name."
     return problem

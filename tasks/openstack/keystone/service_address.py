@@ -1,12 +1,13 @@
 """Find the address of a service from the hosts on which the service listens."""
 
 from collections.abc import Mapping, Sequence
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_interface
 
 from nornir_stack import RefusedError, Survey, UsageError
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, parse_base_url
 from nornir_stack.tasks.openstack.service_probe import HostServices, ListeningService, reachable_addresses
 from nornir_stack.text import join_words
+from nornir_stack.values import as_address
 
 
 def find_base_url(kind: str, old: str, hosts: Survey[HostServices], address: str) -> BaseUrl:
@@ -58,8 +59,8 @@ def _on_host(host: str, service: ListeningService, found: HostServices, old: str
             f"on {host} the service listens on {service.address}:{service.port}, which other hosts cannot reach."
             " Correct its bind_ip"
         )
-    old_host = parse_base_url(old).host if is_url(old) else ""
-    same_network = [each for each in own if is_address(old_host) and ip_address(old_host) in ip_interface(each).network]
+    old_address = as_address(parse_base_url(old).host) if is_url(old) else None
+    same_network = [each for each in own if old_address and old_address in ip_interface(each).network]
     return BaseUrl(service.scheme, str(ip_interface((same_network or own)[0]).ip), service.port)
 
 
@@ -75,13 +76,6 @@ def is_url(text: str) -> bool:
     return True
 
 
-def is_address(text: str) -> bool:
-    try:
-        ip_address(text)
-    except ValueError:
-        return False
-    return True
-
-
 def is_loopback(host: str) -> bool:
-    return host == "localhost" or (is_address(host) and ip_address(host).is_loopback)
+    address = as_address(host)
+    return address.is_loopback if address else host == "localhost"

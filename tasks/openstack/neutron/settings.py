@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network, ip_address
+from ipaddress import IPv4Address, ip_address
 from itertools import combinations, product
 from typing import Annotated, ClassVar, Literal
 
@@ -11,7 +11,7 @@ from pydantic import Field, Strict
 
 from nornir_stack import InventoryError, Secret
 from nornir_stack.inventory import declared_names
-from nornir_stack.settings import Device, Port, SettingsProblem, Text
+from nornir_stack.settings import Device, Ipv4, Ipv4Cidr, Port, SettingsProblem, Text
 from nornir_stack.tasks.openstack.settings import PhysicalNetwork
 from nornir_stack.text import did_you_mean
 
@@ -26,8 +26,8 @@ Quota = Literal["instances", "cores", "ram", "networks", "routers", "floating_ip
 class AllocationPool:
     """A range of addresses, both ends included."""
 
-    start: IPv4Address
-    end: IPv4Address
+    start: Ipv4
+    end: Ipv4
 
     def __post_init__(self) -> None:
         if self.start > self.end:
@@ -48,10 +48,10 @@ class ProviderNetwork:
     bridge: Device
     nic: Device
     vlan: Vlan | None = None  # None: the physical network is used untagged
-    cidr: IPv4Network
-    gateway: IPv4Address
+    cidr: Ipv4Cidr
+    gateway: Ipv4
     allocation_pool: AllocationPool  # for routers and floating IPs
-    dns: tuple[IPv4Address, ...] = ()  # also for new subnets that do not name their own
+    dns: tuple[Ipv4, ...] = ()  # also for new subnets that do not name their own
     # true: all projects can attach instances directly, and DHCP takes an address of the pool. None: a new network is not shared.
     shared: bool | None = None
 
@@ -90,9 +90,9 @@ def _describe_conflict(earlier: ProviderNetwork, later: ProviderNetwork) -> str:
 class Project:
     """A project of the cloud with its own network, router, users and quotas."""
 
-    cidr: IPv4Network
+    cidr: Ipv4Cidr
     provider_network: Text | None = None  # the external gateway of the project's router
-    dns: tuple[IPv4Address, ...] = ()
+    dns: tuple[Ipv4, ...] = ()
     users: Mapping[Text, Secret] = field(default_factory=dict)  # name to password; members of the project
     quotas: Mapping[Quota, QuotaLimit] = field(default_factory=dict)  # -1: unlimited
     allow_ssh_and_icmp: bool = True  # ingress rules of the default security group

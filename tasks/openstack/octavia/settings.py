@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field, Strict
 
-from nornir_stack.settings import Address, Port, PositiveInt, Text
+from nornir_stack.settings import Address, Port, Text, WholeSeconds
 
 Weight = Annotated[int, Strict(), Field(ge=0, le=256)]  # 0: no new connections
 
@@ -23,8 +23,8 @@ class LoadBalancer:
     # OVN supports SOURCE_IP_PORT only.
     algorithm: Literal["ROUND_ROBIN", "LEAST_CONNECTIONS", "SOURCE_IP", "SOURCE_IP_PORT"] = "ROUND_ROBIN"
     members: Mapping[Address, Weight]
-    delay: PositiveInt = 5  # seconds between two health checks, which open a TCP connection
-    timeout: PositiveInt = 3  # seconds for the answer to a health check
+    delay: WholeSeconds = 5  # seconds between two health checks, which open a TCP connection
+    timeout: WholeSeconds = 3  # seconds for the answer to a health check
     retries: Annotated[int, Strict(), Field(ge=1, le=10)] = 3  # failed checks until a member gets no connections
 
     def __post_init__(self) -> None:

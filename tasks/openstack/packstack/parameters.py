@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import Secret, UsageError
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import parse_port
 
 if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.packstack.settings import Answer
@@ -22,7 +23,6 @@ LISTS = Path(__file__).parent / "lists"
 _GENERATED = "?"
 _WHOLE = re.compile(r"-?[0-9]+", re.ASCII)
 _NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?", re.ASCII)
-_PORTS = range(1, 65536)
 
 
 @dataclass(frozen=True)
@@ -85,9 +85,17 @@ def _value_problem(parameter: Parameter, value: Answer) -> str:
         "some": lambda: not text or all(word.strip() in parameter.options for word in text.split(",")),
         "whole": lambda: _WHOLE.fullmatch(text) is not None,
         "number": lambda: _NUMBER.fullmatch(text) is not None,
-        "port": lambda: text.isdigit() and int(text) in _PORTS,
+        "port": lambda: _is_port(text),
     }.get(parameter.kind)
     return "" if valid is None or valid() else f"{text!r} is not {_describe(parameter)}"
+
+
+def _is_port(text: str) -> bool:
+    try:
+        parse_port(text)
+    except ValueError:
+        return False
+    return True
 
 
 def _is_readable(text: str) -> bool:

@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Network, IPv6Network, ip_network
+from ipaddress import IPv4Network, IPv6Network
 
 from nornir_stack import UsageError
-from nornir_stack.settings import without_zone
+from nornir_stack.values import LAST_PORT, parse_network
 
 Network = IPv4Network | IPv6Network
 Ranges = tuple[tuple[int, int], ...]  # sorted, with both ends included, without overlaps
@@ -25,7 +25,6 @@ GUEST_DEVICE = r"(cali|tap|vnet|virbr|docker|podman|lxc|veth|br-[0-9a-f]{12})"
 
 _PORT = re.compile(r"(\d{1,5})(?:-(\d{1,5}))?/(tcp|udp)")
 _NAME = re.compile(r"[a-z][a-z0-9-]{0,9}")  # firewalld's policy names, `nornir-NAME`, have at most 17 characters
-_LAST_PORT = 65535
 
 
 @dataclass(frozen=True)
@@ -124,15 +123,15 @@ def _parse_port(text: str) -> tuple[str, int, int]:
         names = ", ".join([*PORT_SETS, *PORTLESS_PROTOCOLS])
         raise UsageError(f"ports: {text!r} is not valid. Write 3306/tcp, 5900-5999/tcp, or one of {names}.")
     first, last = int(found[1]), int(found[2] or found[1])
-    if not 1 <= first <= last <= _LAST_PORT:
-        raise UsageError(f"ports: {text!r} is not valid. Ports are 1 to {_LAST_PORT}, with the lower port first.")
+    if not 1 <= first <= last <= LAST_PORT:
+        raise UsageError(f"ports: {text!r} is not valid. Ports are 1 to {LAST_PORT}, with the lower port first.")
     return found[3], first, last
 
 
 def _parse_sources(texts: Iterable[str]) -> tuple[Network, ...]:
     """Parse networks. Drop those that are a part of another one."""
     try:
-        networks = {ip_network(without_zone(text)) for text in texts}
+        networks = {parse_network(text) for text in texts}
     except ValueError as error:
         raise UsageError(f"sources: {error}. Write an address or a network, such as 10.0.32.0/24.") from error
 

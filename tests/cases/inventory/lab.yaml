@@ -17,7 +17,7 @@ problems:
   - 'hosts.yaml:4: lb1: lab.nics.host0: wrong key: expected an interface name: a letter, then up to 14 letters, digits, ''-'' or ''_'', and not host0, found ''host0'''
   - 'hosts.yaml:4: lb1: lab.nics.a b: wrong key: expected an interface name: a letter, then up to 14 letters, digits, ''-'' or ''_'', and not host0, found ''a b'''
   - 'hosts.yaml:4: lb1: lab.disk: unknown key. Did you mean ''disk_mib''?'
-  - 'defaults.yaml:1: hostname: expected text, found 7'
+  - 'defaults.yaml:1: hostname: expected text, found 7. Put it in quotes'
   - 'defaults.yaml:6: lab.name: expected a lab name: a lowercase letter, then up to 7 lowercase letters or digits, found ''demo-lab'''
   - 'defaults.yaml:7: lab.network: ''dat'' is not declared under ''networks''. Did you mean ''data''?'
 warnings:

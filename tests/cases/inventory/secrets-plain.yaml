@@ -1,9 +1,9 @@
-fact: a password in plain text is a warning, a number or a reference without its tag is an error, and no message repeats the value
+fact: a password in plain text is a warning, a list or a reference without its tag is an error, and no message repeats the value
 hosts: |
   db1: {hostname: 10.77.0.11, groups: [db], password: hunter2hunter2}
   db2: {hostname: 10.77.0.12, groups: [db], password: abc}
   db3: {hostname: 10.77.0.13, groups: [db], password: 'env:LOGIN', data: {galera: {root_password: 'env:ROOT'}}}
-  lb1: {hostname: 10.77.0.21, groups: [loadbalancer], connection_options: {ssh: {password: 12345678}}}
+  lb1: {hostname: 10.77.0.21, groups: [loadbalancer], connection_options: {ssh: {password: [12345678]}}}
 groups: |
   db:
     data:

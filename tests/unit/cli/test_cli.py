@@ -170,7 +170,7 @@ def test_a_secret_is_never_shown(place: Path, monkeypatch: pytest.MonkeyPatch, c
         (["run"], "Name a chain or task: nornir-stack run NAME."),
         (["run", "made.from"], "Unknown chain or task 'made.from'"),
         (["run", FORM, "bda=db1"], "unknown parameter 'bda'. Did you mean 'bad'?"),
-        (["run", FORM, "changes=perhaps"], "changes=perhaps: input should be a valid boolean"),
+        (["run", FORM, "changes=perhaps"], "changes=perhaps: expected true or false"),
         (["run", FORM, "--limit", "db9"], "Unknown host or role 'db9'. Did you mean"),
         (["run", FORM, "-i", "/nowhere"], "The inventory '/nowhere' does not exist"),
         (["run", FORM, "--json", "/nowhere/r.json"], "Cannot write /nowhere/r.json: No such file or directory"),

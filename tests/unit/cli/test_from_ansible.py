@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from nornir_stack.cli.main import main
+from nornir_stack.importers.ansible import convert
 from nornir_stack.inventory import load
 
 pytestmark = pytest.mark.heavy
@@ -50,6 +51,21 @@ KEY = {"ssh": {"extras": {"client_keys": ["~/.ssh/app"]}}}
 @pytest.fixture(autouse=True)
 def _ansible(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}")
+
+
+def test_both_names_of_a_variable_have_the_order_of_ansible():
+    """The order is that of `vars` in the documentation of Ansible's ssh plugin."""
+    variables = {"ansible_ssh_host": "b", "ansible_host": "a", "ansible_ssh_port": "2", "ansible_port": "1"}
+    data = convert({"_meta": {"hostvars": {"elm": variables}}, "ungrouped": {"hosts": ["elm"]}}, "a test")
+    assert (data.hosts["elm"]["hostname"], data.defaults["port"]) == ("b", 2)
+
+
+def test_nothing_is_dropped_in_silence(tmp_path, capsys):
+    (tmp_path / "hosts.yaml").write_text("web: {hosts: {elm: {ansible_port: 22x}}, var: {ansible_user: ops}}")
+    assert main(["init", str(tmp_path / "new"), "--from-ansible", str(tmp_path / "hosts.yaml")]) == 2
+    out, err = capsys.readouterr()
+    assert "unexpected key (var)" in out
+    assert "port: expected a whole number, found '22x'" in err
 
 
 def entry(host: Any) -> dict[str, Any]:

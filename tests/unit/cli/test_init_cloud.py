@@ -138,13 +138,16 @@ def test_names_that_the_cloud_needs(tmp_path: Path, machine: Mock, capsys: pytes
     """The cloud and the machine get another name if theirs is that of a VM. The machine may have that of a group."""
     assert main(["init", str(tmp_path / "cloud"), "--cloud"]) == 0
     inventory = load(tmp_path / "cloud/inventory").inventory
-    assert {*inventory.groups, *inventory.hosts, "backups", "control2", "control3"} == TAKEN_NAMES | {"my-cloud", "host1"}
+    assert {*inventory.groups, *inventory.hosts, "backups", "control2", "control3", "everyone"} == TAKEN_NAMES | {
+        "my-cloud",
+        "host1",
+    }
     machine.return_value = replace(SERVER, name="control1")
     assert main(["init", str(tmp_path / "shop"), "--cloud"]) == 0
     assert "hostnamectl set-hostname host1" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("name", sorted(TAKEN_NAMES - {"control1", "control2", "control3", "instance1", "backups"}))
+@pytest.mark.parametrize("name", sorted(TAKEN_NAMES - {"control1", "control2", "control3", "instance1", "backups", "everyone"}))
 def test_a_machine_with_the_name_of_a_group_keeps_it(tmp_path: Path, machine: Mock, name: str) -> None:
     """The group still has its own hosts."""
     machine.return_value = replace(SERVER, name=name)
@@ -155,6 +158,18 @@ def test_a_machine_with_the_name_of_a_group_keeps_it(tmp_path: Path, machine: Mo
         ["control1"],
         [name],
     )
+
+
+@pytest.mark.parametrize("name", ["2027", "облако", "DB", "Control1", "everyone", "a..b", "x" * 70])
+def test_a_folder_that_gives_no_name(tmp_path, machine, name):
+    assert main(["init", str(tmp_path / name), "--cloud"]) == 0
+    assert "my-cloud" in load(tmp_path / name / "inventory").require().inventory.hosts
+
+
+@pytest.mark.parametrize(("size", "written"), [("200", "200G"), ("200 GiB", "200G"), ("1.5T", "1536G")])
+def test_the_disk_is_a_size(tmp_path, machine, size, written):
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--disk", size]) == 0
+    assert f"file_size: {written}" in "".join(file.read_text() for file in (tmp_path / "shop/inventory").glob("*.yaml"))
 
 
 def test_a_name_with_dots_is_the_dns_name(tmp_path: Path) -> None:
@@ -265,6 +280,7 @@ def test_a_real_machine_is_read(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("options", "text"),
     [
+        (["--cloud", "--backups", "192.0.2.010:/backups"], "is not an address or a host name"),
         (["--cloud", "--memory", "8"], "needs 12 GiB, found 8"),
         (["--cloud", "--disk", "much"], "--disk: expected a number of GiB, found 'much'"),
         (["--cloud", "--public-addresses", "203.0.113.5", "--uplink", "routed"], "Choose nat."),

@@ -224,3 +224,65 @@ KEYS = ["elm: ", "data: ", "groups: ", "password: ", "port: ", "system: ", "conn
 def test_any_text_gives_an_inventory_or_problems(text):
     with TemporaryDirectory() as folder:
         read(Path(folder), f"elm:\n  {text}", defaults=text)
+
+
+@pytest.mark.parametrize("text", ["123456", "0x1F", "1_000", "12e3", "true", "2027-01-08"])
+def test_logins_and_groups_stay_as_written(tmp_path, text):
+    hosts = f"elm: {{hostname: 192.0.2.5, username: {text}, password: {text}, groups: [{text}]}}"
+    host = read(tmp_path, hosts, groups=f"{text}: {{}}").require().inventory.hosts["elm"]
+    assert (host.username, host.password, host.groups[0].name) == (text, text, text)
+
+
+@pytest.mark.parametrize(
+    ("text", "value", "is_doubtful"),
+    [
+        ("10.000", "10.000", False),
+        ("2027-01-08", "2027-01-08", False),
+        ("1_000", 1000, False),
+        ("0x8086", 32902, True),
+        ("12e3", 12000, True),
+    ],
+)
+def test_an_option_that_looks_like_a_number(tmp_path, text, value, is_doubtful):
+    loaded = read(tmp_path, f"elm: {{hostname: elm, data: {{config: {{files: {{/a: {{b: {{c: {text}}}}}}}}}}}}}").require()
+    assert settings_of(loaded.inventory.hosts["elm"], ConfigSettings).files["/a"]["b"]["c"] == value
+    assert ("put text in quotes" in texts(loaded.near_misses)) == is_doubtful
+
+
+def test_settings_take_switches_and_durations(tmp_path):
+    loaded = member(tmp_path, "{tls: NO, join_timeout: 30m, address: null}").require()
+    settings = settings_of(loaded.inventory.hosts["elm"], Galera)
+    assert (settings.tls, settings.join_timeout, str(settings.address)) == (False, 1800, "192.0.2.5")
+
+
+@pytest.mark.parametrize(
+    ("entry", "message"),
+    [
+        ("hostname: 0x7f.1", "expected an IP address"),
+        ("port: 022", "write 22"),
+        ("connection_options: {ssh: {extras: {connect_timeout: true}}}", "is not a duration"),
+        ("data: {skip: n}", "would be a reason to skip"),
+        ("password: \u201c!secret env:APP\u201d", "would itself become the password"),
+        ("data: {system: {ntp_servers: [192.0.2.010]}}", "write 192.0.2.10"),
+        ("data: {networking: {routes: [{to: 10.1.0.0, via: 192.0.2.1}]}}", "has no prefix length"),
+        ("data: {networking: {routes: [{to: default, via: 1}]}}", "expected an IP address, found '1'"),
+        ("data: {networking: {links: {eth0: {addresses: [5]}}}}", "expected an address such as"),
+    ],
+)
+def test_a_doubtful_value_is_refused(tmp_path, entry, message):
+    assert message in texts(read(tmp_path, f"elm: {{{entry}}}").problems)
+
+
+@pytest.mark.parametrize(
+    ("entry", "message"),
+    [
+        ("username: dep\u00adloy", "invisible soft hyphen"),
+        ("username: null", "the host inherits"),
+        ("groups: [hypervisors]", "Did you mean 'hypervisor'?"),
+        ("groups: [routers], platform: null", None),
+    ],
+)
+def test_a_likely_mistake_is_a_warning(tmp_path, entry, message):
+    groups = "{hypervisors: {}, routers: {}}"
+    loaded = read(tmp_path, f"elm: {{hostname: elm, {entry}}}", groups=groups, defaults="username: root").require()
+    assert message in texts(loaded.warnings) if message else not loaded.warnings

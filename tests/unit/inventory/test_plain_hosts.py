@@ -84,7 +84,7 @@ def test_init_writes_plain_hosts(tmp_path):
     }
 
 
-@pytest.mark.parametrize("hosts", ["", "a,,b", "a:0", "a b", "2001:db8::1", "a,root@a"])
+@pytest.mark.parametrize("hosts", ["", "a,,b", "a:0", "a b", "2001:db8::1", "a,root@a", "a,A", "everyone", "192.0.2.010"])
 def test_init_writes_nothing_for_a_wrong_list(tmp_path, hosts):
     """The command can simply be repeated."""
     assert main(["init", str(tmp_path / "new"), "--hosts", hosts]) == 2
