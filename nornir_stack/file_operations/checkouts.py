@@ -15,7 +15,7 @@ from nornir_stack.text import format_diff, parse_lists, shorten_list
 
 _READ = files.PATH_FUNCTIONS + read_script("git.sh", "read_checkout.sh")
 _CHECK_OUT = files.PATH_FUNCTIONS + read_script("git.sh", "check_out.sh")
-_COMMIT = re.compile(r"[0-9a-f]{40}")
+_COMMIT = re.compile(r"[0-9a-fA-F]{40}")
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ def check_out(node: Node, repository: str, path: str, *, revision: str, owner: s
         node.host_files.change(description, lambda: None, diff=format_diff(path, added=[revision]), path="")
         return Checkout("", "", changed=True)
     _require_own_checkout(node, path, repository, facts)
-    commit = _find_commit(repository, name, facts["reference"]) if name else revision
+    commit = _find_commit(repository, name, facts["reference"]) if name else revision.lower()
     before = "".join(facts["head"])
     if before == commit:
         if facts["edited"]:

@@ -21,6 +21,8 @@ else
     unzip -q "$archive" -d "$new" </dev/null
     find "$new" ! -type l -perm /022 -exec chmod go-w -- {} + # unzip ignores the umask
 fi
+# tar takes a short file of any kind for an empty archive.
+[ -n "$(ls -A -- "$new")" ] || refuse "$1 is empty, or is not a tar or zip archive. Check the file."
 [ -z "$(find "$new" -type b -o -type c)" ] || refuse "$1 has device files, which would open a device to their owner. Remove them."
 if [ "$3" = yes ]; then
     [ "$(find "$new" -mindepth 1 -maxdepth 1 -printf %y)" = d ] ||

@@ -11,6 +11,6 @@ while [ -n "$below" ]; do
 done
 resolve "$1"
 enter "$path"
-chmod -- "${2:-0755}" .
+if [ -n "$2" ]; then chmod -- "00$2" .; else chmod 0755 .; fi # with five digits, an inherited set-group-ID bit goes too
 if [ -n "$3" ]; then chown -- "$3" .; fi
 if [ -e /sys/fs/selinux/enforce ] && command -v restorecon >/dev/null; then restorecon -- "$path"; fi

@@ -11,4 +11,4 @@ else
     require_opened "$file" "$path"
 fi
 if [ -n "$3" ]; then chown -- "$3" "$file"; fi
-if [ -n "$2" ]; then chmod -- "$2" "$file"; fi
+if [ -n "$2" ]; then chmod -- "00$2" "$file"; fi # with fewer than five digits, a folder keeps its set-ID bits
