@@ -72,15 +72,16 @@ def hide_in_outputs(text: str) -> None:
     _parts.add(text)
 
 
-def contains_secret(text: str) -> bool:
+def contains_secret(text: str, *, escaped: bool = True) -> bool:
     """Tell whether the content of a file has a private key, or a secret that this process has revealed.
 
     A weak secret, such as `admin` or `node1`, can also be an ordinary word. So it counts only where a password is expected.
+    With `escaped`, the usual escaped forms of a secret count too.
     """
     if PRIVATE_KEY_MARKER.search(text):
         return True
     found = _index.update().find(text)
-    if any(_index.escaped.get(value) in _revealed for value in found):
+    if escaped and any(_index.escaped.get(value) in _revealed for value in found):
         return True
     for value in _revealed.intersection(found):
         if not is_weak(value):

@@ -70,7 +70,9 @@ def _find_writer() -> FrameType:
 
 def _known_words(task: Task, writer: FrameType) -> set[str]:
     """Return the words that existed before the task began."""
-    texts = [task.host.name, str(task.host.hostname), repr(task.host.extended_data()), repr(task.params)]
+    texts = [task.host.name, str(task.host.hostname), repr(task.host.extended_data())]
+    if not (task.parent_task and revealed_by(task.parent_task)):  # or else the arguments may come from a secret
+        texts.append(repr(task.params))
     for frame in takewhile(_is_users, frames_from(writer)):
         texts += linecache.getlines(frame.f_code.co_filename)
         texts.append(repr(frame.f_code.co_consts))  # code from stdin has no file

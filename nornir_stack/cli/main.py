@@ -31,6 +31,7 @@ from nornir_stack.cli.output import (
 from nornir_stack.cli.parser import build
 from nornir_stack.errors import Interrupted, InventoryError, NornirStackError, UsageError
 from nornir_stack.execution.signals import handled_signals
+from nornir_stack.redaction import redact, redact_line
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
@@ -78,7 +79,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     if extra and args.command == "exec":
         _ask_for_quotes(parser, [args.script, *extra])
     if extra:
-        parser.error(f"unknown option {extra[0]}" + _hint(args, extra[0]))
+        parser.error(f"unknown option {redact_line(extra[0])}" + _hint(args, extra[0]))
     if args.version:
         print_line(f"nornir-stack {version()}")
         return 0
@@ -160,7 +161,7 @@ def version() -> str:
 
 
 def _ask_for_quotes(parser: ArgumentParser, words: Iterable[str]) -> None:
-    parser.error(f"Quote the command: nornir-stack exec {shlex.quote(' '.join(words))}")
+    parser.error(f"Quote the command: nornir-stack exec {redact(shlex.quote(' '.join(words)))}")
 
 
 def _hint(args: Namespace, option: str) -> str:

@@ -196,7 +196,7 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
     if not _mode_bits(path, mode or (now.mode if now else "644")) & _OTHERS:
         return mode
     is_secret = isinstance(content, Secret) or (isinstance(content, SecretText) and content.is_private and not mode)
-    if not is_secret and not _has_secret(reveal(content)):
+    if not is_secret and not _has_secret(reveal(content), escaped=not mode):
         return mode
     if mode:
         raise UsageError(f"{path} has a secret, and mode {mode} lets all users read it. Use 0600, or 0640 with a group.")
@@ -210,10 +210,10 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
     return f"{int(now.mode, 8) & ~_OTHERS:04o}"
 
 
-def _has_secret(content: bytes) -> bool:
+def _has_secret(content: bytes, *, escaped: bool) -> bool:
     """Search in windows that overlap, because the text of a large content needs several times its memory."""
     windows = (content[start : start + DIFF_BYTES + _OVERLAP_BYTES] for start in range(0, len(content), DIFF_BYTES))
-    return any(contains_secret(window.decode("utf-8", "replace")) for window in windows)
+    return any(contains_secret(window.decode("utf-8", "replace"), escaped=escaped) for window in windows)
 
 
 def _mode_bits(path: str, mode: str) -> int:

@@ -143,3 +143,17 @@ def test_the_script_around_a_task_can_reveal_the_secret(nr, tmp_path, value):
 
 def test_the_last_net_knows_escaped_forms():
     assert contains_secret(json.dumps(Secret(literal=VALUE).reveal()))
+
+
+def test_the_mode_of_the_task_wins(nr, tmp_path):
+    text = SPELLINGS["base64"](Secret(literal=VALUE).reveal())
+    result = run(nr, lambda node: node.write_file(f"{tmp_path}/file", text, mode="0644"))
+    assert (mode(tmp_path / "file"), added(result)) == (0o644, [MASK])
+
+
+def test_a_subtask_does_not_trust_its_arguments(nr, tmp_path):
+    def write(task, text):
+        Node(task).write_file(f"{tmp_path}/file", text)
+
+    run(nr, lambda node: node.task.run(write, text=hashlib.sha256(Secret(literal=VALUE).reveal().encode()).hexdigest()))
+    assert mode(tmp_path / "file") == 0o600
