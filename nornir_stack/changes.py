@@ -93,7 +93,8 @@ class Deadline:
         deadline: Monotonic time, or None.
         aborted: Set when the run is aborted.
         read_only: Refuse changes.
-        on_change: Called before each change.
+        on_change: Called before each change, or after one of `ChangeGate.attempt`.
+        confirms_changes: `on_change` decides whether a change may begin, so there are no attempts.
 
     Attributes:
         lock: Called before a real change. It raises if another run has the host. A chain has locked its hosts already.
@@ -106,10 +107,12 @@ class Deadline:
         aborted: Event | None = None,
         read_only: bool = False,
         on_change: Callable[[Change], None] | None = None,
+        confirms_changes: bool = False,
     ) -> None:
         self.deadline = deadline
         self.read_only = read_only
         self.on_change = on_change
+        self.confirms_changes = confirms_changes
         self.lock: Callable[[], None] = lambda: None
         self._aborted = aborted or _NEVER
         self._is_closed = False
@@ -143,6 +146,7 @@ class Deadline:
     def with_timeout(self, seconds: float | None, on_change: Callable[[Change], None] | None) -> Deadline:
         """Return an earlier deadline with another listener. It closes together with this one."""
         earlier = Deadline(deadline=self.deadline, aborted=self._aborted, read_only=self.read_only, on_change=on_change)
+        earlier.confirms_changes = self.confirms_changes
         earlier._later = self
         self._earlier.append(earlier)
         if self._is_closed:  # only now: another thread may close this deadline meanwhile
@@ -483,20 +487,52 @@ class ChangeGate:
             while self._log.before_change:
                 self._log.before_change.pop(0)()
             self._deadline.check(what)
-        SLOT.set(Slot())
-        self._log.changes.append(change)
-        if self._log.is_planning:
-            self._log.planned_changes.add(change)
-        elif self.dry_run and not path:
-            self.planned[_UNKNOWN_CHANGE] = True
-        if self._deadline.on_change:
-            self._deadline.on_change(change)
+        self._record(change)
         try:
             if self.dry_run:
                 return None
             done = send()
         finally:
-            if self._answers:
-                self._answers.changed_at = time.monotonic()
+            self._discard_answers()
         self._deadline.check_finished(what)
         return done
+
+    @property
+    def allows_attempts(self) -> bool:
+        """True in a real run in which nothing has to see a change before it is made, as `--ask` does."""
+        is_announced = self._consent or self._log.before_change or self._deadline.confirms_changes
+        return not (self.dry_run or self._deadline.read_only or is_announced)
+
+    def attempt(self, assumed: Change, send: Callable[[], Change | None]) -> None:
+        """Let the host decide whether it needs a change. Call this only if `allows_attempts` is true.
+
+        Args:
+            assumed: What the log has until the host answers. It stays if `send` raises.
+            send: Returns the change that the host has begun, or None.
+        """
+        self._deadline.check(assumed.description)
+        self._deadline.lock()
+        self._log.changes.append(assumed)
+        change: Change | None = assumed
+        try:
+            change = send()
+        finally:
+            self._log.changes.remove(assumed)
+            if change:
+                self._discard_answers()
+                self._record(change)
+        self._deadline.check_finished(assumed.description)
+
+    def _record(self, change: Change) -> None:
+        SLOT.set(Slot())
+        self._log.changes.append(change)
+        if self._log.is_planning:
+            self._log.planned_changes.add(change)
+        elif self.dry_run and not change.path:
+            self.planned[_UNKNOWN_CHANGE] = True
+        if self._deadline.on_change:
+            self._deadline.on_change(change)
+
+    def _discard_answers(self) -> None:
+        if self._answers:
+            self._answers.changed_at = time.monotonic()

@@ -8,9 +8,10 @@ from pathlib import Path
 
 from nornir.core.task import Task
 
-from nornir_stack.changes import ChangeGate, overlay_of
+from nornir_stack.changes import Change, ChangeGate, overlay_of
 from nornir_stack.commands import Command, Output
-from nornir_stack.remote_files import files
+from nornir_stack.connections.shell.connection import ShellConnection
+from nornir_stack.remote_files import attempts, files
 from nornir_stack.remote_files.batches import in_batches, run_together
 from nornir_stack.remote_files.files import FileState
 from nornir_stack.remote_files.plans import FileChange
@@ -21,6 +22,7 @@ CHANGE_SECONDS = 900.0
 LONG_SECONDS = 6 * 3600.0  # for a command that reads or loads a file of any size
 _MAX_LINKS = 40  # path_resolution(7)
 
+type Plan = Callable[[FileState | None], FileChange | None]
 type Describe = Callable[[Output], list[str]]
 
 
@@ -40,7 +42,7 @@ class HostFiles:
         gate: ChangeGate,
         *,
         run: Callable[[Command, float, Describe | None], Output],
-        connect: Callable[[], object],
+        connect: Callable[[], ShellConnection],
     ) -> None:
         self._task, self._gate, self._run, self._connect = task, gate, run, connect
         self._host = task.host.name
@@ -158,6 +160,43 @@ class HostFiles:
                 self.change(change.command.line, send if change is batch[-1] else _nothing, diff=change.diff, path=change.path)
                 self.note(change.path, change.now, change.then)
         return bool(planned)
+
+    def ensure(self, path: str, plan: Plan, plain: Command, *, ignore_pending: bool) -> bool:
+        """Read a file, and make the change that `plan` returns for its state. Return whether there was one.
+
+        Args:
+            path: Absolute.
+            plan: Gets the state.
+            plain: The command that `plan` has for a missing file, and for an outdated one of this library. If the run has the lock
+                of the host, the command travels with the read, which saves a round trip.
+            ignore_pending: As for `state`.
+        """
+        if not (self._gate.allows_attempts and self._has_lock(plain.line)):
+            return self.apply(plan(self.state(path, ignore_pending=ignore_pending, checksum=True)))
+        output = self._attempt(path, plan, plain)
+        if not output.ok:
+            files.check_output(self._host, attempts.without_content(output))
+        return attempts.has_begun(output) or self.apply(plan(attempts.old_state(output)))
+
+    def _has_lock(self, what: str) -> bool:
+        self._gate.check(what)
+        return bool(self._connect().locks)
+
+    def _attempt(self, path: str, plan: Plan, plain: Command) -> Output:
+        command = files.attempt_command(path, plain)
+        assumed = Change(plain.line, idempotent=True, path=path)
+        outputs = []
+
+        def send() -> Change | None:
+            output = self._run(command, CHANGE_SECONDS, attempts.describe)
+            outputs.append(replace(output, command=plain))
+            if not attempts.has_begun(output):
+                return None
+            planned = plan(attempts.old_state(output)) if output.ok else None
+            return replace(assumed, diff=planned.diff) if planned else assumed
+
+        self._gate.attempt(assumed, send)
+        return outputs[0]
 
     def note(self, path: str, now: FileState | None, then: FileState | None) -> None:
         """In a dry run, note the new state of a file under all its known names. If a link is removed, its target stays."""

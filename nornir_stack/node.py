@@ -21,7 +21,8 @@ from nornir_stack.large_files import write_large
 from nornir_stack.output_lines import OutputLines
 from nornir_stack.peers import require_no_peers
 from nornir_stack.remote_files import batches, files, ini
-from nornir_stack.remote_files.plans import plan_directory, plan_removal, plan_write
+from nornir_stack.remote_files.attempts import plain_directory, plain_write
+from nornir_stack.remote_files.plans import FileChange, plan_directory, plan_removal, plan_write
 from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
 from nornir_stack.rollback.login import guard_logins
@@ -363,6 +364,14 @@ class Node:
             return write_large(
                 self.host_files, path, content, mode=mode, owner=owner, backup=backup, ignore_pending=ignore_pending
             )
+        has_reveals = trace_reveals(self.task, content, None) is not content
+        plain = None if backup or has_reveals else plain_write(path, content, mode=mode, owner=owner)
+        if plain:
+
+            def plan(state: files.FileState | None) -> FileChange | None:
+                return plan_write(path, files.require_regular(self.name, path, state), content, mode=mode, owner=owner)
+
+            return self.host_files.ensure(path, plan, plain, ignore_pending=ignore_pending)
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=max(size, files.DIFF_BYTES))
         content = trace_reveals(self.task, content, _content_of(now))
         return self.host_files.apply(plan_write(path, now, content, mode=mode, owner=owner, backup=backup))
@@ -418,10 +427,13 @@ class Node:
 
     def make_directory(self, path: str, *, mode: str = "", owner: str = "", ignore_pending: bool = False) -> bool:
         """Create a directory and its parents, or set its mode and owner. Return whether anything differed."""
-        now = self.host_files.state(path, ignore_pending=ignore_pending)
-        if now is not None and now.kind != "directory":
-            raise UsageError(f"{self.name}: {path} is not a directory but a {now.kind}.")
-        return self.host_files.apply(plan_directory(path, now, mode=mode, owner=owner))
+
+        def plan(now: files.FileState | None) -> FileChange | None:
+            if now is not None and now.kind != "directory":
+                raise UsageError(f"{self.name}: {path} is not a directory but a {now.kind}.")
+            return plan_directory(path, now, mode=mode, owner=owner)
+
+        return self.host_files.ensure(path, plan, plain_directory(path, mode=mode, owner=owner), ignore_pending=ignore_pending)
 
     @_changes_a_file
     def remove_file(self, path: str) -> bool:

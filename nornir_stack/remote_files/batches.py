@@ -42,7 +42,7 @@ def in_batches[T](items: Iterable[T], size_of: Callable[[T], int]) -> Iterator[l
 def run_together(commands: Sequence[Command], run: Callable[[Command], Output]) -> list[Output]:
     """Run commands of `sh` in their order, and return their outputs. A command that fails is the last one.
 
-    A command that has stdin must read all of it.
+    A command that has stdin must read exactly its bytes, because those of the next command follow.
     """
     if len(commands) == 1:
         return [run(commands[0])]
@@ -64,7 +64,7 @@ def _combine(commands: Sequence[Command], mark: str) -> Command:
         name = functions.setdefault(script, f"script{len(functions)}")
         call = shlex.join([name, *values])
         stdin = reveal(command.stdin)
-        calls.append(f"head -c {len(stdin)} | {call}" if stdin else f"{call} </dev/null")
+        calls.append(call if stdin else f"{call} </dev/null")
         inputs.append(stdin)
     definitions = "".join(f"{name}() (\n{script}\n)\n" for script, name in functions.items())
     label = f"{commands[0].line}, and {len(commands) - 1} more"

@@ -67,6 +67,7 @@ with_entries() {
 }
 
 prepare "$@"
-find "$stage/" -type f -exec sync -- {} +
+# Parallel calls share the commits of the file system's journal.
+find "$stage/" -type f -print0 | xargs -0 -r -n 32 -P 4 sync --
 move "$@"
 sync -- .

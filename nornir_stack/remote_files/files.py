@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import shlex
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
@@ -21,19 +22,28 @@ if TYPE_CHECKING:
     from nornir_stack.commands import Output
 
 
-_SET_ATTRIBUTES = read_script("paths.sh", "set_attributes.sh")
-_MAKE_DIRECTORY = read_script("paths.sh", "make_directory.sh")
-_READ_STATE = read_script("paths.sh", "store.sh", "checksum.sh", "read_state.sh")
+def _read_code(*names: str) -> str:
+    """Read scripts without their comments. They travel with each command, and bash reads them byte by byte."""
+    return re.sub(r"(?m)^ *(#.*)?\n", "", read_script(*names))
+
+
+_SET_ATTRIBUTES = _read_code("paths.sh", "set_attributes.sh")
+_MAKE_DIRECTORY = _read_code("paths.sh", "make_directory.sh")
+_READ_STATE = _read_code("paths.sh", "store.sh", "checksum.sh", "read_state.sh")
 _RECORD_FORMAT = StoredFormat("the record of its checksum")
 _SET_FORMAT = f"format={shlex.quote(_RECORD_FORMAT.format_text('', as_comment=True))}\n"
-_WRITE = _SET_FORMAT + "transferred=\n" + read_script("paths.sh", "store.sh", "write.sh")
-_INSTALL = _SET_FORMAT + read_script("paths.sh", "store.sh", "stage.sh", "checksum.sh", "check_transfer.sh", "write.sh")
-_CREATE = _SET_FORMAT + read_script("paths.sh", "store.sh", "stage.sh", "create.sh")
-_REMOVE = read_script("paths.sh", "store.sh", "remove.sh")
-PATH_FUNCTIONS = read_script("paths.sh")
-CHECKSUM_FUNCTION = read_script("checksum.sh")
-STAGE_FUNCTIONS = read_script("paths.sh", "stage.sh")
-RECEIVE_PIECE = STAGE_FUNCTIONS + read_script("receive_piece.sh")
+_WRITE = _SET_FORMAT + "transferred=\n" + _read_code("paths.sh", "store.sh", "write.sh")
+_INSTALL = _SET_FORMAT + _read_code("paths.sh", "store.sh", "stage.sh", "checksum.sh", "check_transfer.sh", "write.sh")
+_CREATE = _SET_FORMAT + _read_code("paths.sh", "store.sh", "stage.sh", "create.sh")
+_ATTEMPT = (
+    f"{_SET_FORMAT}{_read_code('paths.sh', 'store.sh', 'checksum.sh')}"
+    f"read_state() {{\n{_read_code('read_state.sh')}}}\n{_read_code('attempt.sh')}"
+)
+_REMOVE = _read_code("paths.sh", "store.sh", "remove.sh")
+PATH_FUNCTIONS = _read_code("paths.sh")
+CHECKSUM_FUNCTION = _read_code("checksum.sh")
+STAGE_FUNCTIONS = _read_code("paths.sh", "stage.sh")
+RECEIVE_PIECE = STAGE_FUNCTIONS + _read_code("receive_piece.sh")
 _OVERLAP_BYTES = 1 << 16  # more than the length of a secret
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
 _OTHERS = 0o007
@@ -172,6 +182,15 @@ def write_command(
     copy = now.copy if now and now.checksum and (backup or now.is_foreign) else ""
     words = (path, mode, owner, copy, str(len(content)), _checksum(content), HOST_FOLDER)
     return sh(_WRITE, *words, stdin=content, label=f"write {path}{_naming(copy)}")
+
+
+def attempt_command(path: str, change: Command) -> Command:
+    """Return the command that reads a file, and runs a `write_command` or `directory_command` if attempt.sh allows it."""
+    require_absolute(path)
+    _, _, script, _, *values = change.argv
+    label = f"{change.line}, if needed"
+    rest = script.replace(PATH_FUNCTIONS, "")  # _ATTEMPT has them
+    return sh(_ATTEMPT + rest, HOST_FOLDER, str(DIFF_BYTES), *values, stdin=change.stdin, label=label)
 
 
 def install_command(path: str, content: FileState, *, mode: str, owner: str, now: FileState | None, backup: bool) -> Command:

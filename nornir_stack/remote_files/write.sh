@@ -5,6 +5,7 @@
 # survives and the temporary file is deleted. Only root can read the temporary file until it has its final owner and mode.
 # After check_transfer.sh, the content is the file $transferred instead of stdin.
 set -e
+umask 077
 resolve "$1" || { echo "the folder of $1 does not exist" >&2; exit 1; }
 enter "${path%/*}"
 name=./${path##*/}
@@ -16,7 +17,7 @@ exec 3<"$temporary"
 new=/proc/self/fd/3
 require_opened "$new" "${path%/*}${temporary#.}"
 if [ -z "$transferred" ]; then
-    cat >"$new"
+    head -c "$5" >"$new"
     size=$(stat -L -c %s -- "$new")
     [ "$size" = "$5" ] || { echo "received $size of $5 bytes" >&2; exit 1; }
 fi
@@ -44,7 +45,7 @@ keep_copy "$name" "$4"
 find_store "$7"
 record=$store/written$path.sha256
 # If there is no space for it, the next change only keeps a copy too many.
-(umask 077 && { [ -d "${record%/*}" ] || mkdir -p -- "${record%/*}"; } && printf '%s%s  %s\n' "$format" "$6" "$path" >"$record") 2>/dev/null || :
+{ { [ -d "${record%/*}" ] || mkdir -p -- "${record%/*}"; } && printf '%s%s  %s\n' "$format" "$6" "$path" >"$record"; } 2>/dev/null || :
 mv -fT -- "$temporary" "$name" || {
     if mountpoint -q -- "$path" 2>/dev/null; then echo "$path is a mount point. Change the file that is mounted there, or unmount it." >&2; fi
     case $(lsattr -d -- "$path" 2>/dev/null | cut -d' ' -f1) in

@@ -204,7 +204,10 @@ class _Call:
         task = Task(request.function, _Nornir(self, state), request.dry_run, processors, request.name, **request.arguments)
         task.host = request.host
         end = None if request.timeout is None else self._started + request.timeout
-        set_deadline(task, Deadline(deadline=end, aborted=state.aborted, read_only=request.read_only, on_change=self._announce))
+        deadline = Deadline(
+            deadline=end, aborted=state.aborted, read_only=request.read_only, on_change=self._announce, confirms_changes=True
+        )
+        set_deadline(task, deadline)
         return task
 
     def _lock(self) -> None:

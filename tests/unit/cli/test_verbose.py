@@ -38,7 +38,7 @@ def test_vv_shows_commands_and_answers_without_secrets(place: Path, capsys: pyte
     err = capsys.readouterr().err
     for line in (f"db1 $ cat {place}/db1.conf", "db1: exit code 0 after ", f"    password = {MASK}", f"    free {MASK}"):
         assert line in err
-    assert f"db1 $ read {place}/db1.conf" in err
+    assert f"db1 $ write {place}/db1.conf, if needed" in err
     assert "s3cret-one" not in err
     assert "correct-horse" not in err
     assert not LOGGER.isEnabledFor(logging.DEBUG)
