@@ -25,7 +25,8 @@ from nornir_stack.tasks.galera.setup.certificates import (
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.restart_if_stale import is_stale
+from nornir_stack.tasks.system.services import check_restart, service
 
 ARBITRATOR = role("arbitrator")
 _PORT = "4567/tcp"
@@ -110,7 +111,8 @@ def deploy_garbd(task: Task, *, authority: Secret | None = None) -> Result[str]:
     if authority:
         user = node.read("systemctl", "show", "-p", "User", "--value", garbd.unit, ignore_pending=True).text or "root"
         write_member_certificate(node, authority, str(node.host.hostname), owner=user, reload=_restart_garbd)
-    if node.write_file(garbd.config, render_garb(with_library_tls(node, galera), addresses)):
+    has_changed = node.write_file(garbd.config, render_garb(with_library_tls(node, galera), addresses))
+    if has_changed or is_stale(node, garbd.unit, [garbd.config], ignore_pending=True):
         _restart_garbd(node)
     if node.gate.pending is None:  # in a dry run the unit may not be installed yet
         service(task, unit=garbd.unit, state="started", enabled=True)
@@ -118,7 +120,9 @@ def deploy_garbd(task: Task, *, authority: Secret | None = None) -> Result[str]:
 
 
 def _restart_garbd(node: Node) -> None:
-    node.change("systemctl", "try-restart", _garbd_of(node).unit, idempotent=True)
+    unit = _garbd_of(node).unit
+    node.change("systemctl", "try-restart", unit, idempotent=True)
+    check_restart(node, unit)
 
 
 def _garbd_of(node: Node) -> Arbitrator:

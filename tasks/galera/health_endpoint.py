@@ -16,6 +16,7 @@ from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.loadbalancer.haproxy_config import endpoint
 from nornir_stack.tasks.loadbalancer.settings import check_ports, load_balancers
 from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.tasks.system.sysctl import sysctl
 from nornir_stack.tasks.system.templates import render
@@ -82,6 +83,7 @@ def health_endpoint(task: Task) -> Result[tuple[int, ...]] | Result[None]:
     node.write_file(SCRIPT, _render_file("galera-health", values), mode="0755")
     service_changed = node.write_file(f"{UNIT_FOLDER}/galera-health@.service", _render_file("galera-health@.service", values))
     socket_changed = node.write_file(f"{UNIT_FOLDER}/{SOCKET}", _render_file(SOCKET, values))
+    socket_changed = socket_changed or is_stale(node, SOCKET, [f"{UNIT_FOLDER}/{SOCKET}"], ignore_pending=True)
     if service_changed or socket_changed:
         node.change("systemctl", "daemon-reload", idempotent=True)
     if socket_changed:

@@ -9,6 +9,7 @@ from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.disk_usage import FULL_PERCENT, disk_usage, full_disk_problems
 from nornir_stack.tasks.maintenance.rotate_logs import LogFile, configure_rotations, parse_size, rotate_logs
 from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.tasks.system.restart_if_stale import is_stale
 
 JOURNAL = "/etc/systemd/journald.conf.d/90-nornir-stack.conf"
 
@@ -72,7 +73,7 @@ def journal_limits(task: Task, *, max_use: Size | str, keep_free: Size | str = "
         raise RefusedError(f"{node.name}: journald reads {'; '.join(later)} after our file {JOURNAL}. Remove these lines.")
     if node.file_state(JOURNAL.rpartition("/")[0]) is None:
         node.make_directory(JOURNAL.rpartition("/")[0])
-    if node.write_file(JOURNAL, f"[Journal]\n{wanted}"):
+    if node.write_file(JOURNAL, f"[Journal]\n{wanted}") or is_stale(node, "systemd-journald", [JOURNAL]):
         node.change("systemctl", "restart", "systemd-journald", idempotent=True)
         node.change("journalctl", "--rotate", f"--vacuum-size={parse_size(max_use)}", idempotent=True)
     return node.result(lambda: _journal_size(node))

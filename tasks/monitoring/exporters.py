@@ -14,7 +14,8 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.metrics_clients import metrics_clients
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import service, service_status
+from nornir_stack.tasks.system.restart_if_stale import is_stale
+from nornir_stack.tasks.system.services import check_restart, service, service_status
 from nornir_stack.tasks.system.templates import render
 
 NODE_PORT = 9100
@@ -106,9 +107,10 @@ def install_program(task: Task, program: Program, *, clients: tuple[str, ...], f
     packages(task, present=[program.name], no_start=True)  # creates the user who reads the files
     for path, text in (files or {}).items():
         written.append(node.write_file(path, text, mode="0640", owner="root:prometheus", ignore_pending=True))
-    if is_running and any(written):
+    if is_running and (any(written) or is_stale(node, unit, [drop_in, *(files or ())], ignore_pending=True)):
         node.change("systemctl", "daemon-reload", idempotent=True)
         node.change("systemctl", "try-restart", unit, idempotent=True)
+        check_restart(node, unit)
     node.run_task(service, unit=unit, state="started", enabled=True)
     return True
 

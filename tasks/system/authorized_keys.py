@@ -45,10 +45,12 @@ def authorized_keys(
 
     Args:
         user: An existing user of the host.
-        keys: Lines as in authorized_keys, with optional options and comment. They replace those of the same key.
+        keys: Lines as in authorized_keys, with optional options and comment. They replace those of the same key. An entry
+            may be the text of a file with several keys.
         revoked: Keys to remove, whatever options and comment they have. Open sessions stay.
         exclusive: Remove all other keys.
     """
+    keys, revoked = split_keys(keys), split_keys(revoked)
     if set(map(parse_public_key, keys)) & set(map(parse_public_key, revoked)):
         raise UsageError("A key cannot be both in keys and in revoked.")
     if exclusive and not keys:
@@ -131,6 +133,17 @@ def key_files(option: str, user: str, home: str) -> list[str]:
     values = {"%h": home, "%u": user, "%%": "%"}
     paths = [re.sub("%[hu%]", lambda token: values[token[0]], word) for word in option.split() or [".ssh/authorized_keys"]]
     return [path if path.startswith("/") else f"{home}/{path}" for path in paths]
+
+
+def split_keys(texts: Sequence[str]) -> list[str]:
+    """List the keys of texts, without comments and empty lines. Raise UsageError for another line, and for a text without a key."""
+    keys = []
+    for text in texts:
+        lines = [line for line in map(str.strip, text.split("\n")) if line and not line.startswith("#")]
+        for line in lines or [""]:
+            parse_public_key(line)
+        keys += lines
+    return keys
 
 
 def parse_public_key(line: str) -> tuple[str, str]:

@@ -3,7 +3,10 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
+from nornir_stack.tasks.system.services import read_unit
+from nornir_stack.tasks.system.units import load_unit, write_unit_file
 
+_UNIT_TYPES = (".service", ".socket", ".timer", ".path", ".mount", ".target")  # a name such as php8.4-fpm has a dot too
 # systemd.unit(5): RequiresMountsFor= starts the mount first, if systemd has a mount unit for the path. Without one (no line in
 # fstab, a container) only the assertion helps. It fails the start. A Condition would skip the start and report success.
 _DROP_IN = """\
@@ -24,10 +27,9 @@ def require_mount(task: Task, *, unit: str, path: str) -> Result[None]:
         path: The mount point.
     """
     node = Node(task)
-    name = unit if "." in unit else f"{unit}.service"
+    name = unit if unit.endswith(_UNIT_TYPES) else f"{unit}.service"
     path = path.rstrip("/") or "/"
-    directory = f"/etc/systemd/system/{name}.d"
-    node.make_directory(directory)
-    if node.write_file(f"{directory}/50-nornir-stack-mount.conf", _DROP_IN.format(unit=name, path=path)):
-        node.change("systemctl", "daemon-reload", idempotent=True)
+    write_unit_file(node, f"{name}.d/50-nornir-stack-mount.conf", _DROP_IN.format(unit=name, path=path))
+    if not node.gate.pending:
+        load_unit(node, read_unit(node, name), has_changed=False)
     return node.result()

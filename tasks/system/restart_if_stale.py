@@ -6,11 +6,10 @@ from datetime import UTC, datetime
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, UsageError, continues_dry_run, read_script, sh
-from nornir_stack.tasks.system.services import MIN_UPTIME, UnitState, reload_service, restart_unit, service
+from nornir_stack.tasks.system.services import MIN_UPTIME, UnitState, reload_note, reload_service, restart_unit, service
 
 _TIMES = read_script("written_times.sh", "unit_and_file_times.sh")
 _RELOAD_TIMES = read_script("written_times.sh", "reload_and_file_times.sh")
-_RELOADS = "/run/nornir-stack-reloads"  # systemd forgets when a unit was reloaded. After a boot its start counts
 
 
 @continues_dry_run
@@ -32,7 +31,7 @@ def restart_if_stale(
     if relative := [path for path in files if not path.startswith("/")]:
         raise UsageError(f"files: {relative[0]!r} is not an absolute path.")
     node = Node(task)
-    stale = is_stale(node, unit, files) and not (reload and _has_reloaded(node, unit, files))
+    stale = is_stale(node, unit, files, reload=reload)
     earlier = len(node.gate.changes)
     state = service(task, unit=unit, state="started", enabled=True, min_uptime=min_uptime).value
     started = any("systemctl start" in change.description for change in node.gate.changes[earlier:])
@@ -40,29 +39,24 @@ def restart_if_stale(
         return node.result(state)
     options = {} if min_uptime == MIN_UPTIME else {"min_uptime": min_uptime}  # a dry run may show them
     state = node.run_task(reload_service if reload else restart_unit, unit=unit, **options) or state
-    if reload:
-        note = sh('mkdir -p -- "${1%/*}" && touch -- "$1"', f"{_RELOADS}/{unit}", label=f"note the reload of {unit}")
-        node.change(note, idempotent=True)
     return node.result(state)
 
 
-def _has_reloaded(node: Node, unit: str, files: Sequence[str]) -> bool:
-    """Tell whether this task has reloaded a unit after the last write of its files."""
-    if any(map(node.would_change, files)):
-        return False
-    read = sh(_RELOAD_TIMES, f"{_RELOADS}/{unit}", *files, label=f"read when {unit} was reloaded")
-    reloaded, *written = map(float, node.read(read).lines)
-    return all(time < reloaded for time in written)
-
-
-def is_stale(node: Node, unit: str, files: Sequence[str]) -> bool:
-    """Tell whether a unit started before one of its files was written."""
+def is_stale(node: Node, unit: str, files: Sequence[str], *, reload: bool = False, ignore_pending: bool = False) -> bool:
+    """Tell whether a unit started before one of its files was written. With `reload`, a later `reload_service` counts too."""
     # In a dry run the times on the host are still those of the old files. `would_change` knows the other changes.
-    unchanged = not node.gate.pending
-    times = node.read(
-        sh(_TIMES, unit, *files, label=f"read the start of {unit} and the times of its files"), ignore_pending=unchanged
-    )
-    return started_before_change(times.stdout) or any(map(node.would_change, files))
+    ignore_pending = ignore_pending or not node.gate.pending
+    read = sh(_TIMES, unit, *files, label=f"read the start of {unit} and the times of its files")
+    times = node.read(read, ignore_pending=ignore_pending)
+    if any(map(node.would_change, files)):
+        return True
+    return started_before_change(times.stdout) and not (reload and _has_reloaded(node, unit, files))
+
+
+def _has_reloaded(node: Node, unit: str, files: Sequence[str]) -> bool:
+    read = sh(_RELOAD_TIMES, reload_note(unit), *files, label=f"read when {unit} was reloaded")
+    reloaded, *written = map(float, node.read(read, ignore_pending=True).lines)
+    return all(time < reloaded for time in written)
 
 
 def started_before_change(times: str) -> bool:

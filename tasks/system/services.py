@@ -30,6 +30,7 @@ SETTLE_SECONDS = 90
 MIN_UPTIME = 1.0  # seconds. Most programs have read their files and opened their ports by then
 _MOST_RESTARTS = 2  # systemd may restart a service that came up before something that it needs
 _START_SECONDS = 900.0
+_RELOADS = "/run/nornir-stack-reloads"  # systemd forgets when a unit was reloaded. After a boot its start counts
 _JOURNAL_LINES = "20"
 _RUNNING_STATES = frozenset({"active", "reloading", "refreshing"})
 _TRANSITION_STATES = frozenset({"activating", "deactivating", "reloading", "refreshing", "maintenance"})
@@ -201,7 +202,15 @@ def reload_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> 
         problem = "cannot reload its configuration" if current.running else f"is {current.active_state}"
         raise RefusedError(f"{node.name}: {unit} {problem}. Restart it instead.")
     run_systemctl(node, "reload", current)
+    if not node.dry_run:
+        note = sh('mkdir -p -- "${1%/*}" && touch -- "$1"', reload_note(unit), label=f"note the reload of {unit}")
+        node.connection.run(note, timeout=SETTLE_SECONDS).check()
     return node.result(lambda: _wait_for_unit(node, unit, "started", min_uptime=min_uptime))
+
+
+def reload_note(unit: str) -> str:
+    """Return the file whose time is that of the last `reload_service`."""
+    return f"{_RELOADS}/{unit.removesuffix('.service')}"
 
 
 def systemctl_verbs(
@@ -219,13 +228,13 @@ def systemctl_verbs(
         verbs.append("unmask --runtime" if unit.file_state == "masked-runtime" else "unmask")
     if state == "stopped" and (unit.running or unit.active_state == "activating"):
         verbs.append("stop")
-    if masked and (not unit.masked or unit.file_state == "masked-runtime"):
-        verbs.append("mask")
     # systemd does not show whether a masked unit is enabled, and cannot disable it. A static unit cannot be enabled.
     if enabled and unit.file_state not in {"enabled", "enabled-sysv", "static", "indirect", "generated", "alias"}:
         verbs.append("enable")
-    if enabled is False and not stays_masked and (unit.enabled or unit.masked):
+    if enabled is False and (unit.enabled or (unit.masked and not stays_masked)):
         verbs.append("disable --runtime" if unit.file_state == "enabled-runtime" else "disable")
+    if masked and (not unit.masked or unit.file_state == "masked-runtime"):
+        verbs.append("mask")
     if state == "started" and not unit.running:
         verbs.append("start")
     return tuple(verbs)
@@ -312,6 +321,12 @@ def wait_for_start(node: Node, name: str, min_uptime: float) -> UnitState:
         return _require_uptime(node, start)
     unchecked[name] = start
     return unit
+
+
+def check_restart(node: Node, name: str) -> None:
+    """Require that a service stays up after `systemctl try-restart`. One that was stopped need not run."""
+    if not node.dry_run and read_unit(node, name).active_state != "inactive":
+        wait_for_start(node, name, MIN_UPTIME)
 
 
 def _require_uptime(node: Node, start: _Start) -> UnitState:

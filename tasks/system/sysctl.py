@@ -30,6 +30,8 @@ def sysctl(task: Task, *, values: Mapping[str, str | int] | None = None, label: 
     desired = {sysctl_path(key): join_blanks(str(value)) for key, value in declared.items()}
     if not desired:
         raise UsageError("sysctl: no values. Set values=, or declare `system: sysctl` in the inventory.")
+    if not re.fullmatch(r"[\w.-]+", label):
+        raise UsageError(f"label: {label!r} is not a part of a file's name. Use only letters, digits and _ . -.")
     node = Node(task)
     path = f"/etc/sysctl.d/90-nornir-stack-{label}.conf"
     read_values = sh(_PROBE, *desired, label="read kernel settings")

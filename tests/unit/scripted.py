@@ -95,6 +95,8 @@ class ScriptedHost:
     def __post_init__(self) -> None:
         self.files["/etc/os-release"] = DEBIAN_13
         self.answer(FACTS_PROBE, self._facts)
+        self.answer("and the times of its files")  # no unit is older than its files
+        self.answer("note the reload of")
         self.answer(files._READ_STATE, self._read_file)
         self.answer(files._WRITE, self._write_file)
         self.answer(files._REMOVE, self._remove_file)

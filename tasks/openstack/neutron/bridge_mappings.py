@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, OVS_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import OVS_PLUGIN_INI
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
+from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import restart_unit
 
 AGENT_UNIT = "neutron-openvswitch-agent.service"
@@ -42,7 +43,8 @@ def bridge_mappings(task: Task, *, mappings: Mapping[str, str] | None = None) ->
         return node.result(value)
     path, value = plan_bridge_mappings(node, mappings)
     running = node.read("systemctl", "is-active", AGENT_UNIT, exit_codes=None, ignore_pending=True).ok
-    if edit_config(node, path, {"ovs": {"bridge_mappings": value}}) and running:
+    has_changed = edit_config(node, path, {"ovs": {"bridge_mappings": value}})
+    if running and (has_changed or is_stale(node, AGENT_UNIT, [path], ignore_pending=True)):
         node.run_task(restart_unit, unit=AGENT_UNIT)
     return node.result(value)
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Secret, UsageError, checked_by_login, continues_dry_run
-from nornir_stack.tasks.system.authorized_keys import authorized_keys, parse_public_key
+from nornir_stack.tasks.system.authorized_keys import authorized_keys, split_keys
 from nornir_stack.tasks.system.people.accounts import (
     Accounts,
     Group,
@@ -130,8 +130,7 @@ def _check_arguments(desired: DesiredUser, keys: Sequence[str], password_hash: o
             raise UsageError(f"{parameter}: {path!r} is not an absolute path without a colon.")
     if not _COMMENT.fullmatch(desired.comment or ""):
         raise UsageError("comment: write one line without a colon.")
-    for key in keys:
-        parse_public_key(key)
+    split_keys(keys)
     if keys and desired.system and not desired.home:
         raise UsageError("keys: a user for a service has no home for them. Set home and shell.")
     if password_hash is not None and not (isinstance(password_hash, Secret) and _HASH.fullmatch(password_hash.reveal())):

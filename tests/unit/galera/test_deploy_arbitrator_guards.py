@@ -8,6 +8,7 @@ from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator, deploy_garbd
 from nornir_stack.tasks.galera.remove_member import remove_member
 from tests.unit.fleets import fleet
 from tests.unit.galera.model_server import LEFTOVER
+from tests.unit.system.models import STALE
 
 if TYPE_CHECKING:
     from tests.unit.galera.model_cluster import NewCluster
@@ -80,3 +81,13 @@ def test_an_inventory_without_an_arbitrator(galera: NewCluster) -> None:
 def test_an_inventory_without_members(scripted: Script) -> None:
     """The arbitrator is not installed."""
     assert "No host has the role db" in scripted(fleet({"db": [], "arbitrator": ["arb1"]})).refusal(deploy_garbd)
+
+
+def test_a_lost_restart_of_an_arbitrator_is_made_up_for(galera: NewCluster) -> None:
+    """An earlier run has written its configuration."""
+    cluster = galera(*TWO, arbitrators=1)
+    cluster.succeed(deploy_arbitrator())
+    cluster.site["arb1"].answer("and the times of its files", STALE)
+    cluster.site.changes.clear()
+    cluster.succeed(deploy_arbitrator())
+    assert cluster.site.changes == ["arb1: systemctl try-restart garb.service"]

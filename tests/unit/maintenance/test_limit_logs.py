@@ -19,6 +19,7 @@ from nornir_stack.tasks.maintenance.rotate_logs import (
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import Systemd, run_script
 from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import STALE
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -175,3 +176,10 @@ def test_harmless_settings_and_messages_are_accepted(logs: Logs) -> None:
 def test_an_empty_size_truncates_nothing(logs: Logs) -> None:
     """It does not mean 0 bytes."""
     assert "size" in logs.site.refusal(bind(truncate_log, path=LOG, keep=""))
+
+
+def test_a_lost_restart_of_the_journal_is_made_up_for(logs: Logs) -> None:
+    """An earlier run has written the limits."""
+    logs.site.run(limit_logs())
+    logs.host.answer("and the times of its files", STALE)
+    assert "limits web1: systemctl restart systemd-journald" in logs.site.run(limit_logs()).changed

@@ -15,7 +15,7 @@ from tests.unit.fleets import fleet
 from tests.unit.galera.backed_up_cluster import BALANCER, Cluster
 from tests.unit.installed_host import InstalledHost
 from tests.unit.scripted import Reply, reasons
-from tests.unit.system.models import Apt
+from tests.unit.system.models import STALE, Apt
 
 if TYPE_CHECKING:
     from tests.unit.scripted import Script, Site
@@ -127,3 +127,14 @@ def test_a_package_does_not_start_its_program(site: Site, task: Any, package: st
     apt = Apt(site["mon1"])
     site.run(task, on=MON1)
     assert package in apt.not_started
+
+
+def test_a_lost_restart_of_an_exporter_is_made_up_for(site: Site) -> None:
+    """An earlier run has written its files. The exporter must stay up afterwards."""
+    site.run(node_exporter, on=MON1)
+    site["mon1"].answer("and the times of its files", STALE)
+    failed = "Id=exporter\nLoadState=loaded\nActiveState=failed\nSubState=failed\n"
+    site["mon1"].answer("try-restart", lambda _: site["mon1"].answer("read the state of prometheus-node", failed))
+    site["mon1"].answer("journal of")
+    assert "is failed after its start" in reasons(site.run(node_exporter, on=MON1))
+    assert "try-restart" in site.changes[-1]

@@ -18,6 +18,7 @@ ROCKY_9 = 'ID=rocky\nID_LIKE="rhel centos fedora"\nVERSION_ID="9.4"\n'
 _STOPPED = {"LoadState": "loaded", "ActiveState": "inactive", "SubState": "dead", "UnitFileState": "disabled"}
 RUNNING = {"ActiveState": "active", "UnitFileState": "enabled", "ActiveEnterTimestampMonotonic": "5000000"}
 MISSING = {"LoadState": "not-found", "UnitFileState": ""}
+STALE = "Thu 1970-01-01 00:00:10 UTC\n20\n"  # the start of a unit, and the later time of its file
 _EFFECTS = {
     "start": {"ActiveState": "active"},
     "restart": {"ActiveState": "active"},

@@ -45,6 +45,8 @@ def site(scripted):
         (system.user, {"user": "lee", "home": "lee"}, "", "absolute path"),
         (system.user, {"user": "lee", "comment": "a:b"}, "", "without a colon"),
         (system.user, {"user": "lee", "keys": ["ssh-rsa"]}, "", "not a public key"),
+        (system.user, {"user": "lee", "keys": ["# no key\n"]}, "", "not a public key"),
+        (system.user, {"user": "lee", "keys": [f"{NEW_KEY}\nssh-rsa"]}, "", "not a public key"),
         (system.user, {"user": "lee", "keys": [NEW_KEY], "system": True}, "", "has no home"),
         (system.user, {"user": "lee", "password_hash": Secret(literal="plain-password")}, "", "not the password itself"),
         (system.user, {"user": "lee", "remove_home": True}, "", "only valid with present=no"),
@@ -170,3 +172,21 @@ def test_rules_that_do_not_exist_need_no_login(site):
     """A second removal sends no timer."""
     assert site.run(bind(system.sudoers, label="old", present=False)).exit_code == 0
     assert list_verdicts(site) == []
+
+
+def test_a_file_may_have_several_keys(site):
+    """People have one for each of their machines."""
+    text = f"# laptop\r\n{OLD_KEY} a\r\n\r\n{NEW_KEY}\r\n"
+    assert site.run(bind(system.user, user="ops", keys=[text])).ok
+    assert site["db1"].files[KEYS_FILE] == f"{OLD_KEY} a\n{NEW_KEY}\n"
+    assert site.run(bind(system.authorized_keys, user="ops", revoked=[text])).ok
+    assert site["db1"].files[KEYS_FILE] == ""
+
+
+def test_a_new_user_takes_the_group_with_its_name(site):
+    """useradd would fail to create it again. The comment is one word of the command."""
+    with_user = ACCOUNTS + "local-user adm:1003:4::/home/adm:/bin/sh\n"
+    site["db1"].answer("useradd --", lambda _: site["db1"].answer("read the users and groups", with_user))
+    assert site.run(bind(system.user, user="adm", comment="O'Neil; $(id)")).ok
+    (create,) = site["db1"].commands("useradd --")
+    assert {"--gid=adm", "--no-user-group", "--comment=O'Neil; $(id)"} <= set(create.argv)

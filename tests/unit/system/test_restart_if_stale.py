@@ -14,7 +14,7 @@ from tests.unit.scripted import Reply
 
 START = "Thu 1970-01-01 00:00:10 UTC"
 RUNNING = "Id=app\nLoadState=loaded\nActiveState=active\nSubState=running\nUnitFileState=enabled\nCanReload=yes\n"
-RELOAD = ["web1: systemctl reload -- app", "web1: note the reload of app"]
+RELOAD = ["web1: systemctl reload -- app"]
 
 
 @pytest.fixture
@@ -46,6 +46,7 @@ def test_the_times_on_the_host_decide(site, written, reloaded, reload, changes):
     set_times(site, written=written, reloaded=reloaded)
     assert site.run(bind(system.restart_if_stale, unit="app", files=["/etc/app.conf"], reload=reload)).ok
     assert site.changes == changes
+    assert bool(site["web1"].commands("note the reload")) == (changes == RELOAD)
 
 
 def test_a_reload_that_failed_is_not_noted(site):
@@ -54,7 +55,7 @@ def test_a_reload_that_failed_is_not_noted(site):
     site["web1"].answer("systemctl reload", Reply(exit_code=1))
     site["web1"].answer("journal of")
     assert not site.run(bind(system.restart_if_stale, unit="app", files=["/etc/app.conf"], reload=True)).ok
-    assert site.changes == RELOAD[:1]
+    assert site["web1"].commands("note the reload") == []
 
 
 @pytest.mark.parametrize("watched", ["/etc/app/main.conf", "/etc/app", "/etc/"])

@@ -33,6 +33,7 @@ MASKED = replace(DOWN, load_state="masked", file_state="masked")
         (UP, {"state": "stopped", "enabled": False}, ("stop", "disable")),
         (DOWN, {"state": "stopped", "enabled": False}, ()),
         (UP, {"state": "stopped", "masked": True}, ("stop", "mask")),
+        (UP, {"state": "stopped", "enabled": False, "masked": True}, ("stop", "disable", "mask")),
         (MASKED, {"masked": True, "enabled": False}, ()),
         (MASKED, {"masked": False, "state": "started", "enabled": True}, ("unmask", "enable", "start")),
         (replace(DOWN, active_state="failed", sub_state="failed"), {"state": "started"}, ("start",)),

@@ -69,6 +69,8 @@ def site(scripted):
         (system.wait_for, {"url": "http://a:b@localhost"}, "write it as"),
         (system.wait_for, {"url": "http://localhost:port"}, "write it as"),
         (system.wait_for, {"port": 80}, "not ready after 60 s"),
+        (system.unit, {**SHOP, "min_uptime": -1}, "min_uptime"),
+        (system.sysctl, {"values": {"vm.swappiness": 1}, "label": "a/b"}, "label"),
         (system.reboot, {"timeout": 0}, "seconds"),
         (system.packages, {"present": ["shop=2.*"]}, "one version"),
         (system.packages, {"present": ["shop=1", "shop=2"]}, "both 1 and 2"),
@@ -248,3 +250,12 @@ def test_only_another_version_waits_for_its_turn(site, monkeypatch, installed, s
     site["web1"].answer("simulate apt-get")
     assert site.run(bind(system.packages, present=["shop=2"])).ok
     assert site.changes == [f"web1: {step}" for step in steps]
+
+
+def test_a_mount_is_required_even_after_an_interrupted_run(site):
+    """That run has written the file, but systemd has not read it. The dot is a part of the service's name."""
+    require = bind(system.require_mount, unit="php8.4-fpm", path="/srv")
+    assert site.run(require).ok
+    assert "/etc/systemd/system/php8.4-fpm.service.d/50-nornir-stack-mount.conf" in site["web1"].files
+    site["web1"].answer("--no-pager -p Id", f"Id=php8.4-fpm.service\n{RUNNING}\nNeedDaemonReload=yes")
+    assert site.run(require).changed == ("run web1: systemctl daemon-reload",)

@@ -12,6 +12,7 @@ from nornir_stack.tasks.web.deploy import deploy
 from tests.unit.fleets import fleet
 from tests.unit.installed_host import InstalledHost
 from tests.unit.scripted import reasons
+from tests.unit.system.models import STALE
 
 if TYPE_CHECKING:
     from tests.unit.scripted import Script, Site
@@ -75,3 +76,11 @@ def test_a_page_that_does_not_load_fails_the_run(site: Site) -> None:
     """Apache answers with an error."""
     site["web1"].answer("load the page", LOADED.replace("200", "500"))
     assert "page loads failed" in reasons(site.run(deploy()))
+
+
+def test_a_lost_reload_is_made_up_for(site: Site) -> None:
+    """An earlier run has written the configuration."""
+    site.run(apache, on=hosts("web1"))
+    site["web1"].answer("and the times of its files", STALE)
+    site["web1"].answer("was reloaded", "0\n20\n")
+    assert "run web1: systemctl reload -- apache2.service" in site.run(apache, on=hosts("web1")).changed
