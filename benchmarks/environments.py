@@ -16,6 +16,7 @@ PEERS = {  # the packages of each program in peers/
     "netmiko": "nornir==3.7.0 nornir-netmiko==1.0.1 netmiko==4.8.0",
     "pyinfra": "pyinfra==3.10.0",
     "ansible": "ansible-core==2.22.1",
+    "mitogen": "ansible-core==2.22.1 mitogen==0.3.54",
     "clustershell": "ClusterShell==1.10.1",
     "openssh": "",
 }

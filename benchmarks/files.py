@@ -1,9 +1,10 @@
-"""Compare the file tasks with pyinfra, rsync and scp. It needs the packages openssh-server and rsync.
+"""Compare the file tasks with pyinfra, Ansible with Mitogen, rsync and scp. It needs the packages openssh-server and rsync.
 
-    python -m benchmarks.files [site] [loop] [tree] [large]
+    python -m benchmarks.files [site] [loop] [tree] [large] [--rounds N]
 
 The hosts are loopback addresses of one sshd, so all of them share the processors and the disk of this machine. Each peer is a
-program in `peers/`. Its time includes the start and the logins, and its result is compared with the source.
+program in `peers/`. Its time includes the start and the logins, and its result is compared with the source. The programs
+take turns, and each figure is the median of the rounds.
 """
 
 import argparse
@@ -16,10 +17,12 @@ import signal
 import subprocess
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 from tempfile import TemporaryDirectory
 
 from benchmarks.delay import delayed
@@ -44,8 +47,8 @@ class Job:
 
 
 JOBS = {
-    "site": Job("4 folders, 20 rendered files, a tree of 100", ("pyinfra",), hosts=10, goal=1 / 3),
-    "loop": Job("the same, file by file", ("pyinfra",), hosts=10, goal=1 / 2),
+    "site": Job("4 folders, 20 rendered files, a tree of 100", ("pyinfra", "mitogen"), hosts=10, goal=1 / 3),
+    "loop": Job("the same, file by file", ("pyinfra", "mitogen"), hosts=10, goal=1 / 2),
     "tree": Job("10,000 files with one change", ("openssh",), hosts=1, goal=1.5),
     "large": Job("1 GB to three hosts", ("openssh",), hosts=3, goal=1.3, round_trip=0),
 }
@@ -55,28 +58,33 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended"))  # so that sshd ends, too
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("jobs", nargs="*", choices=list(JOBS))
-    names = parser.parse_args().jobs or list(JOBS)
+    parser.add_argument("--rounds", type=int, default=3)
+    arguments = parser.parse_args()
     if not shutil.which("rsync"):
         sys.exit("There is no rsync. Install the package rsync.")
     for folder in ("nornir_stack", "nornir_stack/tasks"):
         compileall.compile_dir(HERE.parent / folder, quiet=1)  # as pip does for the others
     print("| job | time, s | memory, MB | peer | its time, s | ratio | goal |\n" + "| --- " * 7 + "|")
-    for name in names:
-        compare(name, JOBS[name])
+    for name in arguments.jobs or JOBS:
+        compare(name, JOBS[name], arguments.rounds)
 
 
-def compare(name: str, job: Job) -> None:
+def compare(name: str, job: Job, rounds: int) -> None:
     """Print a row for each run and peer."""
+    figures: dict[str, dict[str, list[tuple[float, float]]]] = defaultdict(lambda: defaultdict(list))
     with TemporaryDirectory(dir="/var/tmp") as temporary:
         folder = Path(temporary)
         write_source(name, folder / "source")
         with serving(folder, job) as login:
-            ours = measure(OURS, name, folder, login)
-            for peer in job.peers:
-                for run, (theirs, _) in measure(peer, name, folder, login).items():
-                    seconds, memory = ours[run]
-                    cells = f"{seconds:.1f} | {memory:.0f} | {peer} | {theirs:.1f} | {seconds / theirs:.2f} | {job.goal:.2f}"
-                    print(f"| {job.title}{run} | {cells} |", flush=True)
+            for peer in (OURS, *job.peers) * rounds:
+                for run, figure in measure(peer, name, folder, login).items():
+                    figures[run][peer].append(figure)
+    for run, by_peer in figures.items():
+        seconds, memory = map(median, zip(*by_peer[OURS], strict=True))
+        for peer in job.peers:
+            theirs = median(duration for duration, _ in by_peer[peer])
+            cells = f"{seconds:.1f} | {memory:.0f} | {peer} | {theirs:.1f} | {seconds / theirs:.2f} | {job.goal:.2f}"
+            print(f"| {job.title}{run} | {cells} |", flush=True)
 
 
 def write_source(name: str, source: Path) -> None:
