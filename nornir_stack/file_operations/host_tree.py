@@ -70,18 +70,18 @@ def _parse(text: str) -> HostTree:
     for line in fields:
         checksum, _, name = line.partition("  ./")
         checksums[name] = checksum
-    top_device = ""
+    top_device = top_owner = top_group = ""
     for record, target in listing:
         letter, mode, owner, uid, group, gid, size, device, name = record.split("|", 8)
         if not name:
-            top_device = device
+            top_device, top_owner, top_group = device, owner, group
             continue
         tree.entries[name] = FileState(
             path=posixpath.join(tree.top, name),
             kind=_KINDS.get(letter, "special file"),
             mode=mode,
-            owner=owner,
-            group=group,
+            owner=owner or top_owner,
+            group=group or top_group,
             size=int(size),
             content=None,
             large=checksums.get(name, ""),

@@ -7,8 +7,11 @@ resolve "$1" && [ -e "$path" ] || exit 0
 enter "$path"
 shift
 printf '%s\0' "$path"
-entry='%y|%m|%u|%U|%g|%G|%s|%D|%P\0%l\0'
-find . -ignore_readdir_race "$@" -printf "$entry" -prune -o -printf "$entry" || exit 1
+# find(1) looks up the names of the owner for each entry, which takes most of its time. So they are left out if the folder has the same.
+owner=$(stat -c %u:%g .) || exit 1
+find . -ignore_readdir_race \( "$@" -prune -o -true \) \
+    \( ! -path . -uid "${owner%:*}" -gid "${owner#*:}" -printf '%y|%m||%U||%G|%s|%D|%P\0%l\0' \
+    -o -printf '%y|%m|%u|%U|%g|%G|%s|%D|%P\0%l\0' \) || exit 1
 printf '\0'
 # A file without a checksum counts as different, and the next step names the reason.
 { find . -ignore_readdir_race "$@" -prune -o -type f -print0 | LC_ALL=C grep -z -F -x -f /proc/self/fd/3 | xargs -0 -r sha256sum -z --; } 3<&0

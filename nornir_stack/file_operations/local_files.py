@@ -4,7 +4,11 @@ import hashlib
 import os
 import stat
 import time
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cached_property
 
 from nornir_stack.caching import shared_cache
 from nornir_stack.errors import UsageError
@@ -17,13 +21,30 @@ _SETTLED_SECONDS = 2.0  # the coarsest clock of a file system. A younger file ca
 
 @dataclass(frozen=True)
 class LocalFile:
-    """A regular file. `has_secret` is known only for a small one."""
+    """A regular file. It is read when `checksum` or `has_secret` is first needed. `version` changes with the content."""
 
     path: str
     size: int
-    checksum: str
     rights: int
-    has_secret: bool
+    version: tuple[int, int, int]
+    is_young: bool
+
+    @property
+    def checksum(self) -> str:
+        return self._summary[0]
+
+    @property
+    def has_secret(self) -> bool:
+        """False for a large file."""
+        return self._summary[1]
+
+    @cached_property
+    def _summary(self) -> tuple[str, bool]:
+        summarize = _summarize if self.is_young and self.size <= DIFF_BYTES else _summarize_once
+        try:
+            return summarize(self.path, self.size, self.version)
+        except OSError as error:
+            raise unreadable(error) from None
 
     def read(self) -> bytes:
         """Return the whole content. Raise UsageError if it is no longer the one with this checksum."""
@@ -49,6 +70,15 @@ class LocalFile:
         return UsageError(f"{self.path} changed while it was sent. Try again when it is complete.")
 
 
+@contextmanager
+def examining(files: Iterable[LocalFile]) -> Iterator[None]:
+    """Compute the checksums of files while the block waits for the host. Raise UsageError after it if one cannot be read."""
+    with ThreadPoolExecutor(1) as pool:
+        checksums = pool.submit(lambda: [file.checksum for file in files])
+        yield
+        checksums.result()
+
+
 def copied_rights(status: os.stat_result) -> int:
     """Return the mode that the copy of a file or folder gets."""
     return status.st_mode & _COPIED_RIGHTS
@@ -60,29 +90,27 @@ def unreadable(error: OSError) -> UsageError:
 
 
 def local_file(path: str) -> LocalFile:
-    """Read the size, the checksum and the rights of a file. The path is absolute."""
+    """Read the size and the rights of a file. The path is absolute."""
     try:
         status = os.stat(path)  # noqa: PTH116  as above
-        if stat.S_ISDIR(status.st_mode):
-            raise UsageError(f"{path} is a folder. Copy it with system.tree.")
-        if not stat.S_ISREG(status.st_mode):
-            raise UsageError(f"{path} is not a regular file, so it cannot be copied.")
-        version = (status.st_ino, status.st_mtime_ns, status.st_ctime_ns)
-        is_young = time.time() - status.st_ctime < _SETTLED_SECONDS
-        if is_young and status.st_size <= DIFF_BYTES:
-            return _examine(path, status.st_size, copied_rights(status), version)
-        return _examine_once(path, status.st_size, copied_rights(status), version)
     except OSError as error:
         raise unreadable(error) from None
+    if stat.S_ISDIR(status.st_mode):
+        raise UsageError(f"{path} is a folder. Copy it with system.tree.")
+    if not stat.S_ISREG(status.st_mode):
+        raise UsageError(f"{path} is not a regular file, so it cannot be copied.")
+    version = (status.st_ino, status.st_mtime_ns, status.st_ctime_ns)
+    is_young = time.time() - status.st_ctime < _SETTLED_SECONDS
+    return LocalFile(path, status.st_size, copied_rights(status), version, is_young)
 
 
-def _examine(path: str, size: int, rights: int, _version: object) -> LocalFile:
-    with open(path, "rb") as file:  # noqa: PTH123  as above
+def _summarize(path: str, size: int, _version: object) -> tuple[str, bool]:
+    """Return the checksum of a file, and whether it has a secret."""
+    with open(path, "rb", buffering=0) as file:  # noqa: PTH123  as above
         if size > DIFF_BYTES:
-            return LocalFile(path, size, hashlib.file_digest(file, "sha256").hexdigest(), rights, has_secret=False)
-        content = file.read()
-    has_secret = contains_secret(content.decode("utf-8", "replace"))
-    return LocalFile(path, len(content), hashlib.sha256(content).hexdigest(), rights, has_secret)
+            return hashlib.file_digest(file, "sha256").hexdigest(), False
+        content = file.readall()
+    return hashlib.sha256(content).hexdigest(), contains_secret(content.decode("utf-8", "replace"))
 
 
-_examine_once = shared_cache(size=100_000)(_examine)
+_summarize_once = shared_cache(size=100_000)(_summarize)

@@ -13,7 +13,7 @@ from nornir_stack.commands import read_script, sh
 from nornir_stack.file_operations.arguments import check_attributes, clean_path
 from nornir_stack.file_operations.host_tree import HostTree, read_tree
 from nornir_stack.file_operations.links import new_link, replace_link
-from nornir_stack.file_operations.local_files import LocalFile
+from nornir_stack.file_operations.local_files import LocalFile, examining
 from nornir_stack.file_operations.local_tree import Entry, Folder, Link, LocalTree, Rendered
 from nornir_stack.file_operations.tree_plan import mode_of, new_mode, plan_tree
 from nornir_stack.file_operations.uploads import read_target, send_large_file
@@ -46,7 +46,8 @@ def write_tree(node: Node, wanted: LocalTree, path: str, *, delete: bool, owner:
     """Do the work of `system.tree`."""
     path = clean_path(path)
     check_attributes(path, owner=owner)
-    now = read_tree(node, path, wanted, completely=delete)
+    with examining(entry for entry in wanted.entries.values() if isinstance(entry, LocalFile)):
+        now = read_tree(node, path, wanted, completely=delete)
     plan = plan_tree(node.name, wanted, now, delete=delete, owner=owner)
     writer = _Writer(node, wanted, now, path, owner)
     if not now.exists:

@@ -5,7 +5,7 @@ from functools import partial
 from pathlib import Path
 
 from nornir_stack.file_operations.arguments import check_attributes, file_path
-from nornir_stack.file_operations.local_files import LocalFile, local_file
+from nornir_stack.file_operations.local_files import LocalFile, examining, local_file
 from nornir_stack.host_files import LONG_SECONDS
 from nornir_stack.large_files import install, send_pieces
 from nornir_stack.node import Node
@@ -20,7 +20,8 @@ def upload_file(node: Node, source: str, path: str, *, mode: str, owner: str) ->
     path = file_path(path)
     check_attributes(path, mode=mode, owner=owner)
     file = local_file(str(Path(source).expanduser().absolute()))
-    now = read_target(node, path)
+    with examining([file]):
+        now = read_target(node, path)
     if now is None and not mode:
         mode = safe_mode(file.rights, has_secret=file.has_secret, owner=owner)
     with guard_logins(node, [path]):

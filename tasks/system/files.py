@@ -8,7 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, UsageError, file_operations
 from nornir_stack.file_operations import Checkout, Fetched, TreeChanges
-from nornir_stack.tasks.system.templates import render_file
+lazy from nornir_stack.tasks.system.templates import render_file
 
 __all__ = ["Checkout", "Fetched", "TreeChanges", "checkout", "download", "fetch", "link", "tree", "unpack", "upload"]
 

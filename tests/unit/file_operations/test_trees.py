@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from nornir_stack import Node, RefusedError, Secret
+from nornir_stack.file_operations import local_files
 from nornir_stack.file_operations.host_tree import HostTree
 from nornir_stack.file_operations.local_tree import Exclusions, Folder, LocalTree
 from nornir_stack.file_operations.tree_plan import plan_tree
@@ -140,6 +141,26 @@ def test_a_folder_that_becomes_a_link_after_the_listing_is_refused(host):
     host.before_command = swap
     assert "while it was opened" in reasons(host.run(system.tree, **of(host)))
     assert read_tree(host.root) == {"app": None, "app/sub": "-> ../outside", "outside": None}
+
+
+def test_a_source_that_cannot_be_read_changes_nothing(host, monkeypatch):
+    def fail(path, *_):
+        raise PermissionError(13, "Permission denied", path)
+
+    make_tree(host.source, {"a": "1"})
+    monkeypatch.setattr(local_files, "_summarize", fail)
+    monkeypatch.setattr(local_files, "_summarize_once", fail)
+    assert "Permission denied" in host.refusal(system.tree, **of(host))
+
+
+@pytest.mark.heavy
+def test_each_entry_gets_the_owner(host):
+    """The listing has no names for the entries that belong to the owner of the folder."""
+    make_tree(host.source, {"a": "1", "sub/b": "2"})
+    host.change(system.tree, **of(host, owner="daemon:daemon"))
+    os.chown(host.root / "app/a", 0, -1)
+    assert host.change(system.tree, **of(host, owner="daemon:daemon")).updated == ("a",)
+    assert host.change(system.tree, **of(host, owner="bin:bin")).updated == ("a", "sub", "sub/b")
 
 
 def test_deletion_needs_a_source_with_content(host):
