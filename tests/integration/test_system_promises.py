@@ -186,6 +186,47 @@ def test_the_host_restores_its_keys_without_the_run(nr, monkeypatch):
     assert on(nr, f"cat {KEYS}") == own
 
 
+@pytest.mark.parametrize("text", ["DenyUsers root", "NoSuchOption yes", "ListenAddress 192.0.2.1"])
+def test_settings_of_sshd_that_lock_the_run_out_are_restored(nr, text):
+    """sshd refuses the user, rejects the file, or ends."""
+    before = on(nr, "cat /etc/ssh/sshd_config")
+    assert "so it was restored" in error(run(nr, system.line, path="/etc/ssh/sshd_config", text=text))
+    nr.close_connections()
+    assert on(nr, "cat /etc/ssh/sshd_config") == before
+
+
+def test_trees_and_uploads_are_tried_by_a_login_too(nr, tmp_path):
+    """A harmless setting stays."""
+    folder = "/etc/ssh/sshd_config.d"
+    (tmp_path / "a.conf").write_text("MaxAuthTries 9\n")
+    (tmp_path / "b.conf").write_text("DenyUsers root\n")
+    before = on(nr, f"ls {folder}")
+    assert "so it was restored" in error(run(nr, system.tree, source=str(tmp_path), path=folder))
+    assert "so it was restored" in error(run(nr, system.upload, source=str(tmp_path / "b.conf"), path=KEYS))
+    nr.close_connections()
+    assert on(nr, f"ls {folder}") == before
+    assert run(nr, system.upload, source=str(tmp_path / "a.conf"), path=f"{folder}/a.conf").ok
+    assert on(nr, f"cat {folder}/a.conf") == "MaxAuthTries 9"
+
+
+def test_a_restart_that_depends_on_a_write_is_not_lost(nr):
+    """The first run fails between the two."""
+
+    def configure(task):
+        node = Node(task)
+        has_changed = node.write_file("/etc/shop.conf", "second\n")
+        node.read("test", "-e", "/run/ready")
+        if has_changed:
+            node.run_task(system.restart_service, unit="shop")
+
+    on(nr, f"{SERVICE}\nrm -f /run/ready")
+    assert not run(nr, configure).ok
+    on(nr, "touch /run/ready")
+    assert run(nr, configure).ok
+    assert on(nr, "cat /run/shop.loaded") == "second"
+    assert run(nr, configure).changed == ()
+
+
 def test_only_runs_on_the_same_host_wait_for_each_other(lab, nr):
     """Both hosts are in one group."""
     has_begun, may_end = threading.Event(), threading.Event()
