@@ -79,6 +79,12 @@ def test_a_wrong_inventory_prevents_all_changes(
     assert reason in new_site(scripted, monkeypatch, {}, nova=nova).refusal(deploy_cloud())
 
 
+def test_a_doubtful_secret_prevents_all_changes(scripted, monkeypatch):
+    monkeypatch.setenv("WORD", "q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9 ")
+    site = new_site(scripted, monkeypatch, {}, openstack={"secret": Secret("env:WORD")})
+    assert "a space at one end" in site.refusal(deploy_cloud())
+
+
 def test_equal_iscsi_names_prevent_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     site = new_site(scripted, monkeypatch, {"compute": ["ctl", "n1"], "storage": ["ctl"]}, cinder={"volume_group": "volumes"})
     set_hardware(site["n1"])

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Node, Secret
+from nornir_stack.redaction import remember_secret
 from nornir_stack.remote_files import files
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
@@ -86,5 +87,6 @@ def test_others_cannot_read_a_secret(
 )
 def test_a_short_secret_may_also_be_an_ordinary_word(site: Site, line: str, value: str, mode: str) -> None:
     """A host can have the name of somebody's weak password, and all users must still read /etc/hosts."""
-    content = line.format(Secret(literal=value).reveal())
+    remember_secret(value)  # as after a login. The task that writes the file has not revealed it
+    content = line.format(value)
     assert write(site, lambda node: node.write_file(PATH, content)) == mode
