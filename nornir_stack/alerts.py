@@ -23,7 +23,7 @@ from nornir_stack.paths import state_folder
 from nornir_stack.redaction import redact_fields
 from nornir_stack.results import Report, Status
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.text import format_duration, join_words
+from nornir_stack.text import format_duration, format_time, join_words
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -84,7 +84,7 @@ class Incident:
     @property
     def started(self) -> str:
         """The local time when the problem was found."""
-        return time.strftime("%Y-%m-%d %H:%M", time.localtime(self.since))
+        return format_time(self.since)
 
 
 def report_problems(nr: Nornir, job: str, found: Report | Iterable[str], *, commands: Sequence[str] = ()) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import hashlib
 import re
+import time
 from collections import defaultdict
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
@@ -131,12 +132,16 @@ def url_host(address: object) -> str:
     return f"[{address}]" if ":" in str(address) else str(address)
 
 
-def format_size(count: float) -> str:
-    """Format a number of bytes.
+def format_size(count: float, *, precisely: bool = False) -> str:
+    """Format a number of bytes. A message that compares two sizes formats them precisely, so that they do not look equal.
 
     >>> format_size(1536), format_size(40 << 30), format_size(12)
     ('1.5K', '40G', '12 bytes')
+    >>> format_size(12.5 * (1 << 30), precisely=True), format_size(16 << 20, precisely=True)
+    ('12.5 GiB', '16 MiB')
     """
+    if precisely:
+        return f"{count / (1 << 30):.1f} GiB" if count >= 1 << 30 else f"{round(count / (1 << 20), 1):g} MiB"
     for factor, unit in ((1 << 40, "T"), (1 << 30, "G"), (1 << 20, "M"), (1 << 10, "K")):
         if count >= factor:
             number = count / factor
@@ -170,6 +175,11 @@ def _format_roughly(seconds: float) -> str:
         unit, length = "hour", _HOUR
     count = max(round(seconds / length), 1)
     return f"1 {unit}" if count == 1 else f"{count} {unit}s"
+
+
+def format_time(when: float, *, with_seconds: bool = False) -> str:
+    """Format seconds since 1970 in the time zone of this machine."""
+    return time.strftime("%Y-%m-%d %H:%M:%S" if with_seconds else "%Y-%m-%d %H:%M", time.localtime(when))
 
 
 def format_days(count: float) -> str:

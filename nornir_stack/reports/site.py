@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 from urllib.parse import quote
@@ -10,7 +9,7 @@ from urllib.parse import quote
 from nornir_stack.reports.formatting import status_symbol, status_text
 from nornir_stack.reports.headline import Failure, find_failures, headline
 from nornir_stack.reports.html import render_page, render_table, verdict
-from nornir_stack.text import format_duration
+from nornir_stack.text import format_duration, format_time
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -45,7 +44,7 @@ class _Run:
 
     @property
     def when(self) -> str:
-        return time.strftime("%Y-%m-%d %H:%M", time.localtime(self.started))
+        return format_time(self.started)
 
     @property
     def address(self) -> str:

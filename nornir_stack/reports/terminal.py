@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import time
 from typing import TYPE_CHECKING
 
 from rich.console import Console, Group
@@ -25,7 +24,7 @@ from nornir_stack.reports.summary import summary_line, summary_lines
 from nornir_stack.reports.tree import tree_lines
 from nornir_stack.reports.values import value_rows
 from nornir_stack.results import Status, unreached_hosts
-from nornir_stack.text import format_duration
+from nornir_stack.text import format_duration, format_time
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -252,4 +251,4 @@ def _values(report: Report) -> Iterator[RenderableType]:
 
 def format_start_time(report: Report) -> str:
     """Return the local time when a run started."""
-    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(report.started))
+    return format_time(report.started, with_seconds=True)

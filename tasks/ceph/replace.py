@@ -13,9 +13,10 @@ from nornir_stack.tasks.ceph.parts.health import NO_ANSWER
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid
 from nornir_stack.tasks.ceph.parts.members import Members, cluster_members, loss_blockers
 from nornir_stack.tasks.ceph.parts.monitors import monitor_state
-from nornir_stack.tasks.ceph.parts.osd_plan import FILE, HostStorage, check_storage, format_gib, list_disks_to_wipe
+from nornir_stack.tasks.ceph.parts.osd_plan import FILE, HostStorage, check_storage, list_disks_to_wipe
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import BACKFILLFULL, CEPH, count_copies
+from nornir_stack.text import format_size
 
 # Without --force, Ceph refuses as long as the lost copies are not replaced. On three hosts, only the successor can do that.
 _PURGE = 'ceph --connect-timeout=20 osd down "$1" && ceph --connect-timeout=20 osd purge "$1" --force'
@@ -149,7 +150,8 @@ def space_blockers(host: HostStorage, members: Members) -> list[str]:
     room = (host.file_size + sum(disk.size for disk in host.disks.values())) * BACKFILLFULL
     if used < room:
         return []
-    return [f"{host.name} has {format_gib(used)} of data, but its declared disks take only {format_gib(room)}. Declare more."]
+    data, capacity = format_size(used, precisely=True), format_size(room, precisely=True)
+    return [f"{host.name} has {data} of data, but its declared disks take only {capacity}. Declare more."]
 
 
 def empty_osd(task: Task, *, osd: int) -> Result[None]:

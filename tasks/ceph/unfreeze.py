@@ -7,9 +7,9 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
 from nornir_stack.tasks.ceph.parts.health import MORE_SPACE, NO_ANSWER, answering_state, is_full
-from nornir_stack.tasks.ceph.parts.osd_plan import format_gib
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, count_copies
+from nornir_stack.text import format_size
 
 _STEP_PERCENT = 3
 _HIGHEST_PERCENT = 95  # at 97 % an OSD drops all requests (osd_failsafe_full_ratio), and at 100 % it cannot start
@@ -37,7 +37,7 @@ def unfreeze(run: Run) -> None:
     accepts_writes = Check(cluster_state, full_problems, host, timeout=_NOTICE_SECONDS)
     run.stage("use the reserve", [bind(set_full_ratio, limit=limit)], host, after=accepts_writes)
     room = (limit - state.fullest) * state.total / copies
-    run.warn([f"Ceph is full again after about {format_gib(room)}. {MORE_SPACE}"])
+    run.warn([f"Ceph is full again after about {format_size(room, precisely=True)}. {MORE_SPACE}"])
     run.conclude("Ceph accepts writes again, so frozen instances continue.")
 
 

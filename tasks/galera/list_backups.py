@@ -12,7 +12,6 @@ from nornir_stack.tasks.galera.backups.catalog import (
     Backup,
     BackupStore,
     add_bucket,
-    format_size,
     newest_backup,
     read_store,
     restore_chain,
@@ -29,7 +28,7 @@ from nornir_stack.tasks.galera.backups.windows import describe_windows, find_win
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.text import format_duration, join_words
+from nornir_stack.text import format_duration, format_size, join_words
 from nornir_stack.values import parse_duration
 
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs
@@ -171,7 +170,7 @@ def describe_backups(survey: Survey[BackupStore], password: str = "", members: C
     rows = sorted(((one, host) for host, store in survey.items() for one in store.backups), key=lambda row: row[0].label)
     lines = [
         f"{host} {one.label}: {one.kind} backup of {one.cluster} from {one.member}, {format_duration(survey[host].now - one.finished)}"
-        f" old, {format_size(one.size)}, {one.uuid}:{one.seqno}, {_restorability(one, survey[host], password, members)}."
+        f" old, {format_size(one.size, precisely=True)}, {one.uuid}:{one.seqno}, {_restorability(one, survey[host], password, members)}."
         for one, host in reversed(rows)
     ]
     for host, store in survey.items():

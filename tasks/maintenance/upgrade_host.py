@@ -15,7 +15,7 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
 from nornir_stack.tasks.system.reboot import REBOOT_SECONDS, start_reboot
 from nornir_stack.tasks.system.services import service
-from nornir_stack.text import format_diff
+from nornir_stack.text import format_diff, format_duration
 
 _LISTS_ARE_FRESH = read_script("lists_are_fresh.sh")
 
@@ -80,7 +80,9 @@ def _wait_for_reboot(task: Task, boot_id: str) -> PendingUpdates:
     node.wait_until("it has booted", has_booted, timeout=REBOOT_SECONDS, pause=2.0, check=False)
     if now.boot_id != boot_id:
         return now
-    raise RefusedError(f"{node.name}: no answer {REBOOT_SECONDS / 60:.0f} minutes after the reboot. Look at its console.")
+    raise RefusedError(
+        f"{node.name}: no answer {format_duration(REBOOT_SECONDS, roughly=True)} after the reboot. Look at its console."
+    )
 
 
 def start_upgraded_member(task: Task) -> Result[Any]:

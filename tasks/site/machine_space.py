@@ -7,11 +7,12 @@ from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, settings_of, sh
-from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT, format_gib
+from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT
 from nornir_stack.tasks.ceph.settings import CEPH, SMALLEST_OSD, Ceph
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import sizes_of
+from nornir_stack.text import format_size
 
 # The file of a disk grows as it fills. This much is for a system with the packages of OpenStack, and for its first logs.
 FIRST_SPACE = 10 << 30
@@ -87,7 +88,7 @@ def space_blockers(host: str, systems: Sequence[FileSystem]) -> list[str]:
     for system in systems:
         needed = sum(file.first for file in system.files) + system.reserve
         if needed > system.free:
-            blockers.append(f"{host}: the deployment needs {format_gib(needed)} {_describe(system)}")
+            blockers.append(f"{host}: the deployment needs {format_size(needed, precisely=True)} {_describe(system)}")
     return blockers
 
 
@@ -97,17 +98,17 @@ def space_warnings(host: str, systems: Sequence[FileSystem]) -> list[str]:
     for system in systems:
         size = sum(file.size for file in system.files) + system.reserve
         if size > system.free:
-            warnings.append(f"{host}: full disks will need {format_gib(size)} {_describe(system)}")
+            warnings.append(f"{host}: full disks will need {format_size(size, precisely=True)} {_describe(system)}")
     return warnings
 
 
 def _describe(system: FileSystem) -> str:
     owners = dict.fromkeys(file.vm or "Ceph" for file in system.files)
     folders = dict.fromkeys(file.folder for file in system.files)
-    text = f"for {', '.join(owners)} in {' and '.join(folders)}, but only {format_gib(system.free)} are free."
+    text = f"for {', '.join(owners)} in {' and '.join(folders)}, but only {format_size(system.free, precisely=True)} are free."
     if any(file.vm for file in system.files):
         text += " Make room, or give the pool another 'path' under 'hypervisor: pools'."
     if system.reserve:
-        text += f" Of the needed space, {format_gib(system.reserve)} must stay free for Ceph's monitor."
+        text += f" Of the needed space, {format_size(system.reserve, precisely=True)} must stay free for Ceph's monitor."
         text += f" Set 'ceph: disks', or reduce 'ceph: file_size', down to {SMALLEST_OSD}."
     return text

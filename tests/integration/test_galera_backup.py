@@ -189,7 +189,7 @@ def test_remove_member_takes_a_backup_first(cluster: Kept) -> None:
         said = refusal(cluster.run(remove_member(member="db3", storage_host=STORE, folder="/mnt/small")))
     finally:
         inside(cluster.lab, STORE, "umount /mnt/small")
-    assert "store: only 4.0 MiB are free" in said
+    assert "store: only 4 MiB are free" in said
     assert "To continue without a backup, use backup_first=no" in said
     cluster.uuid()
     well(cluster.run(remove_member(member="db3", storage_host=STORE)))
@@ -206,7 +206,7 @@ def test_no_room(cluster: Kept) -> None:
     inside(cluster.lab, STORE, "mkdir -p /mnt/small && mount -t tmpfs -o size=4m small /mnt/small")
     try:
         said = refusal(cluster.run(backup(storage_host=STORE, folder="/mnt/small")))
-        assert "store: only 4.0 MiB are free, but a full backup of db3 needs up to" in said
+        assert "store: only 4 MiB are free, but a full backup of db3 needs up to" in said
         assert inside(cluster.lab, STORE, "ls -A /mnt/small") == ""
     finally:
         inside(cluster.lab, STORE, "umount /mnt/small")

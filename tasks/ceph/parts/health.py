@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from functools import partial
 
 from nornir_stack import Check, Survey
-from nornir_stack.tasks.ceph.parts.osd_plan import format_gib
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, FULL
+from nornir_stack.text import format_size
 
 MORE_SPACE = "Delete volumes, snapshots or images, or add space in the inventory (ceph: disks, file_size) and run ceph.deploy."
 NO_ANSWER = "The monitors of Ceph do not answer. To start them, run ceph.deploy."
@@ -97,7 +97,7 @@ def describe_effect(states: Survey[CephState]) -> tuple[str, bool]:
 
 def describe_space(state: CephState, copies: int) -> str:
     """Say how much space clients have used, and how much they can use."""
-    space = f"{format_gib(state.used / copies)} of {format_gib(state.total * FULL / copies)} are used"
+    space = f"{format_size(state.used / copies, precisely=True)} of {format_size(state.total * FULL / copies, precisely=True)} are used"
     if copies == 1:
         return f"Ceph works: {space}. It has one copy, so a lost disk loses the data."
     return f"Ceph works: {space}, with {copies} copies."

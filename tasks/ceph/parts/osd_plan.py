@@ -8,6 +8,7 @@ from nornir_stack.settings import Size
 from nornir_stack.tasks.ceph.settings import SMALLEST_OSD
 from nornir_stack.tasks.system.disks.plan import check_unused, check_usable, wipe_steps
 from nornir_stack.tasks.system.disks.state import Disk
+from nornir_stack.text import format_size
 
 FILE = "file"  # the place of an OSD that is not on a disk
 # A monitor stops when 5 % of its file system are free (mon_data_avail_crit).
@@ -92,7 +93,9 @@ def check_storage(host: HostStorage, fsid: str) -> None:
         if paths.count(disk.path) > 1:
             raise RefusedError(f"{disk} is declared twice, by two names. Remove one from 'ceph: disks'.")
         if disk.size < SMALLEST_OSD:
-            raise RefusedError(f"{disk} has {format_gib(disk.size)}, but an OSD needs {SMALLEST_OSD}. Choose a larger disk.")
+            raise RefusedError(
+                f"{disk} has {format_size(disk.size, precisely=True)}, but an OSD needs {SMALLEST_OSD}. Choose a larger disk."
+            )
     if host.file_size:
         _check_file(host)
 
@@ -106,7 +109,8 @@ def _check_file(host: HostStorage) -> None:
     usable = host.free - host.total * FREE_PERCENT // 100
     if missing > max(usable, 0):
         raise RefusedError(
-            f"{host.name}: the file of Ceph needs {format_gib(missing)} in /var/lib/ceph, but only {format_gib(max(usable, 0))} are"
+            f"{host.name}: the file of Ceph needs {format_size(missing, precisely=True)} in /var/lib/ceph,"
+            f" but only {format_size(max(usable, 0), precisely=True)} are"
             f" available, because the monitor needs {FREE_PERCENT} % of free space. Use a smaller file_size, or a disk."
         )
 
@@ -126,8 +130,3 @@ def undeclared_osd_warnings(host: HostStorage) -> list[str]:
         for osd in host.osds
         if not host.declares(osd)
     ]
-
-
-def format_gib(size: float) -> str:
-    """Format bytes as `12.5 GiB`."""
-    return f"{size / (1 << 30):.1f} GiB"

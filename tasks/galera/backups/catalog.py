@@ -288,8 +288,3 @@ def newest_backup(survey: Survey[BackupStore], label: str = "") -> tuple[str, Ba
         if label in {"", one.label} and restore_chain(one, store.backups)
     ]
     return max(usable, key=lambda row: row[1].label, default=None)
-
-
-def format_size(size: float) -> str:
-    """Format bytes as GiB or MiB."""
-    return f"{size / (1 << 30):.1f} GiB" if size >= 1 << 30 else f"{size / (1 << 20):.1f} MiB"

@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 
 from nornir_stack import RefusedError, Survey
-from nornir_stack.tasks.galera.backups.catalog import FULL, INCREMENTAL, Backup, BackupStore, format_size, restore_chain
+from nornir_stack.tasks.galera.backups.catalog import FULL, INCREMENTAL, Backup, BackupStore, restore_chain
 from nornir_stack.tasks.galera.backups.releases import release_of
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_components
 from nornir_stack.tasks.galera.planning.health import agreement_problems, describe_state
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
-from nornir_stack.text import join_words
+from nornir_stack.text import format_size, join_words
 
 SPARE = 1.1  # reserve for writes during the copy
 _PACKING = 1.5  # the data, and the compressed copy of its largest table
@@ -142,8 +142,8 @@ def choose_source(
     if store.free_bytes < needed:
         what = "an increment with a copy of its base for the verification" if base else "a full backup"
         raise RefusedError(
-            f"{storage_host}: only {format_size(store.free_bytes)} are free, but {what} of {member} needs up to"
-            f" {format_size(needed)}. Delete files or extend the disk."
+            f"{storage_host}: only {format_size(store.free_bytes, precisely=True)} are free, but {what} of {member} needs up to"
+            f" {format_size(needed, precisely=True)}. Delete files or extend the disk."
         )
     reasons = [f"{'Incremental backup after ' + base.label if base else 'Full backup'} from {member} to {storage_host}."]
     if survey[member].password_id:

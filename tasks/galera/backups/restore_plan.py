@@ -6,7 +6,7 @@ from shlex import quote
 
 from nornir_stack import ConnectReason, RefusedError, Survey
 from nornir_stack.tasks.galera.backups.binlogs import LiveLogs
-from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, add_bucket, format_size
+from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, add_bucket
 from nornir_stack.tasks.galera.backups.lineage import choose_cluster
 from nornir_stack.tasks.galera.backups.markers import RestoreMarker
 from nornir_stack.tasks.galera.backups.plan import SPARE, BackupInputs
@@ -23,7 +23,7 @@ from nornir_stack.tasks.galera.backups.target import LATEST, Target
 from nornir_stack.tasks.galera.planning.components import unresponsive_message
 from nornir_stack.tasks.galera.planning.health import transition_problems
 from nornir_stack.tasks.galera.planning.member import Member, Position
-from nornir_stack.text import join_words
+from nornir_stack.text import format_size, join_words
 
 _UNKNOWN_SPACE = 1 << 60  # no limit
 
@@ -314,8 +314,8 @@ def require_space(survey: Survey[RestoreInputs], host: str, recovery: Recovery) 
     needed = _staging_bytes(survey[host], recovery)
     if member and member.free_bytes is not None and member.free_bytes < needed:
         raise RefusedError(
-            f"{host}: only {format_size(member.free_bytes)} are free next to the data, but {recovery.backup.label} needs"
-            f" {format_size(needed)}. Delete files or extend the disk."
+            f"{host}: only {format_size(member.free_bytes, precisely=True)} are free next to the data, but {recovery.backup.label} needs"
+            f" {format_size(needed, precisely=True)}. Delete files or extend the disk."
         )
 
 

@@ -4,7 +4,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, Secret, read_script, settings_of, sh
-from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_folder, format_size
+from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_folder
 from nornir_stack.tasks.galera.backups.observe import server_start_id
 from nornir_stack.tasks.galera.backups.origin import record_origin
 from nornir_stack.tasks.galera.backups.plan import BackupPlan
@@ -20,6 +20,7 @@ from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transfer import PORT, socat_send, start_receiver
 from nornir_stack.tasks.system.transient_unit import TLS_FILE, run_transient_unit, show_unit_transfer
+from nornir_stack.text import format_size
 
 UNIT = "nornir-stack-backup"
 _STREAM = "mbstream"
@@ -113,6 +114,6 @@ def take_backup(task: Task, *, plan: BackupPlan, folder: str, server_start: str,
             cleanup=END_BACKUP,
             tls_identity=identity,
             description=f"mariadb-backup on {node.name}: {f'increment after {plan.base.label}' if plan.base else 'full backup'}",
-            diff=f"+{plan.label} on {plan.storage_host}, up to {format_size(plan.needed_bytes)}",
+            diff=f"+{plan.label} on {plan.storage_host}, up to {format_size(plan.needed_bytes, precisely=True)}",
         )
     return node.result()

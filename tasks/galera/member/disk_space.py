@@ -9,7 +9,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, read_m
 from nornir_stack.tasks.galera.planning.compatibility import Version, parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.health import health_problems
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.text import join_words, parse_pairs
+from nornir_stack.text import format_size, join_words, parse_pairs
 
 _SCRIPT = read_script("disk_space.sh")
 _SIZE_SECONDS = 50.0
@@ -82,7 +82,7 @@ def sst_space_problems(seen: Survey[DiskSpace], name: str) -> list[str]:
     needed, available = _needed_bytes(seen, name), free + seen[name].data_bytes
     if available >= needed:
         return []
-    sizes = f"{_format_size(needed)}, but only {_format_size(available)}"
+    sizes = f"{format_size(needed, precisely=True)}, but only {format_size(available, precisely=True)}"
     return [f"{name}: an SST needs {sizes} are available. Delete files or extend the disk."]
 
 
@@ -96,7 +96,8 @@ def start_blockers(name: str, member: Member, *, joins: bool = True) -> list[str
     free = member.free_bytes
     if not member.running and free is not None and free < _LEAST_BYTES:
         problems.append(
-            f"{name}: only {free >> 20} MiB are free in the data directory. MariaDB needs {_LEAST_BYTES >> 20} MiB to start."
+            f"{name}: only {format_size(free, precisely=True)} are free in the data directory."
+            f" MariaDB needs {format_size(_LEAST_BYTES, precisely=True)} to start."
             " Delete files or extend the disk."
         )
     if joins and [program for _, program in member.stale_sst_listeners if program not in SST_RECEIVERS]:
@@ -123,10 +124,5 @@ def archive_blockers(seen: Survey[DiskSpace], name: str, command: str = "galera.
     needed, free = _needed_bytes(seen, name), mine.member.free_bytes
     if free is None or free >= needed:
         return []
-    sizes = f"{_format_size(needed)}, but only {_format_size(free)}"
+    sizes = f"{format_size(needed, precisely=True)}, but only {format_size(free, precisely=True)}"
     return [f"{name}: the old data are archived, so an SST needs {sizes} are free. Extend the disk. {other}"]
-
-
-def _format_size(size: float) -> str:
-    """Format bytes. Small sizes are in MiB, because two of them would look equal in GiB."""
-    return f"{size / (1 << 30):.1f} GiB" if size >= 1 << 30 else f"{size / (1 << 20):.0f} MiB"

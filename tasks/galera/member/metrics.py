@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.planning.health import as_synced, deployment_prob
 from nornir_stack.tasks.galera.planning.member import DONOR, Member
 from nornir_stack.tasks.galera.planning.stalls import stalled_members, stop_risks
 from nornir_stack.tasks.galera.setup.harmful_options import find_harmful
-from nornir_stack.text import join_words, parse_pairs
+from nornir_stack.text import format_duration, join_words, parse_pairs
 
 _NANOSECONDS = 1e9
 _MAINTENANCE_SECONDS = 8 * 3600  # A member may be drained for a working day. After that it was probably forgotten.
@@ -254,12 +254,13 @@ def is_busy_donor(one: MemberMetrics, thresholds: Thresholds) -> bool:
 def _member_problems(name: str, one: MemberMetrics, thresholds: Thresholds) -> list[str]:
     problems = []
     if one.transition_seconds > thresholds.transition_seconds:
-        minutes = f"{one.transition_seconds / 60:.0f} minutes"
+        duration = format_duration(one.transition_seconds, roughly=True)
         advice = "Check its backup" if one.member.desynced else "Check that the joiner's data still grow"
-        problems.append(f"{describe_state(name, one.member)}, for {minutes} now. {advice}.")
+        problems.append(f"{describe_state(name, one.member)}, for {duration} now. {advice}.")
     if one.drained_seconds is not None and one.drained_seconds > _MAINTENANCE_SECONDS:
+        duration = format_duration(one.drained_seconds, roughly=True)
         problems.append(
-            f"{name} has been drained for {one.drained_seconds // 3600} hours ({DRAIN_FLAG}), so load balancers send no clients."
+            f"{name} has been drained for {duration} ({DRAIN_FLAG}), so load balancers send no clients."
             " Run galera.rolling_restart to return it to service."
         )
     problems += [f"{name}: in the server's option files, {harm}" for harm in find_harmful(one.member.options)]

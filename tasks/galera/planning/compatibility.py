@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from nornir_stack import RefusedError
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
-from nornir_stack.text import join_words
+from nornir_stack.text import format_size, join_words
 
 
 class Version(NamedTuple):
@@ -189,7 +189,7 @@ def _package_blockers(member: UpgradePreflight, release: tuple[int, int]) -> lis
     if member.held:
         problems.append(f"packages are held at their version: {join_words(member.held)}. Release them first (apt-mark unhold).")
     if member.free_bytes is not None and member.free_bytes < member.need_bytes * _SPARE:
-        need, free = (f"{size / (1 << 20):.0f} MiB" for size in (member.need_bytes * _SPARE, member.free_bytes))
+        need, free = (format_size(size, precisely=True) for size in (member.need_bytes * _SPARE, member.free_bytes))
         problems.append(f"the packages need {need} on the system disk, but only {free} are free.")
     if member.galera_version and not _GALERA_4.match(member.galera_version):
         problems.append(f"the Galera library is {member.galera_version}. Only 26.4.x works with both releases.")

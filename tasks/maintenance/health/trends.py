@@ -3,7 +3,6 @@
 import fcntl
 import os
 import re
-import time
 from collections.abc import (
     Mapping,
     Sequence,
@@ -14,7 +13,7 @@ from statistics import median
 
 from nornir_stack import state_folder
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.text import format_size
+from nornir_stack.text import format_size, format_time
 
 DAY = 86400.0
 # One sample in half an hour is kept for two days, and one a day for 400 days.
@@ -132,11 +131,6 @@ def estimate_growth(points: Sequence[Point], free: float) -> Growth | None:
 def describe_growth(growth: Growth) -> str:
     """Describe a growth: `grows by 5G a day since 2026-11-14 03:00`."""
     return f"grows by {format_size(growth.per_day)} a day since {format_time(growth.since)}"
-
-
-def format_time(when: float) -> str:
-    """Format a time in the time zone of this machine."""
-    return time.strftime("%Y-%m-%d %H:%M", time.localtime(when))
 
 
 def _since_drop(points: Sequence[Point]) -> Sequence[Point]:

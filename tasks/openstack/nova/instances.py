@@ -43,7 +43,7 @@ from nornir_stack.tasks.openstack.nova.settings import BOOT_VOLUME, Instance, In
 from nornir_stack.tasks.openstack.nova.virtual_ip import allow_virtual_ip
 from nornir_stack.tasks.system.known_hosts import add_known_host
 from nornir_stack.tasks.system.ssh_check import ssh_check
-from nornir_stack.text import did_you_mean, shorten_list
+from nornir_stack.text import did_you_mean, format_duration, shorten_list
 
 _BOOT_SECONDS = 900.0
 _SSH_SECONDS = 1200.0  # an emulated instance needs minutes until its sshd runs
@@ -314,6 +314,6 @@ def _wait_until_settled(node: Node, cloud: OpenStackClient, name: str, desired: 
     )
     if current.is_busy and not node.dry_run:
         doing = current.task_state or current.status
-        minutes = f"{_BOOT_SECONDS / 60:.0f} minutes"
+        minutes = format_duration(_BOOT_SECONDS, roughly=True)
         raise TimedOutError(f"The instance {name} is still {doing} after {minutes}. Check nova-compute: nova.node_status.")
     return current

@@ -26,6 +26,7 @@ from nornir_stack.tasks.openstack.nova.node_status import (
     read_compute_nodes,
 )
 from nornir_stack.tasks.openstack.topology import address_of
+from nornir_stack.text import format_duration
 
 _MIGRATION_SECONDS = 3600.0
 _CLEANUP_SECONDS = 120.0
@@ -300,4 +301,6 @@ def _read_instance_state(cloud: OpenStackClient, instance: NodeInstance) -> tupl
 
 def _wait_until(cloud_host: Node, name: str, is_done: Callable[[], bool], timeout: float = _MIGRATION_SECONDS) -> None:
     if not cloud_host.wait_until(f"Nova has finished its work on {name}", is_done, timeout=timeout, pause=_PAUSE, check=False):
-        raise TimedOutError(f"{name}: Nova has not finished after {timeout / 60:.0f} minutes. Read the log of nova-compute.")
+        raise TimedOutError(
+            f"{name}: Nova has not finished after {format_duration(timeout, roughly=True)}. Read the log of nova-compute."
+        )

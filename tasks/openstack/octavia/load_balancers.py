@@ -17,7 +17,7 @@ from nornir_stack.tasks.openstack.cloud import (
 from nornir_stack.tasks.openstack.octavia.plan import ApiCall, LoadBalancerState, ovn_blocker, plan_calls, status_blocker
 from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer, OctaviaSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import did_you_mean, format_duration
 
 _SETTLE_SECONDS = 600.0
 _PAUSE = 0.5
@@ -82,7 +82,7 @@ def _wait_until_settled(node: Node, cloud: OpenStackClient, name: str, desired: 
     if why := status_blocker(name, current.status):
         raise RefusedError(why)
     if current.status.startswith("PENDING") and not node.dry_run:
-        minutes = f"{_SETTLE_SECONDS / 60:.0f} minutes"
+        minutes = format_duration(_SETTLE_SECONDS, roughly=True)
         raise TimedOutError(f"The load balancer {name} is still {current.status} after {minutes}. Read Octavia's logs.")
     return current
 

@@ -27,7 +27,7 @@ from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.tasks.vm.specs import seed_pool, sizes_of
 from nornir_stack.tasks.vm.volumes import map_volumes
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import did_you_mean, format_size
 
 if TYPE_CHECKING:
     from libvirt import virConnect
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
 # The end of a copy's name until its checksum is correct.
 PARTIAL_SUFFIX = ".nornir-stack-moving"
 _FREE_SPACE = read_script("free_space.sh")
-_MIB = 1 << 20
 # Devices with state or hardware that does not move with the disks.
 _IMMOVABLE = {
     "hostdev": "it uses a device of the hypervisor",
@@ -207,7 +206,7 @@ def space_problems(sizes: Mapping[str, int], disks: frozenset[str], lines: Seque
         for path in sorted(disks & set(existing))
     ]
     found += [
-        f"its disks need {needed[each] // _MIB} MiB, and {free[each] // _MIB} MiB are free"
+        f"its disks need {format_size(needed[each], precisely=True)}, and {format_size(free[each], precisely=True)} are free"
         for each in needed
         if needed[each] > free[each]
     ]

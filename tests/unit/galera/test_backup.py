@@ -224,7 +224,7 @@ def test_root_has_to_log_in_by_the_socket() -> None:
 
 def test_disk_space() -> None:
     """The copy and its binary logs must fit. An increment also needs space for a copy of its base. The error has the figures."""
-    with pytest.raises(RefusedError, match=r"store: only 50.0 MiB are free, but a full backup of db3 needs up to 166.1 MiB"):
+    with pytest.raises(RefusedError, match=r"store: only 50 MiB are free, but a full backup of db3 needs up to 166.1 MiB"):
         choose_source(seen(shelves={"store": shelf(free=50 * MIB)}), storage_host="store")
     assert choose_source(seen(shelves={"store": shelf(free=167 * MIB)}), storage_host="store").storage_host == "store"
     with pytest.raises(RefusedError, match="an increment with a copy of its base"):
@@ -402,7 +402,7 @@ def test_backup_age() -> None:
     assert "verified" in said
     assert "not restorable" in said
     assert (parse_age("26h"), parse_age("90m"), parse_age("2d")) == (93600, 5400, 172800)
-    for wrong in ("26", "h", "", "1w"):
+    for wrong in ("26", "h", "", "1y"):
         with pytest.raises(UsageError):
             parse_age(wrong)
 

@@ -224,7 +224,7 @@ def test_a_restore_needs_room_for_one_copy(can_punch_holes: bool, password_id: s
     backup = replace(FULL, size=70 * MIB, packed_size=70 * MIB, unpacked_size=100 * MIB, password_id=password_id)
     member = RestoreInputs(can_punch_holes=can_punch_holes)
     require_space(seen(free=(needed + 1) * MIB, db1=member), "db1", Recovery((backup,), "store", Target()))
-    with pytest.raises(RefusedError, match=f"needs {needed}.0 MiB"):
+    with pytest.raises(RefusedError, match=f"needs {needed} MiB"):
         require_space(seen(free=(needed - 1) * MIB, db1=member), "db1", Recovery((backup,), "store", Target()))
 
 
@@ -278,7 +278,7 @@ def test_missing_requirements() -> None:
     """A missing base, a full disk, or a mount point as data directory stops the restore."""
     with pytest.raises(RefusedError, match="is not restorable"):
         decide_restore(seen(EMPTY, kept={"store": shelf(ONE)}), RestoreRequest(backup=ONE.label))
-    with pytest.raises(RefusedError, match=r"db3: only 10.0 MiB are free next to the data, but .* needs 22.0 MiB"):
+    with pytest.raises(RefusedError, match=r"db3: only 10 MiB are free next to the data, but .* needs 22 MiB"):
         decide_restore(seen(EMPTY, free=10 * MIB), RestoreRequest(backup=FULL.label))
     mounted = RestoreInputs(is_mount_point=True)
     assert decide_restore(seen(EMPTY, db3=mounted), RestoreRequest(backup=FULL.label)).member == "db1"

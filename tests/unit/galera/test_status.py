@@ -184,7 +184,7 @@ def test_metrics_in_one_line(one: MemberMetrics, said: str) -> None:
         (watched({**WELL, "db2": "receiving 0"}, db2=joining("receiving 0", 1801)), "receives an SST, for 30 minutes now"),
         (
             watched({**WELL, "db2": "donor A 9"}, db2=joining("donor A 9", 7200)),
-            "is a donor (wsrep_local_state 2), for 120 min",
+            "is a donor (wsrep_local_state 2), for 2 hours",
         ),
         (
             watched({**WELL, "db2": "down A 9"}, db2=joining("down A 9", 0, **HELD)),

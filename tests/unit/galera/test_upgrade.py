@@ -175,7 +175,7 @@ def test_refuses_before_the_first_member(fits: Mapping[str, UpgradePreflight], r
         ({"candidate": Version(12, 1, 2)}, "newer than 11.8"),
         ({"removed": ("mariadb-plugin-spider",)}, "would remove packages: mariadb-plugin-spider"),
         ({"held": ("mariadb-server",)}, "held at their version: mariadb-server"),
-        ({"free_bytes": 10**8}, "the packages need 114 MiB on the system disk, but only 95 MiB are free"),
+        ({"free_bytes": 10**8}, "the packages need 114.4 MiB on the system disk, but only 95.4 MiB are free"),
         ({"galera_version": "25.3.37(r0)"}, "Only 26.4.x"),
         ({"options": {"tx_isolation": "X"}}, "MariaDB 11.8 does not start with the option tx_isolation"),
         ({"options": {"old_alter_table": "COPY"}}, "alter_algorithm"),

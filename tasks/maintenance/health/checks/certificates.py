@@ -7,8 +7,8 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem, severity_below
-from nornir_stack.tasks.maintenance.health.trends import DAY, format_time
-from nornir_stack.text import format_days
+from nornir_stack.tasks.maintenance.health.trends import DAY
+from nornir_stack.text import format_days, format_time
 
 
 @dataclass(frozen=True)

@@ -8,8 +8,7 @@ from dataclasses import dataclass
 
 from nornir_stack import read_script
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
-from nornir_stack.tasks.maintenance.health.trends import format_time
-from nornir_stack.text import parse_pairs
+from nornir_stack.text import format_time, parse_pairs
 
 FAILED_UNITS = read_script("failed_units.sh")
 _SHORT_RUN = 60_000_000  # microseconds. Some programs, such as irqbalance, end immediately where they are not useful
