@@ -55,6 +55,6 @@ def _require_choice(where: str, text: str, choices: Sequence[object]) -> None:
 
 def _require_size(where: str, text: str) -> None:
     try:
-        Size.parse(text)
+        Size.parse_large(text)
     except ValueError as error:
         raise UsageError(f"{where}: {error}") from None

@@ -322,4 +322,21 @@ class Size(int):
         return {"anyOf": [{"type": "integer", "minimum": 0}, {"type": "string", "pattern": f"^{_SIZE.pattern}$"}]}
 
 
+def _counted_in(unit: str) -> BeforeValidator:
+    """Create a validator for a setting that counts a unit. It takes a size too."""
+
+    def convert(value: Any) -> Any:
+        if not isinstance(value, str) or not value[-1:].isalpha():
+            return value
+        count, rest = divmod(Size.parse(value), _UNITS[unit])
+        if rest:
+            raise ValueError(f"expected a multiple of 1{unit}, found {value!r}")
+        return count
+
+    return BeforeValidator(convert, json_schema_input_type=int | str)
+
+
 LargeSize = Annotated[Size, BeforeValidator(Size.parse_large)]
+Mebibytes = Annotated[PositiveInt, _counted_in("M")]
+Gibibytes = Annotated[PositiveInt, _counted_in("G")]
+GibibytesOrZero = Annotated[NonNegativeInt, _counted_in("G")]

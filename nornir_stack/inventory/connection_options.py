@@ -106,7 +106,7 @@ def convert_extras(plugin: str, extras: dict[str, Any] | None) -> dict[str, Any]
 
 
 def _is_switch(key: str, value: object) -> bool:
-    return isinstance(value, str) and value.lower() in {"yes", "no", "on", "off"} and not is_secret_key(key)
+    return isinstance(value, str) and value.lower() in {"yes", "no", "on", "off", "true", "false"} and not is_secret_key(key)
 
 
 def _plugins() -> set[str]:

@@ -50,7 +50,7 @@ def host_rows(loaded: LoadedInventory) -> list[HostRow]:
 
 def own_data(host: Host, loaded: LoadedInventory) -> dict[str, Any]:
     """Return the keys under `data:` that the library does not read, as a task gets them from the host. Secrets are masked."""
-    known = data_keys(loaded.roles)
+    known = data_keys(loaded.roles) - {"site"}  # only Dask reads it, and no other part of the output has it
     data = {key: value for key, value in host.extended_data().items() if key not in known}
     return dict(_to_plain_data(_mask_plain_secrets(data)))
 

@@ -166,7 +166,9 @@ def _compose(text: str) -> Node | None:
         except YAMLError:
             pass
     limits.check_yaml(YAML(typ="safe", pure=True), text)
-    return cast("Node | None", YAML(typ="safe", pure=True).compose(text))
+    parser = YAML(typ="safe", pure=True)
+    parser.composer.warn_double_anchors = False  # they are valid, and the warning prints their lines, which may have a password
+    return cast("Node | None", parser.compose(text))
 
 
 def _fast_parser() -> YAML:

@@ -7,6 +7,7 @@ from pathlib import PurePosixPath
 from typing import Annotated, ClassVar, Literal
 
 from nornir.core.inventory import Inventory
+from pydantic import AfterValidator
 
 from nornir_stack import Secret, role
 from nornir_stack.settings import (
@@ -39,6 +40,11 @@ Identifier = Annotated[str, matching(r"[A-Za-z0-9_$]{1,64}", "a plain name: up t
 Setting = Annotated[str, matching(r"[A-Za-z0-9_-]+", "the name of a server setting")]
 ProviderOption = Annotated[str, matching(r"[a-z_]+(\.[a-z_]+)?", "the name of a provider option, such as pc.weight")]
 ProviderValue = Annotated[str, matching(r"[^;=\s]+", "a value without blanks, ; and =")]
+_OPTIONS_WITH_YES = (
+    "secure_timestamp",
+    "slave_run_triggers_for_rbr",
+    "updatable_views_with_limit",
+)  # mariadbd --verbose --help
 _CLUSTER = r"(?=.{1,32}$)[\w.-]+( +[\w.-]+)*"  # Debian's own default is "MariaDB Galera Cluster"
 _GRANT = re.compile(
     r"[A-Z][A-Z ,]*(\([\w, ]+\))? ON (\*|[\w$`%]+|`([\w$%-]|\\[_%])+`)\.(\*|[\w$`]+|`[\w$-]+`)( WITH GRANT OPTION)?"
@@ -48,6 +54,18 @@ _GCACHE_SIZE = Size(128 << 20)
 _IPV4 = 4
 _LONGEST_NAME = 64  # of the column mysql.db.Db, with the backslashes
 PARSEC_RELEASE = (11, 6)
+
+
+def _switch_on(options: Mapping[str, str | int]) -> Mapping[str, str | int]:
+    """Write ON for yes. The server reads yes as OFF, and only warns in its log."""
+    converted = dict(options)
+    for name, value in options.items():
+        if str(value).lower() in {"yes", "y"} and normalize_name(name) not in _OPTIONS_WITH_YES:
+            converted[name] = "ON"
+    return converted
+
+
+ServerOptions = Annotated[Mapping[Setting, OptionValue], AfterValidator(_switch_on)]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -158,7 +176,7 @@ class Galera:
     users: tuple[User, ...] = ()
     backup_bucket: BackupBucket | None = None  # galera.backup copies each backup to it
     backup_password: Secret | None = None  # encrypts all backups. Without it they are lost
-    server_options: Mapping[Setting, OptionValue] = field(default_factory=dict)  # more options for [mysqld]
+    server_options: ServerOptions = field(default_factory=dict)  # more options for [mysqld]
     provider_options: Mapping[ProviderOption, int | float | ProviderValue] = field(
         default_factory=dict
     )  # more wsrep_provider_options

@@ -12,8 +12,10 @@ from nornir_stack.inventory import networks_of
 from nornir_stack.settings import (
     Address,
     AddressClaim,
+    Gibibytes,
+    GibibytesOrZero,
     LocalPath,
-    NonNegativeInt,
+    Mebibytes,
     PositiveInt,
     Route,
     SettingsProblem,
@@ -61,8 +63,8 @@ class Flavor:
     """The size of an instance."""
 
     vcpus: PositiveInt
-    ram: PositiveInt  # MiB
-    disk: NonNegativeInt = 0  # GiB; 0: as large as the image
+    ram: Mebibytes  # MiB
+    disk: GibibytesOrZero = 0  # GiB; 0: as large as the image
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,8 +82,8 @@ class Instance:
     virtual_ip: Address | None = None  # an address that moves between instances; by default that of the host's load balancer
     virtual_floating_ip: Address | None = None  # the floating IP of virtual_ip
     config_drive: bool = True  # false: cloud-init reads the metadata service
-    disk: PositiveInt | None = None  # GiB of a Cinder volume to boot from; by default a disk on the compute node
-    volumes: Mapping[Text, PositiveInt] = field(default_factory=dict)  # name to GiB; Cinder's name is INSTANCE-NAME
+    disk: Gibibytes | None = None  # GiB of a Cinder volume to boot from; by default a disk on the compute node
+    volumes: Mapping[Text, Gibibytes] = field(default_factory=dict)  # name to GiB; Cinder's name is INSTANCE-NAME
     check_ssh_from: Text | None = None  # a host of the inventory from which the instance must answer by SSH
 
     def __post_init__(self) -> None:

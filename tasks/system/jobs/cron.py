@@ -20,7 +20,7 @@ _FIELDS = (
     ("month", range(1, 13), _MONTHS),
     ("day of the week", range(8), _DAYS),
 )
-_PART = re.compile(r"(?P<single>\w+)|(?:\*|(?P<first>\w+)-(?P<last>\w+))(?:/[1-9]\d*)?", re.ASCII)
+_PART = re.compile(r"(?P<single>\w{1,9})|(?:\*|(?P<first>\w{1,9})-(?P<last>\w{1,9}))(?:/[1-9]\d*)?", re.ASCII)
 
 
 @continues_dry_run

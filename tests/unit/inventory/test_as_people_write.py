@@ -8,14 +8,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nornir_stack import Secret, settings_of
+from nornir_stack import Secret, UsageError, settings_of
+from nornir_stack.arguments import check_texts
 from nornir_stack.connections.local import LocalPlugin
 from nornir_stack.inventory import load
 from nornir_stack.inventory.limits import MAX_DEPTH
+from nornir_stack.inventory.show import own_data
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.config.values import format_values
+from nornir_stack.tasks.openstack.nova.settings import Flavor
 from nornir_stack.tasks.system.settings import System
+from nornir_stack.tasks.system.swap import swap_file
+from nornir_stack.validation import validate
 
 ELM = "elm: {hostname: 192.0.2.5}\n"
 NETWORK = "data: {networks: {data: {cidr: 192.0.2.0/24}}}"
@@ -38,12 +43,14 @@ def member(folder, settings):
 
 
 def test_no_means_no(tmp_path):
-    options = "{ssh: {extras: {sudo: no, connect_timeout: '5'}}, netmiko: {extras: {fast_cli: Off, secret: 'no'}}}"
+    options = (
+        "{ssh: {extras: {sudo: no, connect_timeout: '5'}}, netmiko: {extras: {fast_cli: Off, use_keys: 'False', secret: 'no'}}}"
+    )
     hosts = f"elm: {{hostname: 192.0.2.5, connection_options: {options}}}"
     inventory = read(tmp_path, hosts, groups="shop: {data: {take_turns: no}}").require().inventory
     options = inventory.hosts["elm"].connection_options
     assert options["ssh"].extras == {"sudo": False, "connect_timeout": 5.0}
-    assert options["netmiko"].extras == {"fast_cli": False, "secret": "no"}
+    assert options["netmiko"].extras == {"fast_cli": False, "use_keys": False, "secret": "no"}
     assert inventory.groups["shop"].data["take_turns"] is False
 
 
@@ -286,3 +293,29 @@ def test_a_likely_mistake_is_a_warning(tmp_path, entry, message):
     groups = "{hypervisors: {}, routers: {}}"
     loaded = read(tmp_path, f"elm: {{hostname: elm, {entry}}}", groups=groups, defaults="username: root").require()
     assert message in texts(loaded.warnings) if message else not loaded.warnings
+
+
+def test_yes_switches_a_server_option_on(tmp_path):
+    """MariaDB 10.11: "option 'slow_query_log': boolean value 'yes' wasn't recognized. Set to OFF"."""
+    host = (
+        member(tmp_path, "{server_options: {slow_query_log: yes, updatable-views-with-limit: YES}}")
+        .require()
+        .inventory.hosts["elm"]
+    )
+    assert settings_of(host, Galera).server_options == {"slow_query_log": "ON", "updatable-views-with-limit": "YES"}
+
+
+def test_a_flavor_takes_sizes():
+    assert validate(Flavor, {"vcpus": 1, "ram": "4G", "disk": "1T"})[0] == Flavor(vcpus=1, ram=4096, disk=1024)
+    assert "a multiple of 1G" in texts(validate(Flavor, {"vcpus": 1, "ram": 512, "disk": "512M"})[1])
+
+
+def test_an_anchor_can_be_defined_again(tmp_path):
+    """The last one counts. Python's warnings are errors in these tests."""
+    loaded = read(tmp_path, "elm: {hostname: elm, data: {rack: &a one, room: &a two, site: *a}}").require()
+    assert own_data(loaded.inventory.hosts["elm"], loaded) == {"rack": "one", "room": "two", "site": "two"}
+
+
+def test_a_size_in_python_needs_its_unit():
+    with pytest.raises(UsageError, match="Write 4096M or 4096G"):
+        check_texts(swap_file, {"size": "4096"})

@@ -4,7 +4,7 @@ from importlib import import_module
 
 import pytest
 
-from nornir_stack import Node, bind
+from nornir_stack import Node, UsageError, bind
 from nornir_stack.tasks import system
 from nornir_stack.tasks.system.jobs.cron import format_crontab
 from nornir_stack.tasks.system.package_managers import dnf
@@ -127,6 +127,11 @@ def test_only_a_unit_with_its_own_file_is_removed(site):
 def test_schedules_of_cron(schedule):
     """cron would take `%` for the end of the line."""
     assert format_crontab(schedule, "kim", "date +%F").endswith(f"\n{schedule} kim date +\\%F\n")
+
+
+def test_a_schedule_with_an_endless_number():
+    with pytest.raises(UsageError):
+        format_crontab(f"{'9' * 5000} * * * *", "kim", "date")
 
 
 @pytest.mark.parametrize(
