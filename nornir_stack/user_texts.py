@@ -84,7 +84,13 @@ def _is_users(frame: FrameType) -> bool:
 
 
 def _mask_value(line: str, known_words: Collection[str], values: Collection[str]) -> str:
-    """Mask a line, except the name of its key."""
+    """Mask the plain values in a line. If that may not be enough, mask all but the name of its key."""
+    masked = line
+    for value in sorted(values, key=len, reverse=True):
+        masked = masked.replace(value, MASK)
+    is_known = all(word in known_words for word in _WORD.findall(masked))
+    if masked != line and is_known and not find_spellings([masked], values):
+        return masked
     key = _KEY.match(line)
     if not key or any(key["name"] in value or value in key["name"] for value in values):
         return MASK
