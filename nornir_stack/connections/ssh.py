@@ -309,10 +309,10 @@ class SshProcess:
     def __init__(self, channel: asyncssh.SSHClientChannel[bytes]) -> None:
         self._channel = channel
 
-    def write(self, data: bytes | memoryview) -> None:
+    def write(self, data: bytes) -> None:
         get_loop().call_soon_threadsafe(self._write, data)
 
-    def _write(self, data: bytes | memoryview) -> None:
+    def _write(self, data: bytes) -> None:
         with contextlib.suppress(OSError):  # the program has ended, and `ended` was called
             self._channel.write(data)
 

@@ -3,6 +3,7 @@ dangerous:
     danger: Sends every change, unless the run is dry, read-only, interrupted or late.
     tests:
       - tests/unit/execution/test_safety_rules.py
+      - tests/unit/file_operations/test_attempts.py
       - tests/unit/test_changes.py
       - tests/unit/test_changes_recent.py
       - tests/unit/test_promises.py

@@ -176,6 +176,16 @@ def test_stdin_that_is_not_read_does_not_reach_the_shell(shell: ShellConnection,
     assert not (tmp_path / "poisoned").exists()
 
 
+def test_the_shell_survives_a_piece(shell: ShellConnection) -> None:
+    """The command may read all of the piece, fail before its end, or be ended."""
+    piece = bytes(range(256)) * 4001
+    assert shell.run(Command(("cat",), piece, is_piece=True), timeout=60).out == piece
+    assert shell.run(Command(("false",), piece, is_piece=True), timeout=60).exit_code == 1
+    with pytest.raises(TimedOutError, match="was ended"):
+        shell.run(Command(("sleep", "60"), piece, is_piece=True), timeout=0.2)
+    assert answers(shell)
+
+
 def test_a_secret_in_stdin_is_in_no_process_list(shell: ShellConnection) -> None:
     """Neither the arguments nor the environment of a process contain the secret."""
     secret = Secret(literal="tr0ub4dor" + "x")
