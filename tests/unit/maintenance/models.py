@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import subprocess
 from typing import TYPE_CHECKING, Any
 
@@ -97,6 +98,7 @@ def _forward(*arguments: Any, _stand_in: Any, **options: Any) -> Any:
 
 def stand_in(monkeypatch: pytest.MonkeyPatch, function: Callable[..., Any], other: Callable[..., Any]) -> None:
     """Let a function of another domain call `other` instead. This holds for all modules that import the function."""
+    function = inspect.unwrap(function)
     monkeypatch.setattr(function, "__code__", _forward.__code__)
     monkeypatch.setattr(function, "__kwdefaults__", {"_stand_in": other})
 
