@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from dataclasses import replace
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
+from typing import TYPE_CHECKING, Any, cast, overload
 
 from nornir.core.task import Result as NornirResult
 
@@ -86,16 +86,16 @@ class WatchedShell:
         return self._shell.open_socket(target)
 
 
-def _changes_a_file[**P](method: Callable[Concatenate[Node, str, P], bool]) -> Callable[Concatenate[Node, str, P], bool]:
+def _changes_a_file[M: Callable[..., bool]](method: M) -> M:
     """Add what all changes of one file share: the trial of a login, and the mark for a task that does not finish."""
 
     @wraps(method)
-    def guarded(node: Node, /, path: str, *positional: P.args, **named: P.kwargs) -> bool:
+    def guarded(node: Node, /, path: str, *positional: object, **named: object) -> bool:
         with guard_logins(node, [path]):
             has_changed = method(node, path, *positional, **named)
         return counts_as_changed(node.task, path, has_changed=has_changed)
 
-    return guarded
+    return cast("M", guarded)
 
 
 class Node:

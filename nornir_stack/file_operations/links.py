@@ -7,6 +7,7 @@ from nornir_stack.file_operations.uploads import create_parent
 from nornir_stack.node import Node
 from nornir_stack.remote_files import files
 from nornir_stack.remote_files.files import FileState
+from nornir_stack.rollback.login import guard_logins
 from nornir_stack.text import format_diff
 
 _READ = files.PATH_FUNCTIONS + read_script("read_link.sh")
@@ -25,7 +26,8 @@ def write_link(node: Node, path: str, target: str) -> bool:
         return False
     if not kind:
         create_parent(node, path, None)
-    replace_link(node, path, old_target, target, owner="")
+    with guard_logins(node, [path]):
+        replace_link(node, path, old_target, target, owner="")
     return True
 
 

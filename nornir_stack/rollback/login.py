@@ -50,7 +50,9 @@ def checked_by_login(node: Node, *paths: str) -> Iterator[None]:
         return
     names = shorten_list(paths)
     has_sshd_settings = any(_SSHD_SETTINGS.fullmatch(posixpath.normpath(path)) for path in paths)
-    restore = [_restore_command(node, path) for path in paths]
+    restore = []
+    for path in paths:
+        restore += _restore_commands(node, path)
     if has_sshd_settings:
         restore.append(sh(_RELOAD_SSHD))
     timers: list[str] = []
@@ -83,13 +85,14 @@ def _logs_in(node: Node) -> bool:
     return not node.dry_run and node.host.get("connection") != "local"
 
 
-def _restore_command(node: Node, path: str) -> Command:
+def _restore_commands(node: Node, path: str) -> list[Command]:
     old = node.file_state(path)
     if old is None:
-        return command("rm", "-f", "--", path)
+        return [command("rm", "-f", "--", path)]
     if old.content is None:
         raise UsageError(f"{node.name}: cannot save {path}, because it is not a regular file of at most 1 MiB.")
-    return files.write_command(path, old.content, mode=old.mode, owner=f"{old.uid}:{old.gid}")
+    write = files.write_command(old.path, old.content, mode=old.mode, owner=f"{old.uid}:{old.gid}")
+    return [write, command("ln", "-sfT", "--", old.path, path)] if old.link else [write]
 
 
 def _start_timer(node: Node, restore: Sequence[Command], names: str) -> str:

@@ -209,6 +209,15 @@ def test_trees_and_uploads_are_tried_by_a_login_too(nr, tmp_path):
     assert on(nr, f"cat {folder}/a.conf") == "MaxAuthTries 9"
 
 
+def test_a_link_to_other_settings_of_sshd_is_switched_back(nr):
+    """Neither of its targets changes."""
+    path = "/etc/ssh/sshd_config.d/linked.conf"
+    on(nr, f"echo 'MaxSessions 9' >/etc/good; echo 'DenyUsers root' >/etc/bad; ln -s /etc/good {path}")
+    assert "so it was restored" in error(run(nr, system.link, path=path, target="/etc/bad"))
+    nr.close_connections()
+    assert on(nr, f"readlink {path}; cat /etc/good /etc/bad") == "/etc/good\nMaxSessions 9\nDenyUsers root"
+
+
 def test_a_restart_that_depends_on_a_write_is_not_lost(nr):
     """The first run fails between the two."""
 
