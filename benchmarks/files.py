@@ -2,9 +2,9 @@
 
     python -m benchmarks.files [site] [loop] [tree] [large] [--rounds N]
 
-The hosts are loopback addresses of one sshd, so all of them share the processors and the disk of this machine. Each peer is a
-program in `peers/`. Its time includes the start and the logins, and its result is compared with the source. The programs
-take turns, and each figure is the median of the rounds.
+The hosts are loopback addresses, so all of them share the processors and the disk of this machine. Run it as root, so that each
+host has its own lock. Each peer is a program in `peers/`. Its time includes the start and the logins, and its result is compared
+with the source. The programs take turns, and each figure is the median of the rounds.
 """
 
 import argparse
@@ -105,7 +105,7 @@ def serving(folder: Path, job: Job) -> Iterator[dict[str, object]]:
     """Start the hosts, and yield what a peer needs for its logins."""
     addresses = loopback_addresses(job.hosts)
     with (
-        sshd(folder, addresses) as far_port,
+        sshd(folder, addresses, apart=True) as far_port,
         delayed(addresses, far_port, job.round_trip) if job.round_trip else nullcontext(far_port) as port,
     ):
         known_hosts = folder / "known_hosts"

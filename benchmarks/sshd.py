@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 _MAX_ADDRESSES = 16  # of one sshd: MAX_LISTEN_SOCKS in its source
 # Root's sshd sees an empty /var/lib, so that no command leaves anything there.
-_PRIVATE = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /var/lib && exec "$@"', "sshd"]
+_PRIVATE = "mount -t tmpfs none /var/lib"
+_OWN_LOCKS = f"{_PRIVATE} && mount -t tmpfs none /run/lock"
 
 
 def loopback_addresses(count: int) -> list[str]:
@@ -34,8 +35,11 @@ def silent_port() -> Iterator[int]:
 
 
 @contextlib.contextmanager
-def sshd(folder: Path, addresses: Sequence[str] = ("127.0.0.1",)) -> Iterator[int]:
-    """Run an sshd that accepts the key `folder/client` for this user. Yield its port. `folder/known_hosts` has the host key."""
+def sshd(folder: Path, addresses: Sequence[str] = ("127.0.0.1",), *, apart: bool = False) -> Iterator[int]:
+    """Run an sshd that accepts the key `folder/client` for this user. Yield its port. `folder/known_hosts` has the host key.
+
+    With `apart`, root gives each address its own lock file, as real hosts have. Hosts that share one ask for it before each command.
+    """
     program = shutil.which("sshd", path=f"{os.environ['PATH']}:/usr/sbin")
     if program is None:
         sys.exit("There is no sshd. Install the package openssh-server.")
@@ -55,12 +59,13 @@ def sshd(folder: Path, addresses: Sequence[str] = ("127.0.0.1",)) -> Iterator[in
     )
     public = " ".join((folder / "host.pub").read_text("utf-8").split()[:2])
     (folder / "known_hosts").write_text("".join(f"[{address}]:{port} {public}\n" for address in addresses), "utf-8")
-    private = _PRIVATE if os.getuid() == 0 else []
-    if private:
+    private = []
+    if os.getuid() == 0:
+        private = ["unshare", "--mount", "sh", "-c", f'{_OWN_LOCKS if apart else _PRIVATE} && exec "$@"', "sshd"]
         Path("/run/sshd").mkdir(exist_ok=True)
     with contextlib.ExitStack() as stack:
         rest = iter(addresses)
-        while some := list(islice(rest, _MAX_ADDRESSES)):
+        while some := list(islice(rest, 1 if apart else _MAX_ADDRESSES)):
             listen = [f"-oListenAddress={address}" for address in some]
             command = [*private, program, "-D", "-e", "-f", str(folder / "sshd_config"), *listen]
             stack.enter_context(_running(command, folder / f"log {some[0]}"))
