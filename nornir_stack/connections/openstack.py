@@ -47,6 +47,7 @@ _READ_ACTIONS = frozenset({"os-getConsoleOutput"})
 for _logger in ("keystoneauth", "openstack"):
     logging.getLogger(_logger).addHandler(logging.NullHandler())
 # Requests repeats the address twice before the reason.
+_SKIPPED_FILE = "openstacksdk skips a clouds.yaml that is not valid YAML. Indent it with spaces, and save it as UTF-8."
 _REASON = re.compile(r"HTTPS?ConnectionPool\(.*\[Errno -?\d+\] ([^'\")]+).*")
 _UNTRUSTED = re.compile(r"host='([^']+)', port=(\d+).*certificate verify failed: (.+?)\.? \(_ssl")
 _EXTRA = (
@@ -222,7 +223,10 @@ def _connect(
         region.config.setdefault("identity_endpoint_override", region.config["auth"].get("auth_url"))
         return Connection(config=region)
     except ConfigException as error:
-        raise UsageError(f"Cloud '{cloud}': {_first_line(error)}") from None
+        hint = f" {_SKIPPED_FILE}" if "was not found" in str(error) else ""
+        raise UsageError(f"Cloud '{cloud}': {_first_line(error)}{hint}") from None
+    except AttributeError, TypeError:  # openstacksdk does not check the types in its file
+        raise UsageError(f"Cloud '{cloud}': a key in clouds.yaml has no value, or one of the wrong type. Correct it.") from None
 
 
 def use_routes(manager: PoolManager, open_shell: Callable[[str], Jump | None] | None, names: Mapping[str, str]) -> None:

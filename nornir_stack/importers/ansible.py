@@ -53,6 +53,7 @@ def read_ansible(path: str) -> InventoryData:
     command = ["ansible-inventory", "--inventory", path, "--list"]
     # Otherwise a file with errors is an inventory without hosts.
     environment = {**os.environ, "ANSIBLE_INVENTORY_UNPARSED_FAILED": "1", "ANSIBLE_NOCOLOR": "1"}
+    environment |= {"PYTHONWARNINGS": "ignore", "ANSIBLE_DEPRECATION_WARNINGS": "0"}  # they are not about the inventory
     try:
         done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     except FileNotFoundError:

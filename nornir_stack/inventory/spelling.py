@@ -10,6 +10,7 @@ from nornir_stack.values import is_invisible
 
 _QUOTED_SECRET = re.compile(r"[\s\u201c\u201e\u2018\u201a\u00ab]*!?\s*secret\s+['\"]?(env|file|cmd):", re.IGNORECASE)
 _TYPOGRAPHIC_QUOTES = re.compile("[\u201c\u201e\u2018\u201a\u00ab].*[\u201c\u201d\u2018\u2019\u00bb]")
+_JOINER = re.compile(r"(?<=[^\x00-\x7f])[\u200c\u200d]")  # a part of emojis, and of words in Persian or Hindi
 _SPACES_OF_SYNTAX = re.compile(r"^\s+|[:-]\s")
 _YAML_SUFFIX = re.compile(r"(\.(ya?ml|txt))*$", re.IGNORECASE)
 QUOTED_REFERENCE = 'this text would itself become the password. Write `!secret` before the quotes: !secret "env:NAME"'
@@ -37,8 +38,8 @@ def describe_pasted(text: str, written: str) -> str:
 
 
 def describe_inner(text: str, written: str) -> str:
-    """Describe an invisible character anywhere in a text, or return ''. Some languages need them there."""
-    invisible = _describe_invisible(text, written)
+    """Describe an invisible character anywhere in a text, or return ''."""
+    invisible = _describe_invisible(_JOINER.sub("", text), written)
     return f"the text has {invisible}" if invisible else ""
 
 

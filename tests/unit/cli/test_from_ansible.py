@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from nornir_stack.cli.main import main
-from nornir_stack.importers.ansible import convert
+from nornir_stack.importers.ansible import convert, read_ansible
 from nornir_stack.inventory import load
 
 pytestmark = pytest.mark.heavy
@@ -58,6 +58,11 @@ def test_both_names_of_a_variable_have_the_order_of_ansible():
     variables = {"ansible_ssh_host": "b", "ansible_host": "a", "ansible_ssh_port": "2", "ansible_port": "1"}
     data = convert({"_meta": {"hostvars": {"elm": variables}}, "ungrouped": {"hosts": ["elm"]}}, "a test")
     assert (data.hosts["elm"]["hostname"], data.defaults["port"]) == ("b", 2)
+
+
+def test_a_correct_inventory_has_no_warning(tmp_path):
+    (tmp_path / "hosts.ini").write_text("elm")
+    assert read_ansible(str(tmp_path / "hosts.ini")).notes == ()
 
 
 def test_nothing_is_dropped_in_silence(tmp_path, capsys):

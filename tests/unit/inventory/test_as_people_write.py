@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from nornir_stack import Secret, UsageError, settings_of
 from nornir_stack.arguments import check_texts
 from nornir_stack.connections.local import LocalPlugin
+from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.inventory import load
 from nornir_stack.inventory.limits import MAX_DEPTH
 from nornir_stack.inventory.show import own_data
@@ -287,6 +288,7 @@ def test_a_doubtful_value_is_refused(tmp_path, entry, message):
         ("username: null", "the host inherits"),
         ("groups: [hypervisors]", "Did you mean 'hypervisor'?"),
         ("groups: [routers], platform: null", None),
+        ("data: {skip: \U0001f469\u200d\U0001f527 repairs it}", None),
     ],
 )
 def test_a_likely_mistake_is_a_warning(tmp_path, entry, message):
@@ -319,3 +321,12 @@ def test_an_anchor_can_be_defined_again(tmp_path):
 def test_a_size_in_python_needs_its_unit():
     with pytest.raises(UsageError, match="Write 4096M or 4096G"):
         check_texts(swap_file, {"size": "4096"})
+
+
+@pytest.mark.parametrize(
+    ("text", "message"), [("clouds:\n\tlab: {}", "not valid YAML"), ("clouds: {lab: {region_name: }}", "has no value")]
+)
+def test_a_mistake_in_the_clouds_file_is_named(tmp_path, text, message):
+    (tmp_path / "clouds.yaml").write_text(text)
+    with pytest.raises(UsageError, match=message):
+        OpenStackConnection("lab", str(tmp_path / "clouds.yaml"))
