@@ -19,12 +19,13 @@ from nornir_stack.tasks.openstack.horizon.apache_mpm import (
     parse_php_lines,
     parse_php_links,
 )
-from nornir_stack.tasks.openstack.horizon.sessions import share_sessions
+from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
 from nornir_stack.tasks.openstack.horizon.settings import HorizonSettings
 from nornir_stack.tasks.openstack.horizon.worker_sizes import WorkerSizes, compute_sizes, event_config, with_sizes
 from nornir_stack.tasks.system.distributions import Family
 from nornir_stack.tasks.system.facts import facts, get_family
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import restart_unit, service
 from nornir_stack.text import format_diff
 
@@ -223,10 +224,13 @@ def _move_php_to_fpm(node: Node, family: Family, modules: tuple[str, ...]) -> No
 
 
 def _write_sizes(node: Node, family: Family, own: HorizonSettings, sizes: WorkerSizes) -> bool:
-    """Set the workers of Apache and Horizon, and return whether anything changed."""
-    changed = node.write_file(f"{apache_paths(family).sites}/{_MPM_CONF}", event_config(sizes))
+    """Set the workers of Apache and Horizon, and return whether Apache must restart for them."""
+    mpm_conf = f"{apache_paths(family).sites}/{_MPM_CONF}"
+    paths = [mpm_conf, SESSIONS]
+    changed = node.write_file(mpm_conf, event_config(sizes))
     for path in [own.config] if own.config else _SITES[family.name]:
         text = node.read_file(path)
         if text is not None and (own.config or "WSGIDaemonProcess" in text):
             changed = node.write_file(path, with_sizes(text, sizes)) or changed
-    return share_sessions(node) or changed
+            paths.append(path)
+    return share_sessions(node) or changed or is_stale(node, family.unit("apache"), paths, ignore_pending=True)

@@ -12,6 +12,7 @@ from nornir_stack.tasks.openstack.horizon.tune import _MEASURE_PAGE, _READ_STATE
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import Systemd, plain_changes, run_script
 from tests.unit.scripted import Reply, reasons
+from tests.unit.system.models import STALE
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -65,6 +66,14 @@ def test_one_controller_restarts_after_the_other(scripted: Script) -> None:
     assert site.run(tune()).ok
     assert site.run(tune()).ok
     assert site.changes == [*FIRST, *SECOND]
+
+
+def test_a_lost_restart_is_made_up_for(scripted: Script) -> None:
+    """An earlier run has written the numbers of workers."""
+    site, _ = controllers(scripted)
+    site.run(tune())
+    site["ctl2"].answer("and the times of its files", STALE)
+    assert site.run(tune()).changed == ("apache ctl2: systemctl restart -- apache2.service",)
 
 
 def test_php_keeps_its_mpm_unless_it_may_move(scripted: Script) -> None:
