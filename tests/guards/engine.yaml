@@ -30,7 +30,7 @@ dangerous:
     rules: [_Confirmation.run, _Confirmation._wait_for_check, _Confirmation._raise_outcome]
   nornir_stack/rollback/login.py:
     danger: Stops the timer that would restore the keys of a host.
-    tests: [tests/unit/system/test_files_guards.py]
+    tests: [tests/unit/system/test_files_guards.py, tests/unit/test_login_files.py]
   nornir_stack/peers.py:
     danger: Decides which hosts are interrupted together.
     tests: [tests/unit/execution/test_peers.py, tests/unit/test_promises.py]
