@@ -162,7 +162,7 @@ def parse_address(text: str) -> IPv4Address | IPv6Address:
 def as_address(text: str | None) -> IPv4Address | IPv6Address | None:
     """Return the IP address that a text is, or None for any other text, such as a name.
 
-    A zone (`fe80::1%eth0`) is no part of an address. Python accepts any zone, even one with a second line.
+    A zone (`fe80::1%eth0`) is not a part of an address. Python accepts any zone, even one with a second line.
 
     >>> as_address("192.0.2.5"), as_address("db1")
     (IPv4Address('192.0.2.5'), None)

@@ -261,8 +261,7 @@ class _Reader:
             return node.value
         value = self._scalar(node)
         if value is not None and _DOUBTFUL_NUMBER.fullmatch(node.value) and not self.is_foreign(path):
-            shown = "a number" if any(map(is_secret_key, path[-1:])) else f"the number {value}"
-            self.add_problem(node, f"YAML reads this as {shown}. Write plain digits, or put text in quotes", warning=True)
+            self.add_problem(node, "YAML reads this as a number. Write plain digits, or put text in quotes", warning=True)
         return value
 
     def _check_text(self, node: Node, path: DataPath) -> None:
