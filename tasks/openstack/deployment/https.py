@@ -1,5 +1,6 @@
 """HTTPS on the controller: Apache answers for the dashboard, the public endpoints and the consoles."""
 
+import posixpath
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -27,7 +28,7 @@ from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.topology import Topology, get_topology, local_topology
 from nornir_stack.tasks.system.authority import certificate_names, read_secret_file, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.restart_if_stale import is_stale, restart_if_stale
 from nornir_stack.tasks.system.services import restart_unit
 from nornir_stack.tasks.system.templates import render
 
@@ -74,7 +75,8 @@ def https_site(task: Task) -> Result[None]:
     node = Node(task)
     topology = local_topology(task)
     if not topology.https:
-        if node.remove_file(SITE):
+        node.remove_file(SITE)
+        if is_stale(node, "apache2.service", [posixpath.dirname(SITE)]):
             node.run_task(restart_unit, unit="apache2.service")
         return node.result()
     files = certificate_files(node, topology)

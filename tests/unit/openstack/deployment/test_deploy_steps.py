@@ -260,9 +260,16 @@ def test_a_working_default_site_stays(controller: Controller, has_module: bool) 
 def test_apache_restarts_only_if_https_ends(controller: Controller) -> None:
     """The inventory does not declare HTTPS."""
     assert controller.run(https_site).changed == ()
-    controller.host.files[SITE] = ""
+    controller.systemd.configure(SITE, "")
     assert controller.run(https_site).ok
     assert plain_changes(controller.site) == [f"ctl: remove {SITE}", RESTART_APACHE]
+
+
+def test_apache_restarts_if_an_earlier_run_only_removed_the_site(controller: Controller) -> None:
+    controller.systemd.configure(SITE, "")
+    del controller.host.files[SITE]
+    assert controller.run(https_site).ok
+    assert plain_changes(controller.site) == [RESTART_APACHE]
 
 
 def test_apache_does_not_restart_with_a_missing_certificate(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
