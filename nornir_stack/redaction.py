@@ -48,6 +48,7 @@ _SEPARATOR = re.compile(r"[\s=:('\"]*")
 _URL_PASSWORD = re.compile(r"(://[^:/@\s]*:)\S+(@)")
 # In any text, such as an error: not a port before a path with an @, and not the PASSWORD of an example.
 _URL_LOGIN = re.compile(r"(://[^:/@\s\[]*:)(?!\d+[/,?]|PASSWORD@)\S{1,256}?@(?![^\s/,]{0,256}@)")
+_QUOTED_LOGIN = re.compile(r"('[\w.-]+:)[^\s/']{1,256}(@[\w.:-]+')")  # 'user:password@host', as errors quote a wrong value
 
 
 class SecretText(str):  # noqa: SLOT000  a subclass of str cannot have slots
@@ -181,7 +182,10 @@ def redact(text: str) -> str:
     `results.to_plain_data` redacts values before they are shown or written.
     """
     text = _hide_secrets(text)
-    return escape_controls(_URL_LOGIN.sub(rf"\1{MASK}@", text) if "@" in text else text)
+    if "@" in text:
+        text = _URL_LOGIN.sub(rf"\1{MASK}@", text)
+        text = _QUOTED_LOGIN.sub(rf"\1{MASK}\2", text)
+    return escape_controls(text)
 
 
 def _hide_secrets(text: str) -> str:

@@ -223,6 +223,8 @@ def parse_host(text: str) -> str:
         parse_address(text)
     if any(map(str.isspace, text)):  # also a no-break space from a web page
         raise ValueError(f"{text!r} has a space")
+    if "@" in text and "://" not in text:  # other connections of Nornir take a URL
+        raise ValueError(f"{text!r} has a login. Write only {text.rpartition('@')[2]}, and the user as 'username'")
     return text
 
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from nornir_stack.settings import Settings
 
 
+_WITH_PORT = re.compile(r"(?P<host>[\w.-]+|\[.+\]):(?P<port>\d+)")
 _HOST = re.compile(DNS_NAME)  # the name becomes the host's hostname
 # Other names must still be safe in paths, in configuration files and after --limit.
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
@@ -63,12 +64,19 @@ def _case(problems: ProblemList, source: Source, names: Iterable[str]) -> None:
 def check_hostnames(problems: ProblemList) -> None:
     """Warn about hosts that need a login and do not have an address. After an error, the address may only be invalid."""
     for name, host in () if problems.problems or problems.sources.hosts.problems else problems.inventory.hosts.items():
-        if host.hostname:  # the other lookups are too slow for each host of a large inventory
+        if host.hostname and not _WITH_PORT.fullmatch(host.hostname):  # the other lookups are slow in a large inventory
             continue
         kind = host.get("connection") or "ssh"
-        if kind in {"ssh", "netmiko"} and not host.get("skip") and not login_parameters(host, kind)["hostname"]:
-            text = "runs cannot connect to this host. Set 'hostname' to its address or its name in DNS"
-            problems.add_at(problems.sources.hosts, (name,), text, name, warning=True)
+        if kind not in {"ssh", "netmiko"} or host.get("skip"):
+            continue
+        address = login_parameters(host, kind)["hostname"]
+        if not address:
+            advice = "Set 'hostname' to its address or its name in DNS"
+        elif with_port := _WITH_PORT.fullmatch(address):
+            advice = f"Write 'hostname: {with_port['host'].strip('[]')}' and 'port: {with_port['port']}'"
+        else:
+            continue
+        problems.add_at(problems.sources.hosts, (name,), f"runs cannot connect to this host. {advice}", name, warning=True)
 
 
 def check_empty_logins(problems: ProblemList) -> None:
