@@ -22,7 +22,7 @@ class Event:
     | `part` | a stage or plan begins | kind (`stage`, `plan`), hosts |
     | `batch` | a batch begins | hosts |
     | `task` | a task begins on `host` | task |
-    | `change` | a change is about to be made, or in a dry run would be | task, description |
+    | `change` | a change is about to be made, or in a dry run would be. A small file or a folder may have it already | task, description |
     | `progress` | a long transfer on `host` was measured | done_bytes, total_bytes, bytes_per_second (0 if unknown) |
     | `task-end` | a task ended | task, status, error, duration |
     | `waiting` | a check does not pass yet, or a host is locked. Repeated if the problems differ | problems |
