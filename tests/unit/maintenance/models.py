@@ -67,7 +67,8 @@ class Systemd:
         unit, *paths = command.argv[4:]
         if unit not in self.running:
             return "n/a"
-        is_current = all(self.running[unit].get(path) == self._host.files.get(path) for path in paths)
+        changed = {path for path, _ in self.running[unit].items() ^ self._host.files.items()}
+        is_current = not any(path in paths or path.rpartition("/")[0] in paths for path in changed)
         return f"{_START}\n{_EARLIER if is_current else _LATER}\n"
 
     def _list_packages(self, command: Command) -> str:

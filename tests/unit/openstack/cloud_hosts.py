@@ -137,8 +137,7 @@ class Units:
         unit, *paths = command.argv[4:]
         if unit not in self.running:
             return "n/a\n"
-        changed = {path for path, _ in self.running[unit].items() ^ self._host.files.items()}
-        is_stale = any(path in paths or path.rpartition("/")[0] in paths for path in changed)
+        is_stale = any(self.running[unit].get(path) != self._host.files.get(path) for path in paths)
         return f"Thu 1970-01-01 00:01:00 UTC\n{90 if is_stale else 30}\n"
 
     def _all_times(self, command: Command) -> str:

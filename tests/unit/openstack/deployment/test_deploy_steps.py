@@ -260,14 +260,13 @@ def test_a_working_default_site_stays(controller: Controller, has_module: bool) 
 def test_apache_restarts_only_if_https_ends(controller: Controller) -> None:
     """The inventory does not declare HTTPS."""
     assert controller.run(https_site).changed == ()
-    controller.systemd.configure(SITE, "")
+    controller.host.files[SITE] = controller.systemd.running["apache2.service"][SITE] = ""
     assert controller.run(https_site).ok
     assert plain_changes(controller.site) == [f"ctl: remove {SITE}", RESTART_APACHE]
 
 
 def test_apache_restarts_if_an_earlier_run_only_removed_the_site(controller: Controller) -> None:
-    controller.systemd.configure(SITE, "")
-    del controller.host.files[SITE]
+    controller.systemd.running["apache2.service"][SITE] = ""
     assert controller.run(https_site).ok
     assert plain_changes(controller.site) == [RESTART_APACHE]
 
