@@ -82,7 +82,7 @@ def test_python_snippets_run(block: str, monkeypatch: pytest.MonkeyPatch, tmp_pa
 
 def test_paths_on_pages_exist() -> None:
     """A file or folder of the checkout that a page names exists. `DOMAIN` stands for any name."""
-    for page in PAGES:
+    for page in (*PAGES, ROOT / "CONTRIBUTING.md"):
         for path in re.findall(r"`((?:nornir_stack|tasks|tests|scripts|inventory|docs|benchmarks)/[\w./-]*)", page.read_text()):
             assert list(ROOT.glob(path.replace("DOMAIN", "*").rstrip("/"))), f"{page.name}: {path}"
 
