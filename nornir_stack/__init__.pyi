@@ -6,6 +6,8 @@ import pathlib
 import nornir.core
 
 from .alerts import report_problems as report_problems
+from .arguments import Duration as Duration
+from .arguments import parses_arguments as parses_arguments
 from .chain import BoundTask as BoundTask
 from .chain import Chain as Chain
 from .chain import Check as Check

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, overload
 
-from nornir_stack.arguments import check_texts
+from nornir_stack.arguments import check_texts, parse_arguments
 from nornir_stack.errors import UsageError, as_sentences
 from nornir_stack.node import Node
 from nornir_stack.redaction import escape_controls
@@ -425,8 +425,8 @@ def chain[**P](
                 given = signature.bind(*positional, **named)
             except TypeError as error:
                 raise UsageError(f"{name or function.__name__}: {error}") from None
-            check_texts(function, given.arguments)
-            return FunctionChain(name or function.__name__, partial(function, **given.arguments), hosts, needs, locks=locks)
+            arguments = parse_arguments(function, given.arguments)
+            return FunctionChain(name or function.__name__, partial(function, **arguments), hosts, needs, locks=locks)
 
         # help() and the command line show these.
         create.__dict__["__signature__"] = signature

@@ -6,6 +6,7 @@ from typing import Any, Concatenate, cast
 
 from nornir.core.task import Task
 
+from nornir_stack.arguments import parses_arguments
 from nornir_stack.changes import ChangeGate, change_log_of, join_diffs
 from nornir_stack.errors import DryRunUnknownError
 from nornir_stack.results import Result
@@ -16,6 +17,7 @@ def continues_dry_run[**P, R](function: Callable[Concatenate[Task, P], R]) -> Ca
 
     The plan then has the changes that the task finds. If it finds none, the earlier changes may still cause some, so the plan has
     the task with "if needed". The library's own tasks do not get this: they know which of their steps depend on each other.
+    It includes `parses_arguments`.
     """
 
     @wraps(function)
@@ -36,7 +38,7 @@ def continues_dry_run[**P, R](function: Callable[Concatenate[Task, P], R]) -> Ca
             cast("Result[Any]", result).changed = True
         return result
 
-    return step
+    return parses_arguments(step)
 
 
 def plan_if_needed(gate: ChangeGate, function: Callable[..., object], arguments: Mapping[str, object]) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, cast, overload
 
 from nornir.core.task import Result as NornirResult
 
-from nornir_stack.arguments import check_texts
+from nornir_stack.arguments import Duration, check_texts, parses_arguments
 from nornir_stack.changes import ChangeGate, RunState, change_log_of, join_diffs, overlay_of
 from nornir_stack.command_log import send_logged
 from nornir_stack.commands import Command, Output, command
@@ -143,12 +143,13 @@ class Node:
 
     # Commands
 
+    @parses_arguments
     def read(
         self,
         *argv: str | Command,
         exit_codes: Collection[int] | None = (0,),
         stdin: str | bytes | Secret | None = None,
-        timeout: float = READ_SECONDS,
+        timeout: Duration = READ_SECONDS,
         ignore_pending: bool = False,
         on_line: Callable[[str], object] | None = None,
     ) -> Output:
@@ -172,12 +173,13 @@ class Node:
         output = self.gate.read(wanted.line, lambda: self._run(wanted, timeout, on_line=on_line), ignore_pending=ignore_pending)
         return _checked(output, exit_codes)
 
+    @parses_arguments
     def change(
         self,
         *argv: str | Command,
         exit_codes: Collection[int] | None = (0,),
         stdin: str | bytes | Secret | None = None,
-        timeout: float = CHANGE_SECONDS,
+        timeout: Duration = CHANGE_SECONDS,
         description: str = "",
         diff: str = "",
         idempotent: bool = False,
@@ -221,14 +223,15 @@ class Node:
         )
         return PendingOutput(wanted, 0, b"", b"", 0.0) if output is None else _checked(output, exit_codes)
 
+    @parses_arguments
     def wait_until[T](
         self,
         what: str,
         read: Callable[[], T],
         is_done: Callable[[T], object] = bool,
         *,
-        timeout: float,
-        pause: float = 1.0,
+        timeout: Duration,
+        pause: Duration = 1.0,
         check: bool = True,
     ) -> T:
         """Call `read` until its answer is good, and return the last answer. A dry run calls it once, since nothing would happen.
@@ -307,6 +310,7 @@ class Node:
 
     # Files
 
+    @parses_arguments
     def file_state(self, path: str, *, ignore_pending: bool = False) -> files.FileState | None:
         """Read the state of a file, and the content if it has at most 1 MiB. In a dry run, earlier changes are included.
 
@@ -319,6 +323,7 @@ class Node:
         """Return whether this dry run has changed the file so far, or anything below the folder. In a real run: False."""
         return self.dry_run and any(f"{changed}/".startswith(f"{path.rstrip('/')}/") for changed in overlay_of(self.task))
 
+    @parses_arguments
     def read_file(self, path: str, *, ignore_pending: bool = False) -> str | None:
         """Read a text file as UTF-8. Other bytes survive as surrogates. The result is None if the file does not exist."""
         now = self._regular_file(path, ignore_pending=ignore_pending, limit=None)
@@ -330,6 +335,7 @@ class Node:
             raise DryRunUnknownError(f"read {path}", f"write {path}")
         return now
 
+    @parses_arguments
     @_changes_a_file
     def write_file(
         self,
@@ -376,6 +382,7 @@ class Node:
         content = trace_reveals(self.task, content, _content_of(now))
         return self.host_files.apply(plan_write(path, now, content, mode=mode, owner=owner, backup=backup))
 
+    @parses_arguments
     def write_files(
         self, contents: Mapping[str, str | bytes | Secret], *, mode: str = "", owner: str = "", ignore_pending: bool = False
     ) -> list[str]:
@@ -425,6 +432,7 @@ class Node:
                 " not need them, move the file away."
             )
 
+    @parses_arguments
     def make_directory(self, path: str, *, mode: str = "", owner: str = "", ignore_pending: bool = False) -> bool:
         """Create a directory and its parents, or set its mode and owner. Return whether anything differed."""
 
@@ -445,6 +453,7 @@ class Node:
             raise UsageError(f"{self.name}: {path} is not a file but a directory.")
         return self.host_files.apply(plan_removal(path, now))
 
+    @parses_arguments
     def edit_lines(
         self,
         path: str,
@@ -472,6 +481,7 @@ class Node:
         new = trace_reveals(self.task, new, _content_of(now), is_edit=True)
         return bool(now or new) and self.host_files.apply(plan_write(path, now, new, mode=mode, owner=owner))
 
+    @parses_arguments
     def edit_ini(
         self,
         path: str,

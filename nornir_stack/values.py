@@ -51,6 +51,37 @@ _MONTHS = 12
 _LARGEST_OFFSET = timedelta(hours=14)  # of any time zone
 
 
+class WrittenNumber:
+    """A number that prints as it was written. `1.10` may be a version or a factor, and only its user knows which."""
+
+    text: str
+
+    def __repr__(self) -> str:
+        return self.text
+
+
+class WrittenInt(WrittenNumber, int):
+    """A whole number such as `0640`."""
+
+
+class WrittenFloat(WrittenNumber, float):
+    """A fraction such as `1.10`."""
+
+
+def as_written(number: float, text: str) -> float:
+    """Return a number that prints as the text.
+
+    >>> version = as_written(1.1, "1.10")
+    >>> f"{version}", version * 2
+    ('1.10', 2.2)
+    """
+    if str(number) == text:
+        return number
+    written = WrittenInt(number) if isinstance(number, int) else WrittenFloat(number)
+    written.text = text
+    return written
+
+
 def parse_switch(text: str) -> bool:
     """Parse yes or no. The spellings are those of the settings.
 

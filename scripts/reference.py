@@ -378,6 +378,9 @@ def _public(name: str, value: Any) -> Iterator[str]:
     if get_origin(value) is Annotated:
         yield f"A type for the fields of settings. It accepts: {_type(value)}.\n"
         return
+    if value is nornir_stack.Duration:
+        yield "The type of a parameter in seconds. The command line and `parses_arguments` also take text such as `5m` for it.\n"
+        return
     if not callable(value):  # such as `all_hosts`
         yield f"A {type(value).__name__}.\n"
         return

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_
 
 lazy from pydantic import PydanticSchemaGenerationError, PydanticUserError, TypeAdapter, ValidationError
 
-from nornir_stack.arguments import type_of_default
+from nornir_stack.arguments import Duration, kinds_of, parse_seconds, type_of_default
 from nornir_stack.cli.registry import import_object, search_current_folder
 from nornir_stack.cluster import Cluster
 from nornir_stack.errors import SecretError, UsageError
@@ -34,11 +34,12 @@ _MANY = (
     collections.abc.Iterable,
     collections.abc.Set,
 )
-_NAMES: dict[Any, str] = {bool: "yes|no", Secret: "secret", Size: "size", Cluster: "module:name"}
-_PARSERS: Sequence[tuple[tuple[type, ...], Callable[[str], Any]]] = (
+_NAMES: dict[Any, str] = {bool: "yes|no", Duration: "duration", Secret: "secret", Size: "size", Cluster: "module:name"}
+_PARSERS: Sequence[tuple[tuple[Any, ...], Callable[[str], Any]]] = (
     ((bool,), parse_switch),
     ((int,), parse_whole_number),
     ((float,), parse_number),
+    ((Duration,), parse_seconds),
     ((Size,), Size.parse_large),
     ((Size, str), Size.parse_large),
     ((IPv4Address, IPv6Address), parse_address),
@@ -125,7 +126,7 @@ def arguments(function: Callable[..., Any], words: Sequence[str], *, name: str =
 
 def type_name(annotation: Any) -> str:
     """Format a type for people."""
-    annotation = without_alias(annotation)
+    annotation = Duration if kinds_of(annotation) == [Duration] else without_alias(annotation)
     origin, args = get_origin(annotation), get_args(annotation)
     if annotation in _NAMES or Size in args:  # a Size also accepts its text
         return _NAMES[Size if Size in args else annotation]
@@ -173,7 +174,7 @@ def _parsed(parameter: Parameter, texts: list[str]) -> Any:
 def _one(name: str, annotation: Any, text: str) -> Any:
     if any(map(is_invisible, text[:1] + text[-1:])):
         raise UsageError(f"{name}: the value begins or ends with an invisible character. Type it again.")
-    kinds = alternatives(annotation)
+    kinds = kinds_of(annotation)
     if not text and type(None) in get_args(without_alias(annotation)):
         return None
     if Secret in kinds and (kinds == [Secret] or text.partition(":")[0] in {"env", "file", "cmd"}):

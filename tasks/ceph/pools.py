@@ -4,7 +4,7 @@ import re
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, sh
 from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
 from nornir_stack.tasks.ceph.parts.health import NO_ANSWER
 from nornir_stack.tasks.ceph.parts.state import OWNER, read_state
@@ -15,6 +15,7 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]*")
 _CREATE = 'ceph osd pool create "$1" 32 && timeout 300 rbd pool init "$1" && ceph osd pool application set "$1" rbd owner "$2"'
 
 
+@parses_arguments
 def pool(task: Task, *, pool: str) -> Result[None]:
     """Create a pool for block devices (RBD). It gets more copies when Ceph gets more hosts.
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, UsageError, bind, chain, hosts
+from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, UsageError, bind, chain, hosts, parses_arguments
 from nornir_stack.secret import require_no_doubt
 from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, can_stream, start_stream, stop_receiver, stop_stream
 from nornir_stack.tasks.galera.backups.bucket import UNENCRYPTED_PROBLEM, delete_copies, install_rclone, upload_backups
@@ -71,6 +71,7 @@ class Aftercare:
     lacks_password: bool = False
 
 
+@parses_arguments
 def backup(
     *, incremental: bool = False, folder: str = "", storage_host: str = "", keep_full: int = 0, keep_days: int = 0
 ) -> Chain:

@@ -9,7 +9,7 @@ from shlex import quote
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, ConnectReason, MySqlClient, Node, RefusedError, Result, settings_of, sh
+from nornir_stack import ConnectError, ConnectReason, MySqlClient, Node, RefusedError, Result, parses_arguments, settings_of, sh
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients
 from nornir_stack.tasks.galera.settings import Galera
@@ -122,6 +122,7 @@ def other_listeners(lines: Sequence[str], address: IPv4Address | IPv6Address) ->
     return found
 
 
+@parses_arguments
 def check_health(task: Task, *, donors: bool = False) -> Result[HealthAnswer]:
     """Ask this member's health endpoint, as a load balancer does.
 
@@ -135,6 +136,7 @@ def check_health(task: Task, *, donors: bool = False) -> Result[HealthAnswer]:
     return node.result(node.gate.read(f"ask {address}:{ports[0]}{path}", lambda: _request(node, address, ports[0], path)))
 
 
+@parses_arguments
 def drain(task: Task, *, drained: bool) -> Result[bool]:
     """Drain a member, or return it to service.
 

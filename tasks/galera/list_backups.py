@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts
+from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts, parses_arguments
 from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
 from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket, provide_rclone
 from nornir_stack.tasks.galera.backups.catalog import (
@@ -34,6 +34,7 @@ from nornir_stack.values import parse_duration
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs
 
 
+@parses_arguments
 def list_backups(*, folder: str = "", storage_host: str = "", max_age: str = "") -> Chain:
     """List the backups with their host, kind, age and size, and the times that can be restored.
 

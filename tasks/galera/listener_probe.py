@@ -21,6 +21,7 @@ from nornir_stack import (
     Survey,
     TimedOutError,
     UsageError,
+    parses_arguments,
     settings_of,
 )
 from nornir_stack.tasks.galera.settings import Galera, User
@@ -48,6 +49,7 @@ class ListenerProbe:
     failures: tuple[str, ...] = ()
 
 
+@parses_arguments
 def probe_listener(task: Task, *, listener: str, tries: int = 0, user: str = "") -> Result[ListenerProbe]:
     """Connect through a listener from this host, and show which members answer.
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from nornir_stack import Chain, Run, Survey, bind, chain, hosts, role
+from nornir_stack import Chain, Run, Survey, bind, chain, hosts, parses_arguments, role
 from nornir_stack.tasks.galera.backup import backup_after_change, backup_before_change
 from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from nornir_stack.tasks.galera.backups.fetch import fetch_stages
@@ -45,6 +45,7 @@ from nornir_stack.tasks.system.hostnames import hosts_file
 _CLOUD_ADVICE = "The backup has the passwords of its time. Run site.deploy_cloud if the secret of the cloud has changed since."
 
 
+@parses_arguments
 def restore(
     *,
     backup: str = "",

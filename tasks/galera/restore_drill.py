@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, sh
+from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, parses_arguments, sh
 from nornir_stack.tasks.galera.backups.binlogs import binlog_number
 from nornir_stack.tasks.galera.backups.catalog import Backup
 from nornir_stack.tasks.galera.backups.fetch import fetch_stages, remove_staging, source_folder, staging_folder
@@ -47,6 +47,7 @@ class RestoredTables:
     checksums: int
 
 
+@parses_arguments
 def test_restore(*, folder: str = "", storage_host: str = "") -> Chain:  # noqa: PT028  a chain, not a test of pytest
     """Test that the newest backup and the binary logs after it can be restored. Fail if a file is damaged, or a table differs.
 

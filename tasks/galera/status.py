@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack import Duration, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.backups.markers import unfinished_restore_problems
 from nornir_stack.tasks.galera.clients import ClientView, client_path_problems, describe_effect, describe_writes, login_warnings
@@ -47,9 +47,9 @@ def status(
     receive_queue: int = 100,
     certification_failures: int = 10,
     disk_free: float = 0.1,
-    clock: float = 1.0,
-    join: float = 1800.0,
-    window: float = 2.0,
+    clock: Duration = 1.0,
+    join: Duration = 1800.0,
+    window: Duration = 2.0,
     textfile: str = "",
 ) -> None:
     """Check that clients can write, and the health of members and load balancers. Fail with a sentence for each problem.

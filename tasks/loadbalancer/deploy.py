@@ -5,7 +5,7 @@ from functools import partial
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Check, ConnectError, Node, Result, Run, Survey, bind, chain, hosts, settings_of
+from nornir_stack import Check, ConnectError, Duration, Node, Result, Run, Survey, bind, chain, hosts, settings_of
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status
@@ -26,7 +26,7 @@ _CHECK_SECONDS = 10.0  # a backend may restart its health endpoint just now
 
 
 @chain("loadbalancer.deploy", hosts=LOADBALANCER)
-def deploy(run: Run, *, timeout: float = 60.0) -> None:
+def deploy(run: Run, *, timeout: Duration = 60.0) -> None:
     """Deploy HAProxy and its virtual IP.
 
     Backends stay unchanged. Each must answer at its check port before a load balancer changes. Load balancers change one at a time,

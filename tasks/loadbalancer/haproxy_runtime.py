@@ -9,7 +9,17 @@ from typing import ClassVar, Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, ConnectReason, Node, RefusedError, Result, Survey, UsageError, settings_of
+from nornir_stack import (
+    ConnectError,
+    ConnectReason,
+    Node,
+    RefusedError,
+    Result,
+    Survey,
+    UsageError,
+    parses_arguments,
+    settings_of,
+)
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.server_states import parse_states, save_forced_states
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
@@ -145,6 +155,7 @@ def _hides_a_reason(output: str) -> bool:
     return ",* L7STS," in output
 
 
+@parses_arguments
 def set_server(task: Task, *, server: str, state: AdminState) -> Result[tuple[str, ...]]:
     """Drain a backend in every listener, or return it to service.
 

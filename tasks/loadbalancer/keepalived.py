@@ -8,7 +8,7 @@ from typing import cast
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, RefusedError, Result, Survey, read_script, settings_of, sh
+from nornir_stack import Check, Node, RefusedError, Result, Survey, parses_arguments, read_script, settings_of, sh
 from nornir_stack.tasks.loadbalancer.haproxy_config import PEER_PORT, render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
     ALIVE_SCRIPT,
@@ -38,6 +38,7 @@ _GUARD_SECONDS = 30.0  # until keepalived runs again after a network change
 _STATUS = read_script("keepalived_status.sh")
 
 
+@parses_arguments
 def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     """Install and configure keepalived, which shares the virtual IP between load balancers.
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Survey, read_script, sh
+from nornir_stack import Node, Result, Survey, parses_arguments, read_script, sh
 from nornir_stack.tasks.maintenance.health.trends import Growth, estimate_growth, log_points, read_history
 from nornir_stack.text import format_size, shorten_list
 
@@ -36,6 +36,7 @@ class DiskUsage:
         return 100 * (self.size - self.free) // self.size if self.size else 0
 
 
+@parses_arguments
 def disk_usage(task: Task, *, path: str = "/var/log", top: int = 10) -> Result[DiskUsage]:
     """List the largest files below a folder, and deleted files that are still open.
 

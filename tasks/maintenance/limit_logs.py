@@ -4,7 +4,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Check, Node, RefusedError, Result, Stage, settings_of, sh, shell_hosts
+from nornir_stack import Chain, Check, Node, RefusedError, Result, Stage, parses_arguments, settings_of, sh, shell_hosts
 from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.disk_usage import FULL_PERCENT, disk_usage, full_disk_problems
 from nornir_stack.tasks.maintenance.rotate_logs import LogFile, configure_rotations, parse_size, rotate_logs
@@ -14,6 +14,7 @@ from nornir_stack.tasks.system.restart_if_stale import is_stale
 JOURNAL = "/etc/systemd/journald.conf.d/90-nornir-stack.conf"
 
 
+@parses_arguments
 def limit_logs(*, percent: int = FULL_PERCENT) -> Chain:
     """Limit the size of logs on all hosts.
 
@@ -54,6 +55,7 @@ def rotate_large_logs(task: Task) -> Result[tuple[LogFile, ...]]:
     return node.result(tuple(found))
 
 
+@parses_arguments
 def journal_limits(task: Task, *, max_use: Size | str, keep_free: Size | str = "") -> Result[Size]:
     """Limit the size of the journal, and return its size.
 

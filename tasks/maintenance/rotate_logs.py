@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.settings import Rotation
 from nornir_stack.tasks.system.packages import packages
@@ -72,6 +72,7 @@ class LogFile:
     free: int = 0
 
 
+@parses_arguments
 def logrotate_rule(
     task: Task, *, label: str, paths: Sequence[str], keep: int = 5, largest: Size | str = "100M"
 ) -> Result[tuple[str, ...]]:
@@ -121,6 +122,7 @@ def configure_rotations(task: Task, *, wanted: Mapping[str, Rotation]) -> Result
     return node.result(lambda: _verify_probe(node, tuple(texts)) if changed else tuple(texts))
 
 
+@parses_arguments
 def rotate_logs(task: Task, *, label: str, paths: Sequence[str], largest: Size | str) -> Result[tuple[LogFile, ...]]:
     """Rotate the logs that are too large now, and verify it by inode and size.
 
@@ -149,6 +151,7 @@ def rotate_logs(task: Task, *, label: str, paths: Sequence[str], largest: Size |
     return node.result(lambda: _verify_rotated(node, paths, large))
 
 
+@parses_arguments
 def truncate_log(task: Task, *, path: str, keep: Size | str = "16M") -> Result[LogFile]:
     """Empty a log that is too large to rotate, and keep its end in `PATH.end`.
 

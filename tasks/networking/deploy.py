@@ -1,6 +1,6 @@
 """Configure the network of all hosts."""
 
-from nornir_stack import Chain, Selector, Stage, bind
+from nornir_stack import Chain, Duration, Selector, Stage, bind, parses_arguments
 from nornir_stack.tasks.networking.links import TIMEOUT, links
 from nornir_stack.tasks.system.hostnames import hosts_file
 
@@ -8,7 +8,8 @@ from nornir_stack.tasks.system.hostnames import hosts_file
 _LINUX_HOSTS = Selector("hosts", lambda host: host.get("connection") not in {"netmiko", "openstack"})
 
 
-def deploy(*, timeout: float = TIMEOUT) -> Chain:
+@parses_arguments
+def deploy(*, timeout: Duration = TIMEOUT) -> Chain:
     """Configure host names, links, addresses, routes and rules on all hosts.
 
     The first host goes alone, then all others. Hosts that replace each other, such as the members of a cluster, go one after the

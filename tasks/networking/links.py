@@ -5,7 +5,20 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Command, Node, Result, Rollback, WriteFile, apply_with_rollback, command, interrupts_host, refuse, sh
+from nornir_stack import (
+    Command,
+    Duration,
+    Node,
+    Result,
+    Rollback,
+    WriteFile,
+    apply_with_rollback,
+    command,
+    interrupts_host,
+    parses_arguments,
+    refuse,
+    sh,
+)
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.applied_state import (
     APPLIED_STATE_FILE,
@@ -62,8 +75,9 @@ NETWORKD_DROPIN = "/etc/systemd/system/systemd-networkd.service.d/nornir-stack.c
 _NETWORKD_ORDER = "[Unit]\nAfter=ovs-vswitchd.service\n"
 
 
+@parses_arguments
 @interrupts_host
-def links(task: Task, *, timeout: float = TIMEOUT) -> Result[NetworkState]:
+def links(task: Task, *, timeout: Duration = TIMEOUT) -> Result[NetworkState]:
     """Configure the links, addresses, routes and rules that the inventory declares under `networking`.
 
     The task finds the host's network manager (networkd, ifupdown, netplan, NetworkManager or network scripts) and writes its

@@ -7,6 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import (
     Command,
+    Duration,
     Node,
     RefusedError,
     Result,
@@ -14,6 +15,7 @@ from nornir_stack import (
     apply_with_rollback,
     command,
     interrupts_host,
+    parses_arguments,
     read_script,
     sh,
 )
@@ -28,6 +30,7 @@ _NETWORKING_UNITS = {"debian": "networking.service", "redhat": "network.service"
 _START = read_script("start_service.sh")
 
 
+@parses_arguments
 @interrupts_host
 def services(
     task: Task,
@@ -35,7 +38,7 @@ def services(
     network_manager: OnOff | None = None,
     firewalld: OnOff | None = None,
     networking: OnOff | None = None,
-    timeout: float = 60,
+    timeout: Duration = 60,
 ) -> Result[dict[str, bool]]:
     """Switch NetworkManager, firewalld and the networking service on or off, now and at boot.
 

@@ -6,7 +6,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack import Check, Duration, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.openstack.certificates import trust_authority
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
@@ -84,7 +84,7 @@ class AccessInfo:
 
 
 @chain("openstack.deploy", hosts=OPENSTACK_HOSTS, needs=[OpenStackClient])
-def deploy(run: Run, *, horizon: bool = True, timeout: float = 180.0) -> None:
+def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None:
     """Install OpenStack on the hosts of the inventory, or complete it.
 
     The chain installs Keystone, Glance, Placement, Nova, Neutron and Swift, each on the hosts of its role. It adds Cinder if a host

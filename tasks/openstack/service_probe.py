@@ -6,7 +6,7 @@ from ipaddress import ip_interface
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Survey, role, settings_of, sh
+from nornir_stack import Node, Result, Survey, parses_arguments, role, settings_of, sh
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, ProbeResult, http_get, probe_service
@@ -62,6 +62,7 @@ class HostServices:
         return {service.kind for service in self.services if not (self.virtual_ip and service.address == self.virtual_ip)}
 
 
+@parses_arguments
 def service_status(
     task: Task, *, places: Sequence[str] = (), ports: Sequence[int] = (), kinds: Sequence[str] = ()
 ) -> Result[HostServices]:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, command, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, command, parses_arguments, read_script, settings_of, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.storage.lvm_plan import LvmState, LvmStep, parse_lvm, plan_logical_volume, plan_volume_group
 from nornir_stack.tasks.storage.settings import Storage
@@ -28,6 +28,7 @@ def volume_groups(task: Task) -> Result[tuple[str, ...]]:
     return node.result(tuple(declared))
 
 
+@parses_arguments
 def volume_group(task: Task, *, group: str, devices: Sequence[str], confirm: str = "") -> Result[int]:
     """Create a volume group, or add disks to it. Return its free bytes.
 
@@ -58,6 +59,7 @@ def _run_step(node: Node, group: str, step: LvmStep) -> None:
     node.change(command(program, group, *step.devices), description=f"{step.action} the volume group {group} with {listed}")
 
 
+@parses_arguments
 def logical_volume(task: Task, *, group: str, volume: str, size: Size | str) -> Result[str]:
     """Create a logical volume, or extend it. Return its path.
 

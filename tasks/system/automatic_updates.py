@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, UsageError
+from nornir_stack import Node, Result, UsageError, parses_arguments
 from nornir_stack.remote_files.ini import get_value
 from nornir_stack.tasks.system.facts import get_family
 
@@ -16,6 +16,7 @@ NEEDRESTART_FILE = "/etc/needrestart/conf.d/90-nornir-stack.conf"
 DNF_AUTOMATIC_FILE = "/etc/dnf/automatic.conf"
 
 
+@parses_arguments
 def exclude_from_updates(
     task: Task, *, packages: Sequence[str] = CLUSTER_PACKAGES, units: Sequence[str] = CLUSTER_UNITS
 ) -> Result[tuple[str, ...]]:

@@ -6,7 +6,7 @@ from uuid import uuid4
 
 from nornir.core.task import Task
 
-from nornir_stack import Command, Node, RefusedError, Result, UsageError, read_script, sh
+from nornir_stack import Command, Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.tasks.system.disks.keep_mounts import keep_mounts
 from nornir_stack.tasks.system.disks.plan import MAX_LABEL_LENGTH, DesiredDisk, DiskStep, Filesystem, fstab_entry, plan_disk
@@ -27,6 +27,7 @@ PACKAGES = {
 _DRY_RUN_UUID = "OF-THE-NEW-FILE-SYSTEM"
 
 
+@parses_arguments
 def data_disk(
     task: Task,
     *,

@@ -7,7 +7,7 @@ from typing import ClassVar, Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, format_size, read_script, sh
+from nornir_stack import Node, Result, format_size, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.distributions import DEBIAN, REDHAT, Family, detect_family, parse_os_release
 from nornir_stack.tasks.system.support import system_notes
 
@@ -70,6 +70,7 @@ class Facts:
         return format_size(self.memory)
 
 
+@parses_arguments
 def facts(task: Task, *, fresh: bool = False) -> Result[Facts]:
     """Show the distribution, hardware, addresses and mounts of a host.
 

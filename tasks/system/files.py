@@ -6,13 +6,14 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, UsageError, file_operations
+from nornir_stack import Node, Result, UsageError, file_operations, parses_arguments
 from nornir_stack.file_operations import Checkout, Fetched, TreeChanges
 lazy from nornir_stack.tasks.system.templates import render_file
 
 __all__ = ["Checkout", "Fetched", "TreeChanges", "checkout", "download", "fetch", "link", "tree", "unpack", "upload"]
 
 
+@parses_arguments
 def upload(task: Task, *, source: str, path: str, mode: str = "", owner: str = "") -> Result[bool]:
     """Copy a file from this machine to the host. Return whether anything changed.
 
@@ -28,6 +29,7 @@ def upload(task: Task, *, source: str, path: str, mode: str = "", owner: str = "
     return node.result(file_operations.upload_file(node, source, path, mode=mode, owner=owner))
 
 
+@parses_arguments
 def fetch(task: Task, *, path: str, to: str) -> Result[Fetched]:
     """Copy a file from the host to this machine, as `TO/HOST/PATH`.
 
@@ -42,6 +44,7 @@ def fetch(task: Task, *, path: str, to: str) -> Result[Fetched]:
     return node.result(file_operations.fetch_file(node, path, to))
 
 
+@parses_arguments
 def tree(
     task: Task,
     *,
@@ -75,6 +78,7 @@ def tree(
     return node.result(file_operations.write_tree(node, wanted, path, delete=delete, owner=owner))
 
 
+@parses_arguments
 def download(task: Task, *, url: str, path: str, sha256: str, mode: str = "", owner: str = "") -> Result[bool]:
     """Let the host load a file with curl or wget, unless it has it. Return whether anything changed.
 
@@ -91,6 +95,7 @@ def download(task: Task, *, url: str, path: str, sha256: str, mode: str = "", ow
     return node.result(file_operations.download_file(node, url, path, sha256=sha256, mode=mode, owner=owner))
 
 
+@parses_arguments
 def unpack(task: Task, *, archive: str, path: str, strip: bool = False, owner: str = "") -> Result[bool]:
     """Unpack a tar or zip archive on the host as a new folder. Return whether anything changed.
 
@@ -106,6 +111,7 @@ def unpack(task: Task, *, archive: str, path: str, strip: bool = False, owner: s
     return node.result(file_operations.unpack_archive(node, archive, path, strip=strip, owner=owner))
 
 
+@parses_arguments
 def link(task: Task, *, path: str, target: str) -> Result[bool]:
     """Create a symbolic link, or switch it atomically. Return whether it changed.
 
@@ -117,6 +123,7 @@ def link(task: Task, *, path: str, target: str) -> Result[bool]:
     return node.result(file_operations.write_link(node, path, target))
 
 
+@parses_arguments
 def checkout(task: Task, *, repository: str, path: str, revision: str = "HEAD", owner: str = "") -> Result[Checkout]:
     """Check out a revision of a git repository on the host, without submodules.
 

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Survey, read_script, sh
+from nornir_stack import Node, RefusedError, Result, Survey, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.firewall_backends import firewalld, iptables, nftables, ufw
 from nornir_stack.tasks.system.firewall_backends.rules import (
     AcceptRule,
@@ -43,6 +43,7 @@ class PortStatus:
     closed: tuple[str, ...]
 
 
+@parses_arguments
 def firewall(task: Task, *, purpose: str, ports: Sequence[str], sources: Sequence[str]) -> Result[PortStatus] | Result[None]:
     """Open ports for sources, even after a reboot.
 
@@ -80,6 +81,7 @@ def firewall(task: Task, *, purpose: str, ports: Sequence[str], sources: Sequenc
     return node.result(lambda: get_port_status(read_firewall(node, rules) if node.gate.changes else state, rules))
 
 
+@parses_arguments
 def port_status(task: Task, *, purpose: str, ports: Sequence[str], sources: Sequence[str]) -> Result[PortStatus]:
     """Show which ports are open for which sources. The arguments are those of `system.firewall`."""
     node = Node(task)

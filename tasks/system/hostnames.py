@@ -7,7 +7,7 @@ from typing import Any
 from nornir.core.inventory import Host
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, settings_of
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, parses_arguments, settings_of
 from nornir_stack.inventory import declared_names
 from nornir_stack.tasks.system.settings import System
 from nornir_stack.text import format_diff
@@ -44,6 +44,7 @@ def hostname(task: Task, *, to: str) -> Result[str]:
     return node.result(to)
 
 
+@parses_arguments
 def hosts_file(task: Task, *, entries: Mapping[str, Sequence[str]] | None = None) -> Result[Mapping[str, tuple[str, ...]]]:
     """Add the hosts of the inventory to /etc/hosts, in a block of their own.
 

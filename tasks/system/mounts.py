@@ -2,7 +2,7 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result
+from nornir_stack import Node, Result, parses_arguments
 from nornir_stack.tasks.system.services import read_unit
 from nornir_stack.tasks.system.units import load_unit, write_unit_file
 
@@ -17,6 +17,7 @@ AssertPathIsMountPoint={path}
 """
 
 
+@parses_arguments
 def require_mount(task: Task, *, unit: str, path: str) -> Result[None]:
     """Start a service only while a disk is mounted.
 

@@ -6,7 +6,19 @@ from pathlib import Path
 
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, Node, RefusedError, Result, TimedOutError, UsageError, interrupts_host, read_script, sh
+from nornir_stack import (
+    ConnectError,
+    Duration,
+    Node,
+    RefusedError,
+    Result,
+    TimedOutError,
+    UsageError,
+    interrupts_host,
+    parses_arguments,
+    read_script,
+    sh,
+)
 from nornir_stack.text import join_words, parse_lists
 
 REBOOT_SECONDS = 600.0
@@ -34,8 +46,9 @@ class Boot:
     services: tuple[str, ...] = ()
 
 
+@parses_arguments
 @interrupts_host
-def reboot(task: Task, *, timeout: float = REBOOT_SECONDS) -> Result[Boot | None]:
+def reboot(task: Task, *, timeout: Duration = REBOOT_SECONDS) -> Result[Boot | None]:
     """Reboot the host, and wait until its boot has ended. Return the new boot, or None in a dry run.
 
     Hosts that share a group reboot one after the other. If a service ran before and has failed afterwards, the task fails, and the

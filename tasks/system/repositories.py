@@ -7,7 +7,17 @@ from urllib.parse import urlsplit
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, settings_of, sh
+from nornir_stack import (
+    Node,
+    RefusedError,
+    Result,
+    UsageError,
+    continues_dry_run,
+    parses_arguments,
+    read_script,
+    settings_of,
+    sh,
+)
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import dnf
 from nornir_stack.tasks.system.packages import LOCK_SECONDS
@@ -95,6 +105,7 @@ def _check_apt_reads(node: Node, path: str, text: str, uri: str) -> None:
         )
 
 
+@parses_arguments
 def remove_repository(task: Task, *, names: Sequence[str]) -> Result[None]:
     """Remove repositories with their keys and pins.
 
@@ -169,6 +180,7 @@ def is_rival_pin(text: str, packages: Sequence[str], to: str, priority: int) -> 
     return False
 
 
+@parses_arguments
 def package_mirror(task: Task, *, replace: Mapping[str, str]) -> Result[tuple[str, ...]]:
     """Replace the addresses of repositories by those of a mirror. Return the files that list repositories.
 
@@ -187,6 +199,7 @@ def package_mirror(task: Task, *, replace: Mapping[str, str]) -> Result[tuple[st
     return node.result(tuple(paths))
 
 
+@parses_arguments
 def package_proxy(task: Task, *, uri: str | None = None) -> Result[None]:
     """Set the proxy of the package manager.
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, UsageError, continues_dry_run, read_script, sh
+from nornir_stack import Duration, Node, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.services import MIN_UPTIME, UnitState, reload_note, reload_service, restart_unit, service
 
 _TIMES = read_script("written_times.sh", "unit_and_file_times.sh")
@@ -14,7 +14,7 @@ _RELOAD_TIMES = read_script("written_times.sh", "reload_and_file_times.sh")
 
 @continues_dry_run
 def restart_if_stale(
-    task: Task, *, unit: str, files: Sequence[str], reload: bool = False, min_uptime: float = MIN_UPTIME
+    task: Task, *, unit: str, files: Sequence[str], reload: bool = False, min_uptime: Duration = MIN_UPTIME
 ) -> Result[UnitState]:
     """Make a service run with the present content of its files: enable it, start it, and restart it if a file is newer.
 

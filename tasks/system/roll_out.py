@@ -4,6 +4,7 @@ from nornir.core.task import Task
 
 from nornir_stack import (
     CommandError,
+    Duration,
     Node,
     RefusedError,
     Result,
@@ -25,7 +26,7 @@ _FAILURES = (CommandError, RefusedError, TimedOutError)
 @continues_dry_run
 @interrupts_host
 def roll_out(
-    task: Task, *, package: str, version: str, unit: str, url: str = "", port: int | None = None, timeout: float = 60
+    task: Task, *, package: str, version: str, unit: str, url: str = "", port: int | None = None, timeout: Duration = 60
 ) -> Result[str]:
     """Give an installed package another version, restart its service, and wait until it is healthy. Return the old version.
 

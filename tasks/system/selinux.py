@@ -4,7 +4,7 @@ from typing import Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack import Node, RefusedError, Result, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.facts import SelinuxMode
 from nornir_stack.text import format_diff
 
@@ -19,6 +19,7 @@ _MODES: dict[str, SelinuxMode] = {
 }
 
 
+@parses_arguments
 def selinux_mode(task: Task, *, to: Literal["enforcing", "permissive"] | None = None) -> Result[SelinuxMode]:
     """Show the mode of SELinux: enforcing, permissive, disabled or absent.
 
@@ -39,6 +40,7 @@ def selinux_mode(task: Task, *, to: Literal["enforcing", "permissive"] | None = 
     return node.result(mode)
 
 
+@parses_arguments
 def file_context(task: Task, *, path: str, type: str) -> Result[str] | Result[None]:  # noqa: A002  the word of SELinux
     """Give a directory and its contents an SELinux type, in the policy and on the files.
 

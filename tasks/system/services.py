@@ -13,6 +13,7 @@ from nornir.core.task import Task
 from nornir_stack import (
     Command,
     CommandError,
+    Duration,
     Node,
     Output,
     RefusedError,
@@ -21,6 +22,7 @@ from nornir_stack import (
     command,
     continues_dry_run,
     interrupts_host,
+    parses_arguments,
     read_script,
     sh,
 )
@@ -103,6 +105,7 @@ def one_uptime_check(node: Node) -> Iterator[None]:
         _require_uptime(node, start)
 
 
+@parses_arguments
 def service_status(task: Task, *, unit: str) -> Result[UnitState]:
     """Show the state of a service."""
     node = Node(task)
@@ -125,7 +128,7 @@ def service(
     state: Literal["started", "stopped"] | None = None,
     enabled: bool | None = None,
     masked: bool | None = None,
-    min_uptime: float = MIN_UPTIME,
+    min_uptime: Duration = MIN_UPTIME,
 ) -> Result[UnitState]:
     """Start, stop, enable, disable, mask or unmask a service. Never restarts it.
 
@@ -166,7 +169,7 @@ def service(
 
 @continues_dry_run
 @interrupts_host
-def restart_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Result[UnitState]:
+def restart_service(task: Task, *, unit: str, min_uptime: Duration = MIN_UPTIME) -> Result[UnitState]:
     """Restart a service, and wait until it is running. Hosts that replace each other restart it one after the other.
 
     Args:
@@ -187,7 +190,7 @@ def restart_unit(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Re
 
 
 @continues_dry_run
-def reload_service(task: Task, *, unit: str, min_uptime: float = MIN_UPTIME) -> Result[UnitState]:
+def reload_service(task: Task, *, unit: str, min_uptime: Duration = MIN_UPTIME) -> Result[UnitState]:
     """Reload the configuration of a running service. Raises RefusedError if it is stopped or cannot reload.
 
     Args:

@@ -6,7 +6,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, command, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, command, parses_arguments, read_script, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.tasks.system.disks.keep_mounts import keep_mounts
@@ -37,6 +37,7 @@ class SwapState:
     room: int = 0  # free memory and free space in other swap
 
 
+@parses_arguments
 def swap_file(task: Task, *, size: Size | str, path: str = "/swapfile") -> Result[str]:
     """Create an active swap file, even after a reboot.
 

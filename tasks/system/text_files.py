@@ -6,9 +6,10 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError
+from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments
 
 
+@parses_arguments
 def line(task: Task, *, path: str, text: str = "", replaces: str = "", present: bool = True) -> Result[bool]:
     """Make sure that a text file has a line, or does not have it. Return whether the file changed.
 
@@ -33,6 +34,7 @@ def line(task: Task, *, path: str, text: str = "", replaces: str = "", present: 
     return _edit(task, path, partial(with_line, text=text, pattern=pattern, present=present))
 
 
+@parses_arguments
 def block(task: Task, *, path: str, purpose: str, text: str = "", comment: str = "#", present: bool = True) -> Result[bool]:
     """Make sure that a text file has some lines between two marks, or does not have them. Return whether the file changed.
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
+from nornir_stack import Duration, Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import (
     MIN_UPTIME,
@@ -34,7 +34,7 @@ def unit(
     drop_in: str = "",
     start: bool = False,
     present: bool = True,
-    min_uptime: float = MIN_UPTIME,
+    min_uptime: Duration = MIN_UPTIME,
 ) -> Result[UnitState | None]:
     """Write or remove the file of a systemd unit, or a drop-in. Return the unit's state, or None if a dry run would change it.
 

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, Node, Result, TimedOutError, UsageError
+from nornir_stack import ConnectError, Duration, Node, Result, TimedOutError, UsageError, parses_arguments
 from nornir_stack.tasks.system.http_request import request_page
 from nornir_stack.text import url_host
 
@@ -33,8 +33,9 @@ class Endpoint:
         return not self.problem
 
 
+@parses_arguments
 def wait_for(
-    task: Task, *, port: int | None = None, address: str = "localhost", url: str = "", status: int = 200, timeout: float = 60
+    task: Task, *, port: int | None = None, address: str = "localhost", url: str = "", status: int = 200, timeout: Duration = 60
 ) -> Result[Endpoint]:
     """Wait until a TCP port accepts a connection from the host, or until a URL answers it. Raises TimedOutError with the last answer.
 

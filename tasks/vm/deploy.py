@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import LibvirtClient, Node, Result, Run, Selector, Survey, bind, chain, role, settings_of
+from nornir_stack import Duration, LibvirtClient, Node, Result, Run, Selector, Survey, bind, chain, role, settings_of
 from nornir_stack.tasks.storage.lvm import volume_groups
 from nornir_stack.tasks.storage.nfs import nfs_exports
 from nornir_stack.tasks.system.ssh_check import ssh_check
@@ -24,7 +24,7 @@ HYPERVISORS, VMS = role("hypervisor"), role("vm")
 
 
 @chain("vm.deploy", hosts=HYPERVISORS, needs=[LibvirtClient])
-def deploy(run: Run, *, restart: Sequence[str] = (), timeout: float = 600.0) -> None:
+def deploy(run: Run, *, restart: Sequence[str] = (), timeout: Duration = 600.0) -> None:
     """Create the declared networks, pools, images and VMs, and what belongs inside the VMs.
 
     A hypervisor without libvirt gets it first. Existing VMs are adopted. A second run changes nothing.

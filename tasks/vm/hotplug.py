@@ -10,7 +10,7 @@ from xml.etree import ElementTree as ET
 
 from nornir.core.task import Task
 
-from nornir_stack import LibvirtClient, Node, RefusedError, Result, UsageError, settings_of
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, UsageError, parses_arguments, settings_of
 from nornir_stack.settings import Size
 from nornir_stack.tasks.vm import volumes
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
@@ -57,6 +57,7 @@ class DeviceChange:
     detach: bool = False
 
 
+@parses_arguments
 def attach_nic(task: Task, *, vm: str, network: str) -> Result[str]:
     """Attach a NIC to a VM, also while it runs.
 
@@ -78,6 +79,7 @@ def attach_nic(task: Task, *, vm: str, network: str) -> Result[str]:
     return node.result(mac_of(vm, network))
 
 
+@parses_arguments
 def detach_nic(task: Task, *, vm: str, network: str) -> Result[bool]:
     """Detach a NIC from a VM, also while it runs.
 
@@ -108,6 +110,7 @@ def detach_nic(task: Task, *, vm: str, network: str) -> Result[bool]:
     return node.result(True)
 
 
+@parses_arguments
 def attach_disk(task: Task, *, vm: str, disk: str, size: Size | str, pool: str = "default") -> Result[str]:
     """Attach a disk to a VM, also while it runs. Create or enlarge its volume if necessary.
 
@@ -145,6 +148,7 @@ def attach_disk(task: Task, *, vm: str, disk: str, size: Size | str, pool: str =
     return node.result(f"/dev/disk/by-id/virtio-{disk}")
 
 
+@parses_arguments
 def detach_disk(task: Task, *, vm: str, disk: str, delete: bool = False, confirm: str = "") -> Result[bool]:
     """Detach a disk from a VM, also while it runs. Its volume and data stay, unless `delete` is set.
 

@@ -4,7 +4,7 @@ import hashlib
 
 from nornir.core.task import Task
 
-from nornir_stack import Command, LibvirtClient, Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import Command, LibvirtClient, Node, RefusedError, Result, parses_arguments, read_script, settings_of, sh
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.settings import System
@@ -63,6 +63,7 @@ def package_list(image: Image) -> tuple[str, ...]:
     return tuple(sorted({*BASE_PACKAGES, *image.packages}))
 
 
+@parses_arguments
 def image(task: Task, *, image: str) -> Result[ImageFiles]:
     """Build or fetch an image.
 

@@ -8,7 +8,19 @@ from typing import TYPE_CHECKING
 
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, LibvirtClient, Node, RefusedError, Result, read_script, role, settings_of, sh
+from nornir_stack import (
+    ConnectError,
+    Duration,
+    LibvirtClient,
+    Node,
+    RefusedError,
+    Result,
+    parses_arguments,
+    read_script,
+    role,
+    settings_of,
+    sh,
+)
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DomainState,
@@ -107,6 +119,7 @@ def check_not_paused(domain: DomainState) -> None:
         )
 
 
+@parses_arguments
 def start(task: Task, *, vm: str, confirm: str = "") -> Result[bool]:
     """Start a VM.
 
@@ -154,7 +167,8 @@ def _check_off_elsewhere(node: Node, vm: str, confirm: str) -> None:
         require_confirmation(confirm, question, unreachable)
 
 
-def stop(task: Task, *, vm: str, timeout: float = 120.0, force: bool = False) -> Result[bool]:
+@parses_arguments
+def stop(task: Task, *, vm: str, timeout: Duration = 120.0, force: bool = False) -> Result[bool]:
     """Shut down a VM. One of several controllers or hosts of Ceph stops only while the others work.
 
     Args:
@@ -204,6 +218,7 @@ def _is_running(link: virConnect, vm: str) -> bool:
     return any(each.name() == vm and each.isActive() for each in link.listAllDomains())
 
 
+@parses_arguments
 def delete(task: Task, *, vm: str, confirm: str = "") -> Result[tuple[str, ...]]:
     """Delete a VM with its disks. Its image stays.
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts, role
+from nornir_stack import Duration, LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts, role
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths
 from nornir_stack.tasks.vm.lifecycle import (
@@ -27,7 +27,7 @@ HYPERVISORS = role("hypervisor")
 
 
 @chain("vm.migrate", hosts=HYPERVISORS, needs=[LibvirtClient])
-def migrate(run: Run, *, vm: str, live: bool = False, timeout: float = 600.0, confirm: str = "") -> None:
+def migrate(run: Run, *, vm: str, live: bool = False, timeout: Duration = 600.0, confirm: str = "") -> None:
     """Migrate a VM with its disks to the hypervisor that the inventory declares now. Its addresses stay.
 
     Both hypervisors are checked first. Then the VM is shut down, copied, started, and must answer by SSH. The old VM stays on

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, parses_arguments, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.network import (
@@ -61,6 +61,7 @@ class BridgePorts:
         return [device for device, at in self.ports.items() if at == bridge]
 
 
+@parses_arguments
 def networks(task: Task, *, restart: Sequence[str] = ()) -> Result[tuple[str, ...]]:
     """Define and start the declared libvirt networks.
 

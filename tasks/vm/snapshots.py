@@ -4,7 +4,7 @@ from xml.etree import ElementTree as ET
 
 from nornir.core.task import Task
 
-from nornir_stack import LibvirtClient, Node, RefusedError, Result
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, parses_arguments
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths, target_of
 from nornir_stack.tasks.vm.lifecycle import get_domain, with_domain
@@ -14,6 +14,7 @@ from nornir_stack.text import did_you_mean, require_confirmation
 _NUMBER = "QEMU reads a number as the ID of a snapshot, and may revert to another snapshot"
 
 
+@parses_arguments
 def snapshot(task: Task, *, vm: str, snapshot: str) -> Result[tuple[str, ...]]:
     """Take a snapshot of a VM. An existing snapshot of this name stays as it is.
 
@@ -57,6 +58,7 @@ def snapshot_xml(config: str, snapshot: str) -> str:
     return ET.tostring(root, encoding="unicode")
 
 
+@parses_arguments
 def revert(task: Task, *, vm: str, snapshot: str, confirm: str = "") -> Result[str]:
     """Revert a VM to a snapshot. Everything that the VM wrote since then is lost.
 

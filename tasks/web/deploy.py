@@ -1,6 +1,6 @@
 """`web.deploy`: a test page behind the load balancer."""
 
-from nornir_stack import Chain, Check, Stage, bind, role
+from nornir_stack import Chain, Check, Stage, bind, parses_arguments, role
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.web.apache import apache
 from nornir_stack.tasks.web.page import TRIES, last_page, page, page_problems
@@ -10,6 +10,7 @@ WEB = role("web")
 _PAGE_SECONDS = 10.0
 
 
+@parses_arguments
 def deploy(*, tries: int = TRIES) -> Chain:
     """Deploy a test page that shows which member of the database cluster answers.
 

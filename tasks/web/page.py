@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Survey, UsageError, read_script, sh
+from nornir_stack import Node, Result, Survey, UsageError, parses_arguments, read_script, sh
 
 TRIES = 6
 _MARK = "---- nornir-stack: status "
@@ -36,6 +36,7 @@ class PageFetch:
     problem: str = ""
 
 
+@parses_arguments
 def page(task: Task, *, tries: int = TRIES) -> Result[tuple[PageFetch, ...]]:
     """Load the page on the web server itself, and show which members answer.
 

@@ -990,17 +990,17 @@ def test_the_dry_run_of_nornir_holds_for_a_chain(nr: Nornir) -> None:
     assert (made, report.dry_run) == ([], True)
 
 
-def test_text_is_neither_a_flag_nor_a_list() -> None:
-    """Notebooks get parameters as text. 'False' would switch hosts off, and 'curl' would be four packages.
+def test_other_text_is_neither_a_flag_nor_a_list() -> None:
+    """Notebooks get parameters as text. 'maybe' would switch hosts off, and 'curl' would be four packages.
 
     Source: https://github.com/MarketSquare/SSHLibrary/issues/82
     """
-    with pytest.raises(UsageError, match="masked: expected True or False, found the text 'False'"):
-        bind(service, unit="cron.service", masked="False")
+    with pytest.raises(UsageError, match="masked: expected true or false, found 'maybe'"):
+        bind(service, unit="cron.service", masked="maybe")
     with pytest.raises(UsageError, match=r"present: expected a list, found text\. Write \['curl'\]"):
         bind(packages, present="curl")
-    with pytest.raises(UsageError, match="off: expected True or False"):
-        shutdown(off="False")  # type: ignore[arg-type]
+    with pytest.raises(UsageError, match="off: expected true or false"):
+        shutdown(off="maybe")  # type: ignore[arg-type]
 
 
 def test_an_async_task_is_refused() -> None:

@@ -525,7 +525,7 @@ def as_step(task: Task, **arguments: Any) -> None:
 @pytest.mark.parametrize("task", [service, as_step])
 @pytest.mark.parametrize(
     ("arguments", "text"),
-    [({"enabled": "no"}, "expected True or False"), ({"state": "restarted"}, "expected 'started' or 'stopped'")],
+    [({"enabled": "maybe"}, "expected true or false"), ({"state": "restarted"}, "expected 'started' or 'stopped'")],
 )
 def test_a_misleading_argument_is_refused(site: Site, route: Route, task: Any, arguments: dict[str, Any], text: str) -> None:
     assert text in refusal_of(lambda: route.run(site.nr, task, unit="app", **arguments))
@@ -533,9 +533,9 @@ def test_a_misleading_argument_is_refused(site: Site, route: Route, task: Any, a
 
 
 def test_nr_run_refuses_a_misleading_argument(site: Site) -> None:
-    with pytest.raises(nornir_stack.UsageError, match="expected True or False"):
-        site.nr.run(service, unit="app", masked="no")
-    assert site.nr.with_runner(ThreadedRunner()).run(service, unit="app", masked="no").failed
+    with pytest.raises(nornir_stack.UsageError, match="expected true or false"):
+        site.nr.run(service, unit="app", masked="maybe")
+    assert site.nr.with_runner(ThreadedRunner()).run(service, unit="app", masked="maybe").failed
     assert site.changes == []
 
 

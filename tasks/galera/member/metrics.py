@@ -8,7 +8,19 @@ from typing import ClassVar
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, Result, Size, Survey, format_size, read_script, sh
+from nornir_stack import (
+    DatabaseError,
+    Duration,
+    MySqlClient,
+    Node,
+    Result,
+    Size,
+    Survey,
+    format_size,
+    parses_arguments,
+    read_script,
+    sh,
+)
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.disk_space import stale_sst_message
@@ -110,7 +122,8 @@ class Thresholds:
     transition_seconds: float = 1800.0
 
 
-def metrics(task: Task, *, window: float = 2.0) -> Result[MemberMetrics]:
+@parses_arguments
+def metrics(task: Task, *, window: Duration = 2.0) -> Result[MemberMetrics]:
     """Measure a member: replication, queues, disk and clock.
 
     Args:

@@ -6,7 +6,18 @@ from dataclasses import replace
 from nornir.core.task import Task
 from pymysql.constants import ER
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, settings_of, sh
+from nornir_stack import (
+    DatabaseError,
+    MySqlClient,
+    Node,
+    RefusedError,
+    Result,
+    TimedOutError,
+    parses_arguments,
+    read_script,
+    settings_of,
+    sh,
+)
 from nornir_stack.tasks.galera.member import probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses
@@ -38,6 +49,7 @@ _SQL_PORT = 3306
 _MEMBER_PORTS = (_SQL_PORT, 4567)
 
 
+@parses_arguments
 def member_status(task: Task, *, ask: Sequence[str] = ()) -> Result[Member]:
     """Show the state of this member.
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
 from nornir_stack.tasks.networking.devices.interface_names import name_file
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
@@ -49,6 +49,7 @@ def open_vswitch(task: Task) -> Result[UnitState | None]:
     return node.result(node.run_task(service, unit=family.unit("openvswitch"), state="started", enabled=True))
 
 
+@parses_arguments
 def ovs_bridge(task: Task, *, bridge: str, ports: Sequence[str]) -> Result[OvsBridge]:
     """Create an Open vSwitch bridge with ports, and bring all of them up now and at each boot.
 

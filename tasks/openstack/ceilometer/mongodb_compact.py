@@ -2,7 +2,7 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Check, MongoClient, Node, Result, Run, Stage, Survey, bind, chain, hosts, role
+from nornir_stack import Chain, Check, MongoClient, Node, Result, Run, Stage, Survey, bind, chain, hosts, parses_arguments, role
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import Phase
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact, compact_phase, invalidate_dump
@@ -18,6 +18,7 @@ STOPPED_UNITS = "/run/nornir-stack-ceilometer-stopped"
 _FORMAT = StoredFormat("the list of stopped units")
 
 
+@parses_arguments
 def compact_mongodb(*, node: str, drop: bool = False) -> Chain:
     """Free the unused disk space of Ceilometer's MongoDB, by a dump and a restore.
 

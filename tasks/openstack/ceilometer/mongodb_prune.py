@@ -7,7 +7,7 @@ from typing import Any
 from nornir.core.inventory import Host
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MongoClient, Node, RefusedError, Result, settings_of
+from nornir_stack import DatabaseError, MongoClient, Node, RefusedError, Result, parses_arguments, settings_of
 from nornir_stack.tasks.openstack.ceilometer.settings import CeilometerSettings, MongoSettings
 from nornir_stack.text import format_diff, parse_cutoff
 
@@ -62,6 +62,7 @@ def mongodb_size(task: Task) -> Result[DatabaseSize]:
     return node.result(read_size(ceilometer_database(node), datetime.now(UTC)))
 
 
+@parses_arguments
 def prune_mongodb(task: Task, *, before: str) -> Result[dict[str, int]]:
     """Delete old samples, events and changes of alarms.
 

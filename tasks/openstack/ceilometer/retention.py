@@ -4,7 +4,7 @@ import re
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, settings_of
+from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, settings_of
 from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks.openstack.ceilometer.settings import CeilometerSettings
 from nornir_stack.tasks.openstack.config.apply import AppliedConfig, apply_files
@@ -14,6 +14,7 @@ from nornir_stack.tasks.openstack.services.old_releases import OTHER_TTL_OPTIONS
 _DAY = 86400
 
 
+@parses_arguments
 def retention(task: Task, *, days: float, history: bool = False) -> Result[AppliedConfig]:
     """Set for how long Ceilometer stores samples, and restart its services if the file changed.
 

@@ -6,7 +6,20 @@ from dataclasses import dataclass
 from nornir.core.inventory import Host
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, RefusedError, Result, Selector, Stage, bind, read_script, refuse, settings_of, sh
+from nornir_stack import (
+    Chain,
+    Node,
+    RefusedError,
+    Result,
+    Selector,
+    Stage,
+    bind,
+    parses_arguments,
+    read_script,
+    refuse,
+    settings_of,
+    sh,
+)
 from nornir_stack.remote_files.ini import edit_ini, get_values, syntax_problems
 from nornir_stack.secret import trace_secrets
 from nornir_stack.settings import raw_settings
@@ -28,6 +41,7 @@ class AppliedConfig:
     restarted: tuple[str, ...]
 
 
+@parses_arguments
 def edit_file(
     task: Task, *, path: str, values: Mapping[str, Mapping[str, Plain]], restart: bool = True
 ) -> Result[AppliedConfig]:
@@ -199,6 +213,7 @@ def _has_files(host: Host) -> bool:
 CONFIGURED = Selector("hosts with declared configuration files", _has_files)
 
 
+@parses_arguments
 def apply(*, serial: int = 1, restart: bool = True) -> Chain:
     """Edit all declared configuration files, and restart the services that read them.
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result, UsageError
+from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments
 from nornir_stack.text import format_days, format_diff
 from nornir_stack.values import parse_duration
 
@@ -50,6 +50,7 @@ def list_archive_policies(task: Task) -> Result[tuple[ArchivePolicy, ...]]:
     return node.result(_read_policies(node))
 
 
+@parses_arguments
 def archive_policy(task: Task, *, label: str, steps: Sequence[str], methods: Sequence[str] = ()) -> Result[ArchivePolicy]:
     """Create an archive policy, or change how long it stores points.
 

@@ -6,7 +6,7 @@ from typing import Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, RefusedError, Result, Stage, bind, read_script, role, settings_of, sh
+from nornir_stack import Chain, Node, RefusedError, Result, Stage, bind, parses_arguments, read_script, role, settings_of, sh
 from nornir_stack.tasks.openstack.horizon.apache_mpm import (
     ApacheState,
     Mpm,
@@ -78,6 +78,7 @@ class TuneResult:
     after: PageTiming
 
 
+@parses_arguments
 def tune(*, php: Literal["keep", "fpm"] = "keep") -> Chain:
     """Run Apache on the controllers with exactly one MPM and fitting numbers of workers.
 
@@ -151,6 +152,7 @@ def apache_mpm(
     return node.result(verify)
 
 
+@parses_arguments
 def check_login(task: Task, *, url: str = "", times: int = 3) -> Result[PageTiming]:
     """Measure the login page, requested from the host itself.
 

@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments
 from nornir_stack.text import did_you_mean, format_diff
 
 _URL = re.compile(r"https?://[A-Za-z0-9.\[\]:-]+(/[^\s]*)?")
@@ -47,6 +47,7 @@ def catalog(task: Task) -> Result[Catalog]:
     return node.result(OpenStackClient(node).read("the catalog", _read_catalog))
 
 
+@parses_arguments
 def endpoint(
     task: Task, *, service: str, interface: Literal["public", "internal", "admin"], url: str, region: str = ""
 ) -> Result[Endpoint]:

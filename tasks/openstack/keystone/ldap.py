@@ -7,7 +7,19 @@ from typing import Any
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, UsageError, bind, chain
+from nornir_stack import (
+    Check,
+    Node,
+    OpenStackClient,
+    RefusedError,
+    Result,
+    Run,
+    Survey,
+    UsageError,
+    bind,
+    chain,
+    parses_arguments,
+)
 from nornir_stack.remote_files.ini import edit_ini, get_values
 from nornir_stack.secret import trace_secrets
 from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
@@ -167,6 +179,7 @@ def create_domain(task: Task, *, domain: str) -> Result[str]:
     return node.result(lambda: str(cloud.read(f"the domain {domain}", lambda c: _find_domain(c, domain)).id))
 
 
+@parses_arguments
 def check_ldap(task: Task, *, domain: str, login: bool = True) -> Result[DomainCheck]:
     """Check that Keystone lists a domain's users, and that the test user can log in.
 

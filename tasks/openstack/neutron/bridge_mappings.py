@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, settings_of
+from nornir_stack import Node, RefusedError, Result, parses_arguments, settings_of
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
@@ -21,6 +21,7 @@ AGENT_INI = AGENT_FILES[OVS_AGENT]
 _OVN_OPTION = "ovn-bridge-mappings"
 
 
+@parses_arguments
 def bridge_mappings(task: Task, *, mappings: Mapping[str, str] | None = None) -> Result[str]:
     """Map physical networks to bridges in the configuration of OVN or of Neutron's Open vSwitch agent.
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, parses_arguments
 from nornir_stack.text import require_confirmation
 
 _ROUTER_INTERFACES = frozenset({"network:router_interface", "network:ha_router_replicated_interface"})
@@ -40,6 +40,7 @@ class Deletion:
         getattr(cloud.network, self.method)(self.id, **self.options)
 
 
+@parses_arguments
 def delete_network(task: Task, *, network: str, routers: bool = False, confirm: str = "") -> Result[tuple[str, ...]]:
     """Delete a network with its floating IPs and subnets, and detach its routers.
 

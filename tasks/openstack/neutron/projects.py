@@ -7,7 +7,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, Secret, UsageError
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, Secret, UsageError, parses_arguments
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_project, find_provider_network, only_one
 from nornir_stack.tasks.openstack.neutron.security_rules import IngressRule, missing_rules, parse_ingress_rules
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, Project
@@ -67,6 +67,7 @@ class ProjectResult:
     ingress_rules: tuple[str, ...]
 
 
+@parses_arguments
 def project(task: Task, *, project: str) -> Result[ProjectResult]:
     """Create a project of the inventory, or add what it lacks.
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_provider_network
@@ -105,6 +105,7 @@ def link_up_unit(nics: Mapping[str, str]) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
+@parses_arguments
 def provider_network(task: Task, *, network: str) -> Result[NetworkState]:
     """Create a provider network of the inventory with its subnet, or correct the subnet.
 

@@ -5,7 +5,19 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, chain, hosts, settings_of
+from nornir_stack import (
+    Check,
+    Node,
+    OpenStackClient,
+    RefusedError,
+    Result,
+    Run,
+    Survey,
+    chain,
+    hosts,
+    parses_arguments,
+    settings_of,
+)
 from nornir_stack.tasks.openstack.config.apply import apply_files
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.nova.console_check import (
@@ -116,6 +128,7 @@ def console_page(task: Task) -> Result[int]:
     return node.result(http_get(node, url, CONSOLE_PAGE).status)
 
 
+@parses_arguments
 def console_url(task: Task, *, instance: str, check_spice: bool = True) -> Result[str]:
     """Open the console of a running instance. Its URL is valid for some minutes.
 

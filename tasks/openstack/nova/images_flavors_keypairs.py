@@ -20,6 +20,7 @@ from nornir_stack import (
     Result,
     TimedOutError,
     UsageError,
+    parses_arguments,
 )
 from nornir_stack.tasks.openstack.cloud import cloud_settings, find_image
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
@@ -101,6 +102,7 @@ def _download(node: Node, url: str, file: Path, sha256: str | None) -> None:
             part.unlink()
 
 
+@parses_arguments
 def image(task: Task, *, image: str) -> Result[str]:
     """Upload an image of the inventory to Glance, if Glance does not have it.
 
@@ -253,6 +255,7 @@ def compute_sha256(path: str) -> str:
     return digest.hexdigest()
 
 
+@parses_arguments
 def flavor(task: Task, *, flavor: str) -> Result[None]:
     """Create a flavor of the inventory, if Nova does not have it.
 
@@ -285,6 +288,7 @@ def _format_flavor(size: dict[str, int]) -> str:
     return f"{size['vcpus']} vCPUs, {size['ram']} MiB of memory, {size['disk']} GiB of disk"
 
 
+@parses_arguments
 def keypair(task: Task, *, keypair: str) -> Result[None]:
     """Register a public key of the inventory in Nova, for the user of this login.
 

@@ -21,6 +21,7 @@ from nornir_stack import (
     bind,
     chain,
     hosts,
+    parses_arguments,
     read_script,
     sh,
 )
@@ -173,6 +174,7 @@ def host_key_problems(
     return found.missing_problems() + list(filter(None, mismatches))
 
 
+@parses_arguments
 def instance_status(task: Task, *, instances: tuple[str, ...]) -> Result[dict[str, ReachableInstance]]:
     """Show the addresses of instances, and the SSH host keys on their consoles.
 
@@ -254,6 +256,7 @@ def begin_instance(task: Task, *, instance: str) -> Result[None]:
     return node.result()
 
 
+@parses_arguments
 def instance(task: Task, *, instance: str) -> Result[InstanceState]:
     """Create an instance of the inventory, or complete it: volumes, floating IP. Start it if it is off.
 

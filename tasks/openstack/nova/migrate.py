@@ -6,7 +6,17 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, Result, TimedOutError, refuse
+from nornir_stack import (
+    ConnectError,
+    ConnectReason,
+    Node,
+    OpenStackClient,
+    RefusedError,
+    Result,
+    TimedOutError,
+    parses_arguments,
+    refuse,
+)
 from nornir_stack.tasks.openstack.nova.node_rules import (
     DISABLED_REASON_PREFIX,
     MIGRATING,
@@ -38,6 +48,7 @@ _SSH = 22
 _DELETED = {"server": {"OS-EXT-SRV-ATTR:host": None, "status": "DELETED", "OS-EXT-STS:task_state": None}}
 
 
+@parses_arguments
 def disable_node(task: Task, *, node: str, reason: str = "drained") -> Result[None]:
     """Disable a compute node, so that Nova starts no new instances on it. Its instances keep running.
 
@@ -50,6 +61,7 @@ def disable_node(task: Task, *, node: str, reason: str = "drained") -> Result[No
     return cloud_host.result()
 
 
+@parses_arguments
 def enable_node(task: Task, *, node: str) -> Result[None]:
     """Enable a compute node that this library disabled: Nova starts instances on it again.
 

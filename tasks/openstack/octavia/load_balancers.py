@@ -5,7 +5,18 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, Run, TimedOutError, UsageError, bind, chain
+from nornir_stack import (
+    Node,
+    OpenStackClient,
+    RefusedError,
+    Result,
+    Run,
+    TimedOutError,
+    UsageError,
+    bind,
+    chain,
+    parses_arguments,
+)
 from nornir_stack.tasks.openstack.cloud import (
     CLOUD,
     cloud_settings,
@@ -35,6 +46,7 @@ def deploy_load_balancers(run: Run) -> None:
     run.stage("load balancers", [bind(load_balancer, load_balancer=name) for name in declared], CLOUD)
 
 
+@parses_arguments
 def load_balancer(task: Task, *, load_balancer: str) -> Result[LoadBalancerState]:
     """Create or update a load balancer of the inventory. Existing parts keep their IDs.
 

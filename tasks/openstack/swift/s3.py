@@ -8,7 +8,20 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Secret, Survey, bind, chain, hosts
+from nornir_stack import (
+    Check,
+    Node,
+    OpenStackClient,
+    RefusedError,
+    Result,
+    Run,
+    Secret,
+    Survey,
+    bind,
+    chain,
+    hosts,
+    parses_arguments,
+)
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.http_probe import parse_base_url
 from nornir_stack.tasks.openstack.keystone.catalog import catalog
@@ -67,6 +80,7 @@ def deploy_s3(run: Run, *, user: str = "", project: str = "", region: str = "", 
     run.stage("check", [request], hosts(cloud), after=checks_signatures)
 
 
+@parses_arguments
 def s3_keys(task: Task, *, user: str = "", project: str = "") -> Result[S3Keys]:
     """Create S3 keys for a user in a project, or return the existing ones.
 
@@ -93,6 +107,7 @@ def _describe_owner(user: str, project: str) -> str:
     return f"{f'the user {user}' if user else 'the own user'} in {f'the project {project}' if project else 'the own project'}"
 
 
+@parses_arguments
 def check_s3(task: Task, *, user: str = "", project: str = "") -> Result[S3Check]:
     """List the buckets with the user's keys, and with a false secret key.
 

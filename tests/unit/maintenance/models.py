@@ -7,6 +7,7 @@ import subprocess
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node, Stage, hosts
+from nornir_stack.signatures import signature_of
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from nornir_stack.tasks.system import services
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
@@ -100,6 +101,7 @@ def _forward(*arguments: Any, _stand_in: Any, **options: Any) -> Any:
 def stand_in(monkeypatch: pytest.MonkeyPatch, function: Callable[..., Any], other: Callable[..., Any]) -> None:
     """Let a function of another domain call `other` instead. This holds for all modules that import the function."""
     function = inspect.unwrap(function)
+    monkeypatch.setattr(function, "__signature__", signature_of(function), raising=False)
     monkeypatch.setattr(function, "__code__", _forward.__code__)
     monkeypatch.setattr(function, "__kwdefaults__", {"_stand_in": other})
 

@@ -300,5 +300,5 @@ def test_the_probe_finds_the_disk_of_the_data_and_the_writers(tmp_path: Path) ->
 def test_the_host_of_the_dump_is_locked_before_its_record_is_read(mongo: Mongo) -> None:
     """The other controllers are locked when their stage begins. Text is not taken for a flag."""
     assert selected_hosts(compact_mongodb(node="ctl2"), mongo.site.nr) == ("ctl2",)
-    with pytest.raises(UsageError, match="expected True or False"):
-        compact_mongodb(node="ctl1", drop="no")  # type: ignore[arg-type]
+    with pytest.raises(UsageError, match="expected true or false"):
+        compact_mongodb(node="ctl1", drop="maybe")  # type: ignore[arg-type]
