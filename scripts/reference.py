@@ -55,6 +55,7 @@ _TOPICS = {
     "commands": "Commands",
     "chain": "Chains",
     "cluster": "Clusters",
+    "arguments": "Arguments of tasks",
     "dry_run_steps": "Tasks as steps of a dry run",
     "watching": "Tasks of other plugins",
     "selection": "Choose hosts",
