@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections.abc
 import inspect
+import re
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin
@@ -44,6 +45,7 @@ _PARSERS: Sequence[tuple[tuple[Any, ...], Callable[[str], Any]]] = (
     ((Size, str), Size.parse_large),
     ((IPv4Address, IPv6Address), parse_address),
 )
+_PUBLIC_KEY = re.compile(r"(?:ssh|ecdsa|sk)-[\w@.-]+[ \t]+AAAA")  # the Base64 begins with the length of the type
 _ONLY_PYTHON = {"callable_type", "is_instance_of"}
 _REQUIRED: Any = inspect.Parameter.empty
 
@@ -162,13 +164,29 @@ def _parsed(parameter: Parameter, texts: list[str]) -> Any:
     many = next((kind for kind in alternatives(annotation) if _is_many(kind)), None)
     if many is None and len(texts) > 1:
         raise UsageError(f"{parameter.name} takes one value, found {len(texts)}")
-    if many is None or texts[0].startswith("["):
+    if many is None or (len(texts) == 1 and texts[0].startswith("[")):
         return _one(parameter.name, annotation, texts[0])
     element = (get_args(many) or (str,))[0]
-    parts = [part.strip() for text in texts for part in text.split(",") if part.strip()]
-    values = [_one(parameter.name, element, part) for part in parts]
+    values: list[Any] = []
+    for text in texts:
+        if text.startswith("["):
+            values += _one(parameter.name, many, text)
+        else:
+            values += [_one(parameter.name, element, item) for item in _split_list(parameter.name, text)]
     kind = get_origin(many) or many
     return kind(values) if kind in {list, set, frozenset} else tuple(values)
+
+
+def _split_list(name: str, text: str) -> list[str]:
+    """Split a text at its commas. Those in the options and the comment of a public key belong to that key."""
+    items: list[str] = []
+    for line in text.splitlines() if _PUBLIC_KEY.search(text) else [text]:
+        keys = len(_PUBLIC_KEY.findall(line))
+        parts = [line] if keys == 1 else line.split(",")
+        if keys and not all(_PUBLIC_KEY.search(part) for part in parts if part.strip()):
+            raise UsageError(f"{name}: a comma can separate these keys, or belong to one. Write {name}=KEY for each key.")
+        items += [part.strip() for part in parts if part.strip()]
+    return items
 
 
 def _one(name: str, annotation: Any, text: str) -> Any:

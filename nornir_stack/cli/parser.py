@@ -232,7 +232,8 @@ def _run(commands: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
         "run a chain or a task",
         """\
 `nornir-stack run NAME --help` shows the parameters of a chain or task. Separate the values of a list with commas, or
-repeat the parameter. Pass a secret as a reference: name=env:VARIABLE or name=file:PATH.
+repeat the parameter. A public key keeps its commas. If another value has one, write JSON: name='["a,b"]'.
+Pass a secret as a reference: name=env:VARIABLE or name=file:PATH.
 
 Ctrl-C stops the run after the running steps. A second Ctrl-C aborts them. Both print the report.
 

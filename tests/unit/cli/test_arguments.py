@@ -153,3 +153,26 @@ def test_a_mistake_does_not_repeat_a_password(word):
     with pytest.raises(UsageError) as error:
         arguments(task, [word])
     assert "sesame" not in str(error.value)
+
+
+KIM = "ssh-ed25519 AAAAC3Nza kim, laptop"
+LEE = 'no-pty,from="10.0.0.1,10.0.0.2" ssh-ed25519 AAAAC3Nzb'
+
+
+@pytest.mark.parametrize(
+    ("texts", "items"),
+    [
+        ([KIM, LEE], (KIM, LEE)),
+        ([f"{KIM}\r\n{LEE}\n"], (KIM, LEE)),
+        (["ssh-rsa AAAAB3 a,ssh-rsa AAAAB4 b"], ("ssh-rsa AAAAB3 a", "ssh-rsa AAAAB4 b")),
+        (['["a,b"]', "c,d", '["e"]'], ("a,b", "c", "d", "e")),
+    ],
+)
+def test_an_item_keeps_its_commas(texts: list[str], items: tuple[str, ...]) -> None:
+    assert arguments(form, [f"missing={text}" for text in texts]) == {"missing": items}
+
+
+def test_a_doubtful_comma_between_keys_is_refused() -> None:
+    """`no-pty` could be the end of the first comment, and the second key would then lose this restriction."""
+    with pytest.raises(UsageError, match="Write missing=KEY for each key"):
+        arguments(form, [f"missing={KIM},{LEE}"])
