@@ -142,6 +142,9 @@ def _parse_term(term: str, inventory: Inventory) -> Selector:
         return hosts(term)
     if term in inventory.groups:
         return role(term)
+    if term.startswith("!") or (":!" in term and "=" not in term):  # as in Ansible
+        name = term.rpartition("!")[2]
+        raise UsageError(f"'{term}': a minus excludes hosts, and commas separate terms. Write --limit=-{name} or ROLE,-{name}.")
     key, has_value, value = term.partition("=")
     if has_value:
         names = {name for name, host in inventory.hosts.items() if _has_value(host, key, value)}

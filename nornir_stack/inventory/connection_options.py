@@ -11,7 +11,7 @@ from nornir_stack.entry_points import entry_points
 from nornir_stack.redaction import is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Port, Seconds, Text
-from nornir_stack.text import near_miss
+from nornir_stack.text import did_you_mean, near_miss
 from nornir_stack.values import parse_switch
 
 
@@ -90,8 +90,13 @@ def option_problems(options: Mapping[str, Any]) -> Iterator[schema.ValidationPro
         if name in EXTRAS:
             _, problems = schema.validate(EXTRAS[name], option.extras or {})
             yield from (problem.below(name, "extras") for problem in problems if not problem.is_warning)
-        elif name not in (known := _plugins()) and (hint := near_miss(name, known)):
+        elif name not in (known := _plugins()) and (hint := near_miss(name, known) or _slip_for_ssh(name)):
             yield schema.ValidationProblem((name,), f"unknown plugin{hint}")
+
+
+def _slip_for_ssh(name: str) -> str:
+    """Suggest `ssh` for a name such as `shh`. For `near_miss`, one wrong letter of three is too much."""
+    return did_you_mean(name, ["ssh"]) if len(name) == len("ssh") else ""
 
 
 def convert_extras(plugin: str, extras: dict[str, Any] | None) -> dict[str, Any] | None:

@@ -31,6 +31,7 @@ from nornir_stack.inventory.hosts_and_groups import (
     read_entry,
     read_sources,
 )
+from nornir_stack.inventory.misplaced_logins import check_misplaced_logins
 from nornir_stack.inventory.networks import Network, read_networks
 from nornir_stack.inventory.nornir_config import ConfigError, ConfigFile
 from nornir_stack.inventory.plain_secrets import check_plain_secrets
@@ -131,6 +132,7 @@ def _check(problems: ProblemList, roles: Roles) -> dict[str, Network]:
     check_addresses(problems, settings_by_host, networks, roles)
     check_hostnames(problems)
     check_empty_logins(problems)
+    check_misplaced_logins(problems)
     add_routes(problems, settings_by_host)
     check_plain_secrets(problems)
     check_declared_secrets(problems)

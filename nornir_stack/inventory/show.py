@@ -99,6 +99,8 @@ def _connection(host: Host) -> str:
         return kind
     login = login_parameters(host, kind)
     user, port = login["username"], login["port"]
+    if not login["hostname"]:
+        return f"{kind}, no address"
     jump_hosts = jump_hosts_of(host, login["hostname"]) if kind == "ssh" else []
     through = f" through {jump_hosts[0].name}" if jump_hosts else ""
     return f"{kind} {f'{user}@' if user else ''}{login['hostname']}{f':{port}' if port else ''}{through}"

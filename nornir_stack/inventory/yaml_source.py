@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 from ruamel.yaml import YAML
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, ScalarNode, SequenceNode
+from ruamel.yaml.representer import RoundTripRepresenter, SafeRepresenter
 from ruamel.yaml.resolver import VersionedResolver
 
 from nornir_stack.errors import LaterFormatError, SecretError
@@ -21,6 +22,7 @@ from nornir_stack.redaction import MASK, is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
+from nornir_stack.values import WrittenFloat, WrittenInt, as_written
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -52,6 +54,11 @@ _USE_QUOTES = "If it is a password, put it in quotes."
 _KEY = re.compile(r"[^#]*:(\s|$)")
 _MAY_BE_SECRET = re.compile(r"pass|pw|secret|token|key|auth|credential|community|://\S*@|\S{40}", re.IGNORECASE)
 INVENTORY_FORMAT = StoredFormat("the inventory")
+
+# A script may write the data of a host as YAML again.
+for _representer in (SafeRepresenter, RoundTripRepresenter):
+    _representer.add_representer(WrittenInt, lambda dumper, number: dumper.represent_scalar(f"{_CORE}int", number.text))
+    _representer.add_representer(WrittenFloat, lambda dumper, number: dumper.represent_scalar(f"{_CORE}float", number.text))
 
 
 @dataclass(frozen=True)
@@ -101,7 +108,7 @@ def read_source(path: Path, is_foreign: Callable[[DataPath], bool] = lambda _: F
     Args:
         path: The file.
         is_foreign: Tells whether a value belongs to the user. It is then read as Nornir reads it: `100` as a key and `010` as a
-            value are numbers, not text.
+            value are numbers, not text. But they print as they are written.
     """
     source = Source(str(path))
     if not path.exists() and not path.is_symlink():  # a link without a target is an error
@@ -219,6 +226,12 @@ def _is_meant_as_text(node: Node, path: DataPath) -> bool:
     return node.tag == _DATE or bool(_LEADING_ZERO.fullmatch(node.value) or _TRAILING_ZERO.fullmatch(node.value))
 
 
+def _as_written(value: Any, node: Node) -> Any:
+    """Make a number print as the file has it. `10_000` and `.inf` are only spellings of YAML, which no other program reads."""
+    is_number = type(value) in {int, float} and "_" not in node.value and not node.value.lower().endswith(("inf", "nan"))
+    return as_written(value, node.value) if is_number else value
+
+
 class _Reader:
     """Convert nodes into plain data. Collect lines and errors."""
 
@@ -260,6 +273,9 @@ class _Reader:
         if _is_meant_as_text(node, path) and not self.is_foreign(path):
             return node.value
         value = self._scalar(node)
+        written = _as_written(value, node)
+        if written is not value and self.is_foreign(path):
+            return written
         if value is not None and _DOUBTFUL_NUMBER.fullmatch(node.value) and not self.is_foreign(path):
             self.add_problem(node, "YAML reads this as a number. Write plain digits, or put text in quotes", warning=True)
         return value
@@ -330,7 +346,7 @@ class _Reader:
             self.add_problem(node, "a key must be plain text")
             return "?"
         if str(node.tag) != _TEXT and self.is_foreign(path):
-            return self._scalar(node)
+            return _as_written(self._scalar(node), node)
         self._check_text(node, path)
         return str(node.value)
 

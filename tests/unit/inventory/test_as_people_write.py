@@ -1,5 +1,7 @@
 """Inventories as people, editors and Windows write them. None is misread in silence, and none crashes."""
 
+import copy
+import io
 import json
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -7,6 +9,8 @@ from tempfile import TemporaryDirectory
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from jinja2 import Template
+from ruamel.yaml import YAML
 
 from nornir_stack import Secret, UsageError, settings_of
 from nornir_stack.arguments import check_texts
@@ -14,7 +18,8 @@ from nornir_stack.connections.local import LocalPlugin
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.inventory import load
 from nornir_stack.inventory.limits import MAX_DEPTH
-from nornir_stack.inventory.show import own_data
+from nornir_stack.inventory.show import host_rows, own_data
+from nornir_stack.selection import parse_selection
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.config.values import format_values
@@ -330,3 +335,54 @@ def test_a_mistake_in_the_clouds_file_is_named(tmp_path, text, message):
     (tmp_path / "clouds.yaml").write_text(text)
     with pytest.raises(UsageError, match=message):
         OpenStackConnection("lab", str(tmp_path / "clouds.yaml"))
+
+
+@pytest.mark.parametrize(
+    ("text", "number"), [("1.10", 1.1), ("0640", 640), ("01234", 1234), ("1234e56", 1234e56), ("0x8086", 0x8086), ("+49", 49)]
+)
+def test_an_own_number_prints_as_written(tmp_path, text, number):
+    """It still computes, as it does in Nornir."""
+    loaded = read(tmp_path, f"elm: {{hostname: elm, data: {{v: {text}}}}}").require()
+    host = loaded.inventory.hosts["elm"]
+    assert host["v"] * 2 == number * 2
+    assert Template("{{ v }}").render(v=copy.deepcopy(host["v"])) == f"{host['v']}" == text
+    assert own_data(host, loaded) == {"v": text}
+    assert parse_selection(f"v={text}", loaded.inventory).resolve(loaded.inventory) == ("elm",)
+    for kind in ("safe", "rt"):
+        YAML(typ=kind).dump(host.data, saved := io.StringIO())
+        assert f"v: {text}" in saved.getvalue()
+
+
+def test_a_plain_own_number_stays_plain(tmp_path):
+    data = read(tmp_path, "elm: {hostname: elm, data: {a: 1.5, b: 10_000, c: true}}").require().inventory.hosts["elm"].data
+    assert [type(value) for value in data.values()] == [float, int, bool]
+
+
+@pytest.mark.parametrize(
+    ("entry", "keys"),
+    [
+        ("data: {sudo: no, port: 2222, username: kim}", ["port", "sudo", "username"]),
+        ("data: {connection_options: {ssh: {port: 2222}}}", ["connection_options"]),
+        ("data: {port: 8080}", []),
+        ("username: kim, port: 22, data: {username: app, port: 2222}", []),
+        ("connection_options: {ssh: {extras: {sudo: true}}}, data: {sudo: no}", []),
+    ],
+)
+def test_a_login_under_data_is_warned_about(tmp_path, entry, keys):
+    loaded = read(tmp_path, f"elm: {{hostname: elm, {entry}}}").require()
+    assert [warning.text.partition(":")[0] for warning in loaded.near_misses] == keys
+
+
+def test_a_slip_in_the_name_of_ssh_is_an_error(tmp_path):
+    loaded = read(tmp_path, "elm: {hostname: elm, connection_options: {shh: {port: 2222}}}")
+    assert "unknown plugin. Did you mean 'ssh'?" in texts(loaded.problems)
+
+
+@pytest.mark.parametrize("selection", ["!elm", "all:!elm"])
+def test_the_exclusion_of_ansible_gets_our_spelling(tmp_path, selection):
+    with pytest.raises(UsageError, match="Write --limit=-elm"):
+        parse_selection(selection, read(tmp_path).inventory)
+
+
+def test_a_host_without_an_address_is_shown_so(tmp_path):
+    assert host_rows(read(tmp_path, "elm: {hostname: null}"))[0].connection == "ssh, no address"
