@@ -5,6 +5,7 @@ from typing import Any
 
 from nornir.core.inventory import Host
 
+from nornir_stack.connections import login_parameters
 from nornir_stack.inventory.problems import ProblemList
 
 _NEXT_TO_DATA = ("hostname", "username", "port", "connection_options")
@@ -27,14 +28,14 @@ def check_misplaced_logins(problems: ProblemList) -> None:
 
 
 def _advise(host: Host, key: str, data: Mapping[str, Any]) -> str:
-    plugin = data.get("connection") or "ssh"
+    plugin = str(data.get("connection") or "ssh")
     if data[key] is None or plugin not in {"ssh", "local"}:
         return ""
-    login = host.get_connection_parameters(plugin)
+    login = login_parameters(host, plugin)
     if key in _IN_EXTRAS:
-        is_missing = key not in (login.extras or {}) and not isinstance(data[key], Mapping)
+        is_missing = key not in login["extras"] and not isinstance(data[key], Mapping)
         return f"Move it to 'connection_options.{plugin}.extras', or rename it if it is your own" if is_missing else ""
-    if plugin == "local" or getattr(login, key, None) is not None:
+    if plugin == "local" or login.get(key) is not None:
         return ""
     # A port alone mostly belongs to an application, unless it looks like one for SSH: 22, 2022, 2222.
     if key == "port" and not str(data[key]).endswith("22"):
