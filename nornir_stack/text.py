@@ -182,6 +182,20 @@ def format_time(when: float, *, with_seconds: bool = False) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%S" if with_seconds else "%Y-%m-%d %H:%M", time.localtime(when))
 
 
+def format_utc(when: float, *, with_seconds: bool = True) -> str:
+    """Format seconds since 1970 in UTC, as database servers write a time and as `parse_time` reads it.
+
+    >>> format_utc(0)
+    '1970-01-01 00:00:00'
+    """
+    return time.strftime("%Y-%m-%d %H:%M:%S" if with_seconds else "%Y-%m-%d %H:%M", time.gmtime(when))
+
+
+def format_clock(when: float) -> str:
+    """Format the time of day in the time zone of this machine."""
+    return time.strftime("%H:%M:%S", time.localtime(when))
+
+
 def format_days(count: float) -> str:
     """Format a number of days.
 

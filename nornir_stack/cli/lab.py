@@ -10,7 +10,7 @@ from nornir_stack.cli.parser import LAB_RESULTS
 from nornir_stack.inventory import load
 from nornir_stack.lab import Lab, lab_of_inventory
 from nornir_stack.lab.saves import list_saves
-from nornir_stack.text import join_words
+from nornir_stack.text import format_size, join_words
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -60,6 +60,6 @@ def _status(lab: Lab) -> int:
     width = max((len(host.name) for host in hosts), default=0)
     for host in hosts:
         state = "up" if host.answers_ssh else "no answer" if host.running else "stopped"
-        memory = f"  {host.memory // _MIB} MiB" if host.memory else ""
+        memory = f"  {format_size(host.memory // _MIB * _MIB, precisely=True)}" if host.memory else ""
         print_line(f"{host.name:{width}}  {host.address:18}  {state}{memory}")
     return 0 if all(host.answers_ssh for host in hosts) else 1

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 import threading
-import time
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, TextIO
@@ -24,7 +23,7 @@ from nornir_stack.reports.formatting import (
 from nornir_stack.reports.kernel import notebook_shell
 from nornir_stack.reports.tree import Tree
 from nornir_stack.results import Status
-from nornir_stack.text import format_duration
+from nornir_stack.text import format_clock, format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -280,7 +279,7 @@ class PlainProgress:
         return lines
 
     def _write(self, at: float, line: str) -> None:
-        stamp = time.strftime("%H:%M:%S", time.localtime(at))
+        stamp = format_clock(at)
         with self._lock:
             self._stream.write(escape_unencodable(f"{stamp} {line}\n", getattr(self._stream, "encoding", None)))
             self._stream.flush()

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from nornir_stack.text import format_duration
+from nornir_stack.text import format_clock, format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -52,7 +51,7 @@ def build_timeline(report: Report, running: Mapping[tuple[str, str], str]) -> Ti
     scale = 100 / max(end - start, 0.001)
 
     def bar(text: str, kind: str, started: float, duration: float, where: str) -> Bar:
-        title = f"{where}, {_clock(started)}, {format_duration(duration)}"
+        title = f"{where}, {format_clock(started)}, {format_duration(duration)}"
         left = _percent((started - start) * scale)
         width = min(_percent(duration * scale), round(100 - left, 2))  # a stage ends a little later than its last task
         return Bar(text if width >= _NARROWEST_TEXT else "", kind, left, width, title)
@@ -69,8 +68,8 @@ def build_timeline(report: Report, running: Mapping[tuple[str, str], str]) -> Ti
         stages=[bar(stage.name.rpartition("/")[2], "", stage.started, stage.duration, stage.name) for stage in begun],
         tracks=tracks,
         barriers=sorted({_percent((at - start) * scale) for stage in begun for at in batch_starts(stage)}),
-        start=_clock(start),
-        end=_clock(end),
+        start=format_clock(start),
+        end=format_clock(end),
     )
 
 
@@ -96,7 +95,3 @@ def _span(tasks: list[TaskReport]) -> tuple[float, float]:
 
 def _percent(value: float) -> float:
     return round(min(max(value, 0.0), 100.0), 2)
-
-
-def _clock(at: float) -> str:
-    return time.strftime("%H:%M:%S", time.localtime(at))

@@ -23,12 +23,11 @@ from nornir_stack.tasks.galera.backups.lineage import timeline_problems
 from nornir_stack.tasks.galera.backups.observe import choose_place, has_site_backup, product_blockers
 from nornir_stack.tasks.galera.backups.recovery import OTHER_PLACE, lost_stream_problems
 from nornir_stack.tasks.galera.backups.releases import can_restore, release_of
-from nornir_stack.tasks.galera.backups.target import format_time
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.text import format_duration, format_size, join_words
+from nornir_stack.text import format_duration, format_size, format_utc, join_words
 from nornir_stack.values import parse_duration
 
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs
@@ -217,5 +216,5 @@ def stream_problems(survey: Survey[BackupStore], newest: str = "") -> list[str]:
     label, time, age = max(found, default=("", 0, 0))
     if age <= _STREAM_SECONDS:
         return []
-    problem = f"The binary logs after {label} are stored only up to {format_time(time)} UTC, {format_duration(age)} ago."
+    problem = f"The binary logs after {label} are stored only up to {format_utc(time)} UTC, {format_duration(age)} ago."
     return [f"{problem} Make a new backup in the same place."]

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import RefusedError
 from nornir_stack.settings import Size
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
+from nornir_stack.text import format_size
 
 if TYPE_CHECKING:
     from libvirt import virConnect
@@ -85,11 +86,11 @@ def check_capacity(hypervisor: str, cpus: int, memory: int, reserved: int, reser
     """
     needed = sum(each.memory for each in reservations)
     if needed > memory - reserved:
-        listed = ", ".join(f"{each.vm} {_mib(each.memory)}" for each in reservations)
+        listed = ", ".join(f"{each.vm} {_size(each.memory)}" for each in reservations)
         raise RefusedError(
-            f"{hypervisor}: not enough memory. The VMs need {_mib(needed)} ({listed}), and {_mib(memory - reserved)} are "
-            f"available: {_mib(memory)}, less {_mib(reserved)} for the hypervisor. The hypervisor does not overcommit memory. "
-            "Reduce the memory of a VM, or move one to another hypervisor."
+            f"{hypervisor}: not enough memory. The VMs need {_size(needed)} ({listed}), and {_size(memory - reserved)} are "
+            f"available: {_size(memory)}, less {_size(reserved)} for the hypervisor. The hypervisor does not overcommit memory. "
+            f"Reduce the memory of the VMs by {_size(needed + reserved - memory)}, or move one to another hypervisor."
         )
     for each in reservations:
         if each.cpus > cpus:
@@ -104,5 +105,5 @@ def check_capacity(hypervisor: str, cpus: int, memory: int, reserved: int, reser
         )
 
 
-def _mib(size: int) -> str:
-    return f"{size >> 20} MiB"
+def _size(size: int) -> str:
+    return format_size(size, precisely=True)

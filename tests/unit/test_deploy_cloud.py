@@ -31,7 +31,7 @@ def test_a_missing_image_is_found_first() -> None:
     ("change", "problem"),
     [
         ({"cpus": 2}, "controller1 needs 4 CPUs, and the hypervisor has 2. Give it 'vm: cpus: 2'"),
-        ({"memory": 6 << 30}, "not enough memory. The VMs need 5120 MiB"),
+        ({"memory": 6 << 30}, "not enough memory. The VMs need 5.0 GiB"),
         ({"kvm": "missing"}, "/dev/kvm is missing"),
         ({"kvm": "broken"}, "/dev/kvm exists, but a kernel does not boot"),
     ],

@@ -8,8 +8,8 @@ from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLogs, LogSourc
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, restore_chain, unread_store_problems
 from nornir_stack.tasks.galera.backups.lineage import current_timeline
 from nornir_stack.tasks.galera.backups.plan import timestamp
-from nornir_stack.tasks.galera.backups.target import LATEST, Target, format_time
-from nornir_stack.text import join_words
+from nornir_stack.tasks.galera.backups.target import LATEST, Target
+from nornir_stack.text import format_utc, join_words
 
 OTHER_PLACE = "For another place, add storage_host= or folder=."
 LogsByCluster = Mapping[str, Mapping[str, LiveLogs]]
@@ -145,7 +145,7 @@ def _describe_reachable(backup: Backup, store: BackupStore, live: LogsByCluster,
     elif position >= 0:
         until = f" until={backup.uuid}:{position}"
     else:
-        until = f" until='{format_time(end)}'"
+        until = f" until='{format_utc(end)}'"
     replaced = " It has the data that a restore was about to replace." if backup.precedes_restore else ""
     return f"The latest point that can be restored is backup={backup.label}{until}.{replaced}"
 
@@ -178,7 +178,7 @@ def plan_recovery(
     end = find_end(backup, sources)
     if target.time is not None and end < target.time:
         raise RefusedError(
-            f"The binary logs after {backup.label} reach at most {format_time(end)}, but the requested time is {target}."
+            f"The binary logs after {backup.label} reach at most {format_utc(end)}, but the requested time is {target}."
             f" Use an earlier time, or until={LATEST}."
         )
     labels = {label for source in sources for label in source.labels}
@@ -218,5 +218,5 @@ def describe_recovery(recovery: Recovery) -> str:
         return text
     if any(source.live for source in recovery.sources) or not recovery.sources:
         return f"{text}, and all later transactions"
-    time = format_time(find_end(backup, [source for source in recovery.sources if not source.problem]))
+    time = format_utc(find_end(backup, [source for source in recovery.sources if not source.problem]))
     return f"{text}, and all stored transactions: at least up to position {recovery.goal}, and all before {time} UTC"

@@ -13,9 +13,9 @@ from nornir_stack.tasks.galera.backups.history import merge_tracks
 from nornir_stack.tasks.galera.backups.log_index import Entry, Track, format_stamp, parse_stamp, parse_track
 from nornir_stack.tasks.galera.backups.recovery import Recovery
 from nornir_stack.tasks.galera.backups.replay_plan import Replay, plan_replay
-from nornir_stack.tasks.galera.backups.target import format_time
 from nornir_stack.tasks.galera.backups.verify import SAME_RELEASE
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS, run_transient_unit, show_unit_transfer
+from nornir_stack.text import format_utc
 
 PREPARE = SAME_RELEASE + read_script("unpack_and_free.sh", "prepare_data.sh")
 PRIVATE_SERVER = read_script("private_server.sh")
@@ -105,7 +105,7 @@ def replay_and_save(node: Node, recovery: Recovery, replay: Replay, complete: Se
     time = parse_stamp(stamp) if stamp else backup.finished
     progress = Progress(
         replay.position,
-        reached=f"{backup.uuid}:{replay.position} of {format_time(time)} UTC",
+        reached=f"{backup.uuid}:{replay.position} of {format_utc(time)} UTC",
         warnings=tuple(filter(None, (*replay.damage, replay.doubt))),
         next_logs={track.source.member: track.next_log for track in complete if track.source.live},
     )

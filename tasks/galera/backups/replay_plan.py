@@ -7,7 +7,8 @@ from nornir_stack import RefusedError
 from nornir_stack.tasks.galera.backups.binlogs import NO_END
 from nornir_stack.tasks.galera.backups.history import History, Piece
 from nornir_stack.tasks.galera.backups.log_index import Entry, Track
-from nornir_stack.tasks.galera.backups.target import Target, format_time
+from nornir_stack.tasks.galera.backups.target import Target
+from nornir_stack.text import format_utc
 
 _SHOWN_STRETCHES = 3
 
@@ -104,7 +105,7 @@ def _cut_at_time(history: History, time: int, uuid: str) -> list[Piece] | None:
         if min(around) < time - 1 or max(around) > time:
             before = pieces[first_late - 1].high if first_late else history.start
             raise RefusedError(
-                f"The times in the binary logs are not in order around {format_time(time)} UTC: a clock was wrong, or a statement"
+                f"The times in the binary logs are not in order around {format_utc(time)} UTC: a clock was wrong, or a statement"
                 f" ran long. Use until={uuid}:{before} to end before the first transaction with a later time, or"
                 f" until={uuid}:{pieces[overtaken[-1]].high} to include all with an earlier time."
             )
@@ -133,7 +134,7 @@ def _covers(track: Track, broken: Track) -> bool:
 def _describe_shortfall(history: History, target: Target, uuid: str, goal: int) -> str:
     wanted = f"position {goal}, the last known one" if target.is_latest and goal > history.reach else f"until={target}"
     times = [piece.entry.time for piece in history.pieces if piece.entry.time is not None]
-    time = f", a transaction of {format_time(times[-1])} UTC" if times else ""
+    time = f", a transaction of {format_utc(times[-1])} UTC" if times else ""
     return " ".join(
         [
             f"The binary logs do not reach {wanted}.",

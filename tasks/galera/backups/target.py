@@ -2,9 +2,9 @@
 
 import re
 from dataclasses import dataclass
-from datetime import UTC, datetime
 
 from nornir_stack import UsageError
+from nornir_stack.text import format_utc
 from nornir_stack.values import parse_time as parse_datetime
 
 LATEST = "latest"
@@ -33,7 +33,7 @@ class Target:
 
     def __str__(self) -> str:
         if self.time is not None:
-            return format_time(self.time)
+            return format_utc(self.time)
         if self.seqno is not None:
             return f"{self.uuid}:{self.seqno}".removeprefix(":")
         return LATEST if self.is_latest else ""
@@ -56,18 +56,9 @@ def parse_time(text: str) -> int:
         raise UsageError(f"until: {error} A position or '{LATEST}' works too.") from None
 
 
-def format_time(when: int) -> str:
-    """Format seconds since 1970 as servers write them.
-
-    >>> format_time(0)
-    '1970-01-01 00:00:00'
-    """
-    return datetime.fromtimestamp(when, UTC).strftime("%Y-%m-%d %H:%M:%S")
-
-
 def future_problems(target: Target, *, now: int) -> list[str]:
     """Report a point in time that has not come yet. Usually that is local time, east of Greenwich."""
     if target.time is None or target.time <= now + _CLOCK_SECONDS:
         return []
-    problem = f"until: {target} UTC is in the future. It is now {format_time(now)} UTC."
+    problem = f"until: {target} UTC is in the future. It is now {format_utc(now)} UTC."
     return [f"{problem} Add the offset to a local time, such as +01:00."]

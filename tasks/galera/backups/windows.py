@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from nornir_stack import Survey
 from nornir_stack.tasks.galera.backups.binlogs import UNKNOWN_END, find_end, list_sources
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, restore_chain
-from nornir_stack.tasks.galera.backups.target import format_time
+from nornir_stack.text import format_utc
 
 Window = tuple[int, int]
 """The first and last second, since 1970, of a period without a gap."""
@@ -41,7 +41,7 @@ def describe_windows(windows: Sequence[Window]) -> list[str]:
     lines: list[str] = []
     for position, (start, end) in enumerate(windows):
         if position:
-            before = format_time(windows[position - 1][1])
-            lines.append(f"Gap from {before} to {format_time(start)} UTC: no binary logs of this time are stored.")
-        lines.append(f"Each time from {format_time(start)} to {format_time(end)} UTC can be restored.")
+            before = format_utc(windows[position - 1][1])
+            lines.append(f"Gap from {before} to {format_utc(start)} UTC: no binary logs of this time are stored.")
+        lines.append(f"Each time from {format_utc(start)} to {format_utc(end)} UTC can be restored.")
     return lines

@@ -1,11 +1,10 @@
 """Compare cluster UUIDs, positions and databases: would a member lose data if it joined?"""
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
 
 from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.text import join_words
+from nornir_stack.text import format_utc, join_words
 
 _CHOOSE = "Choose the data to keep: galera.recover keep_data_of=HOST."
 
@@ -52,7 +51,7 @@ def diverged_message(seen: Survey[Member], groups: dict[str, list[str]]) -> str:
 
 def _format_seqno(member: Member) -> str:
     written = member.grastate.written if member.grastate else None
-    when = f", grastate.dat of {datetime.fromtimestamp(written, UTC):%Y-%m-%d %H:%M} UTC" if written else ""
+    when = f", grastate.dat of {format_utc(written, with_seconds=False)} UTC" if written else ""
     return f"{member.position.seqno}{when}"
 
 

@@ -22,9 +22,10 @@ from nornir_stack.tasks.galera.backups.binlogs import list_sources
 from nornir_stack.tasks.galera.backups.catalog import parse_store
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest, decide_restore
 from nornir_stack.tasks.galera.backups.streams import Stream
-from nornir_stack.tasks.galera.backups.target import Target, format_time
+from nornir_stack.tasks.galera.backups.target import Target
 from nornir_stack.tasks.galera.backups.windows import describe_windows, find_windows, merge_windows
 from nornir_stack.tasks.galera.list_backups import age_problems, place_problems
+from nornir_stack.text import format_utc
 from tests.unit.galera.test_backup import DAY, FULL, NOW, ONE, WELL, shelf
 from tests.unit.galera.test_restore import EMPTY, LATEST, LIVE, seen
 
@@ -90,12 +91,12 @@ def test_times_that_can_be_restored(kept: BackupStore, windows: list[tuple[int, 
 @pytest.mark.parametrize(
     ("rows", "wish", "place", "said"),
     [
-        (EMPTY, RestoreRequest(until=LATEST), "bucket", f"all before {format_time(NOW + 500)} UTC"),
+        (EMPTY, RestoreRequest(until=LATEST), "bucket", f"all before {format_utc(NOW + 500)} UTC"),
         (
             EMPTY,
             RestoreRequest(until=Target(time=NOW + 400)),
             "bucket",
-            f"all transactions before {format_time(NOW + 400)} UTC",
+            f"all transactions before {format_utc(NOW + 400)} UTC",
         ),
         (EMPTY, RestoreRequest(backup=FULL.label), "store", "), to db3."),
         (WELL, RestoreRequest(until=LATEST, replace_cluster="t"), "store", "and all later transactions"),
@@ -111,7 +112,7 @@ def test_the_place_with_the_later_logs(rows: dict[str, str], wish: RestoreReques
 
 def test_a_time_after_the_last_copy() -> None:
     """The error has the last time that can be restored."""
-    with pytest.raises(RefusedError, match=f"reach at most {format_time(NOW + 500)}.*until=latest"):
+    with pytest.raises(RefusedError, match=f"reach at most {format_utc(NOW + 500)}.*until=latest"):
         decide_restore(seen(EMPTY, kept={"store": store(FULL, full=500)}), RestoreRequest(until=Target(time=NOW + 501)))
 
 

@@ -25,7 +25,7 @@ from nornir_stack.tasks.galera.backups.restore_plan import (
     least_space,
     require_space,
 )
-from nornir_stack.tasks.galera.backups.target import Target, format_time, future_problems, parse_target, parse_time
+from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target, parse_time
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.restore_database import find_complete_copy, restore_database
 from nornir_stack.tasks.galera.restore_drill import (
@@ -35,6 +35,7 @@ from nornir_stack.tasks.galera.restore_drill import (
     table_problems,
 )
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
+from nornir_stack.text import format_utc
 from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import cluster, uuid
 from tests.unit.galera.test_backup import DAY, FULL, MIB, NOW, ONE, WELL, shelf
@@ -355,7 +356,7 @@ def test_the_same_restore_after_more_writes() -> None:
 def test_a_continued_run_needs_no_binary_logs() -> None:
     """The earlier run already replayed the binary logs, and moved the old data with the originals."""
     until = NOW + 60
-    mark = replace(MARK, until=format_time(until))
+    mark = replace(MARK, until=format_utc(until))
     for scene in (RestoreInputs(staged=mark), RestoreInputs(placed=mark)):
         found = decide_restore(
             seen({**DOWN, "db3": "unsafe restoring databases=app"}, db3=scene),
@@ -450,7 +451,7 @@ def test_times() -> None:
         == parse_time("1970-01-01T01:00:00Z")
         == 3600
     )
-    assert format_time(parse_time("2026-11-24 18:00:00")) == "2026-11-24 18:00:00"
+    assert format_utc(parse_time("2026-11-24 18:00:00")) == "2026-11-24 18:00:00"
     with pytest.raises(UsageError, match="is not a time"):
         parse_time("yesterday")
     assert next_binlog("mysql-bin.000013") == "mysql-bin.000014"

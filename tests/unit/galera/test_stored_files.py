@@ -11,8 +11,8 @@ import pytest
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups.markers import parse_marker
-from nornir_stack.tasks.galera.backups.target import format_time
 from nornir_stack.tasks.galera.list_backups import damage_problems
+from nornir_stack.text import format_utc
 from tests.unit.galera.stored_cluster import BACKUP, LABEL, LAST_POSITION, OLD_STORE, StoredCluster
 
 pytestmark = pytest.mark.heavy
@@ -116,7 +116,7 @@ def test_what_may_hide_later_commits(renewed, tmp_path, monkeypatch, script, rea
         cluster.restore(monkeypatch, "latest")
 
 
-@pytest.mark.parametrize(("until", "rows"), [("", "5"), ("latest", "20"), ("19", "8"), (format_time(1799222321), "20")])
+@pytest.mark.parametrize(("until", "rows"), [("", "5"), ("latest", "20"), ("19", "8"), (format_utc(1799222321), "20")])
 def test_the_store_of_release_0_1(tmp_path, monkeypatch, until, rows):
     """Its parts have no checksums, and its marks no positions."""
     cluster = StoredCluster(tmp_path)

@@ -24,7 +24,7 @@ def test_cpus_are_overcommitted_twice() -> None:
 def test_memory_is_not_overcommitted() -> None:
     """The hypervisor keeps its reserved memory. The refusal lists the VMs."""
     check_capacity("hv1", 4, 16 * _GIB, _GIB, [Reservation("a", 1, 15 * _GIB)])
-    with pytest.raises(RefusedError, match=r"a 15360 MiB, b 1 MiB.*does not overcommit memory"):
+    with pytest.raises(RefusedError, match=r"a 15\.0 GiB, b 1 MiB.*does not overcommit memory.*by 1 MiB"):
         check_capacity("hv1", 4, 16 * _GIB, _GIB, [Reservation("a", 1, 15 * _GIB), Reservation("b", 1, 1 << 20)])
 
 
