@@ -14,12 +14,20 @@ from nornir_stack.transfers import Counter
 
 
 def write_large(
-    host: HostFiles, path: str, content: str | bytes | Secret, *, mode: str, owner: str, backup: bool, ignore_pending: bool
+    host: HostFiles,
+    path: str,
+    content: str | bytes | Secret,
+    *,
+    mode: str,
+    owner: str,
+    backup: bool,
+    ignore_pending: bool,
+    has_reveal: bool,
 ) -> bool:
     """Do the work of `Node.write_file` for a large content, without copying it."""
     require_text_mode(path, mode)
     now = host.regular_file(path, ignore_pending=ignore_pending, limit=files.DIFF_BYTES)
-    mode = files.choose_mode(path, content, now, mode=mode, owner=owner)
+    mode = files.choose_mode(path, content, now, mode=mode, owner=owner, has_reveal=has_reveal)
     wanted = reveal(content)
     require_no_placeholder(wanted)
     then = files.after_write(now, path, wanted, mode="", owner="")

@@ -29,7 +29,7 @@ from nornir_stack.rollback.login import guard_logins
 from nornir_stack.secret import Secret, reveal, trace_secrets
 from nornir_stack.unfiltered import unfiltered
 from nornir_stack.unfinished_writes import counts_as_changed
-from nornir_stack.user_texts import trace_reveals
+from nornir_stack.user_texts import has_reveal, trace_reveals
 
 if TYPE_CHECKING:
     import socket
@@ -368,10 +368,17 @@ class Node:
         size = len(reveal(content))
         if size > batches.PIECE_BYTES:
             return write_large(
-                self.host_files, path, content, mode=mode, owner=owner, backup=backup, ignore_pending=ignore_pending
+                self.host_files,
+                path,
+                content,
+                mode=mode,
+                owner=owner,
+                backup=backup,
+                ignore_pending=ignore_pending,
+                has_reveal=has_reveal(self.task, content),
             )
-        has_reveals = trace_reveals(self.task, content, None) is not content
-        plain = None if backup or has_reveals else plain_write(path, content, mode=mode, owner=owner)
+        is_traced = trace_reveals(self.task, content, None) is not content
+        plain = None if backup or is_traced else plain_write(path, content, mode=mode, owner=owner)
         if plain:
 
             def plan(state: files.FileState | None) -> FileChange | None:

@@ -2,26 +2,19 @@
 
 from __future__ import annotations
 
-import difflib
-import html
-import json
 import re
 import threading
-from base64 import b64encode
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Self
-from urllib.parse import quote, quote_plus
+
+from nornir_stack.spellings import MIN_LENGTH, is_weak, list_encodings, list_escapes
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Collection, Sequence
 
 MASK = "********"
-MIN_LENGTH = 4  # shorter values would hide half of every text
-_UNIQUE_LENGTH = 12  # a secret of this length is not in a file by chance
-# Such as admin, Debian, db-node1, ROOT or 3306, but not a word with a year.
-_ORDINARY_WORD = re.compile(r"([A-Z]?[a-z_.-]*|[A-Z_]*)(\d{0,3}(\.\d*)*)|[\d.]*")
 _LEADING_KEYWORD = r"(?i:pass(word|wd|phrase)?|secret|token)[ \t=:'\"]+"  # as in Redis's `requirepass WORD`
-_CONTEXT = 3
+_ENCODING_LENGTH = 6  # a shorter piece of Base64 is in other texts by chance
 _FEW_SECRETS = 200  # up to here, a search for each one is faster than the index
 _revealed: set[str] = set()
 # Texts that outputs hide, but that do not make a file secret: a line of a secret can be "-----END CERTIFICATE-----".
@@ -42,8 +35,6 @@ _SECRET_KEY = re.compile(
 # Never a secret, whatever the key: a number, a switch, a path, another option, nothing
 _HARMLESS_VALUE = re.compile(r"-?\d+(\.\d+)?|true|false|yes|no|on|off|none|<[^>]*>|/[\w./-]*|\$\{?\w+\}?|", re.IGNORECASE)
 PRIVATE_KEY_MARKER = re.compile("-----(?P<edge>BEGIN|END) [A-Z ]*PRIVATE KEY( BLOCK)?-----")  # RFC 7468 and 9580
-_FIRST_WORD = re.compile(r"\s*['\"]?[^\s=:('\"]*")
-_SEPARATOR = re.compile(r"[\s=:('\"]*")
 # the password in scheme://user:password@host; there may be several in one value (transport_url)
 _URL_PASSWORD = re.compile(r"(://[^:/@\s]*:)\S+(@)")
 # In any text, such as an error: not a port before a path with an @, and not the PASSWORD of an example.
@@ -94,11 +85,6 @@ def contains_secret(text: str, *, escaped: bool = True) -> bool:
     return False
 
 
-def is_weak(value: str) -> bool:
-    """Tell whether a secret can be in a text by chance, as an ordinary word or number."""
-    return len(value) < _UNIQUE_LENGTH and bool(_ORDINARY_WORD.fullmatch(value))
-
-
 def find_secrets(data: bytes) -> tuple[set[str], set[str]]:
     """Return the revealed secrets that occur in pickled data, and the lines and escaped forms of secrets that do."""
     found = {value for value in _index.update().values if value.encode("utf-8", "surrogatepass") in data}
@@ -138,9 +124,10 @@ class _Index:
         return self
 
     def _add(self, secret: str) -> None:
-        forms = set(_escaped(secret)) - {secret}
+        forms = list_escapes(secret) - {secret}
         self.escaped |= dict.fromkeys(forms, secret)
-        for value in {secret, *secret.splitlines(), *forms}:
+        encodings = [form for form in list_encodings(secret) if len(form) >= _ENCODING_LENGTH]
+        for value in {secret, *secret.splitlines(), *forms, *encodings}:
             if len(value) >= MIN_LENGTH:
                 self._by_start.setdefault(value[:MIN_LENGTH], set()).add(value)
                 self.values.append(value)
@@ -159,17 +146,6 @@ class _Index:
 _index = _Index()
 
 
-def _escaped(value: str) -> tuple[str, ...]:
-    """List the forms of a value in a URL, XML, a shell script, Base64, JSON and an error of Python."""
-    data = value.encode("utf-8", "replace")
-    quoted = (json.dumps(value), json.dumps(value, ensure_ascii=False), repr(value))
-    in_url = (quote(data), quote(data, safe=""), quote_plus(data))
-    in_xml = (html.escape(value), html.escape(value, quote=False))
-    in_shell = (value.replace("'", "'\"'\"'"), value.replace("'", "'\\''"))
-    in_base64 = (b64encode(data).decode(), b64encode(data + b"\n").decode())  # `echo` adds the line end
-    return (*in_url, *in_xml, *in_shell, *in_base64, *(text[1:-1] for text in quoted))
-
-
 def escape_controls(text: str) -> str:
     """Escape control characters, so that a text from a host cannot act on a terminal."""
     return _CONTROL.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
@@ -181,14 +157,14 @@ def redact(text: str) -> str:
     Task authors do not need this. Errors, changes, events and reports redact their texts when they are created, and
     `results.to_plain_data` redacts values before they are shown or written.
     """
-    text = _hide_secrets(text)
+    text = hide_secrets(text)
     if "@" in text:
         text = _URL_LOGIN.sub(rf"\1{MASK}@", text)
         text = _QUOTED_LOGIN.sub(rf"\1{MASK}\2", text)
     return escape_controls(text)
 
 
-def _hide_secrets(text: str) -> str:
+def hide_secrets(text: str) -> str:
     """Hide revealed secrets. Each line of a secret with several lines is hidden."""
     for value in _index.update().find(text):
         text = text.replace(value, MASK)
@@ -281,86 +257,3 @@ def _redact_key_line(line: str, marker: re.Match[str], *, in_key: bool) -> str:
     if in_key or marker["edge"] == "END":
         return MASK
     return redact_line(line[: marker.start()] + MASK)
-
-
-def redacted_diff(path: str, old: str | None, new: str | None) -> str:
-    """Return a unified diff without secrets. A changed secret still shows as a changed line. None means: no file.
-
-    The new secrets are known, but the old ones are not. An old secret is found by the name of its key, and by its place:
-    if a new line contains a secret, removed lines that begin with the same word are hidden after that word. If `new` is a
-    SecretText, the lines that its secrets replace are hidden however they begin.
-    """
-    if old == new:
-        return ""
-    before, after = (old or "").splitlines(), (new or "").splitlines()
-    shown_before, shown_after = redact_lines(old or ""), redact_lines(new or "")
-    traced = new.shown if isinstance(new, SecretText) else after
-    if traced != after:
-        shown_after = _redact_traced(after, traced, shown_after)
-    places = _secret_prefixes(after, traced) if traced != after or _hide_secrets(new or "") != new else frozenset()
-    lines = [f"--- {path if old is not None else '/dev/null'}", f"+++ {path if new is not None else '/dev/null'}"]
-    for group in difflib.SequenceMatcher(None, before, after).get_grouped_opcodes(_CONTEXT):
-        lines.append(f"@@ -{_range(group[0][1], group[-1][2])} +{_range(group[0][3], group[-1][4])} @@")
-        for kind, i1, i2, j1, j2 in group:
-            gone = shown_before[i1:i2]
-            if kind == "equal":
-                gone = gone if traced[j1:j2] == after[j1:j2] else shown_after[j1:j2]
-            else:
-                gone = [_redact_removed(places, line) for line in gone]
-                gone = _redact_replaced(gone, after[j1:j2], traced[j1:j2])
-            lines += _hunk(kind, gone, shown_after[j1:j2])
-    if len(lines) == 2:  # noqa: PLR2004  the two header lines
-        lines.append("only the line endings differ" if old and new else "empty")
-    return "\n".join(lines) + "\n"
-
-
-def _redact_traced(lines: Sequence[str], traced: Sequence[str], redacted: Sequence[str]) -> list[str]:
-    """Combine the masks of traced secrets with those that the names of keys give."""
-    shown = []
-    for line, by_origin, by_name in zip(lines, traced, redacted, strict=True):
-        is_hidden = by_origin == line or by_name.strip() == MASK
-        shown.append(by_name if is_hidden else redact_line(by_origin))
-    return shown
-
-
-def _redact_replaced(removed: list[str], added: Sequence[str], traced: Sequence[str]) -> list[str]:
-    """Hide the lines that lines with traced secrets replace, except those that begin like one of the added lines."""
-    if added == traced:
-        return removed
-    known = {_first_word(line) for line in traced}
-    return [line if not line.strip() or _first_word(line) in known else MASK for line in removed]
-
-
-def _secret_prefixes(lines: Sequence[str], traced: Sequence[str]) -> frozenset[str]:
-    """Return the first words of the lines with a secret, and '' if a line is only a secret (a key in PEM format)."""
-    shown = zip(lines, map(_hide_secrets, traced), strict=True)
-    return frozenset(_first_word(masked) for line, masked in shown if masked != line)
-
-
-def _first_word(line: str) -> str:
-    return _FIRST_WORD.match(line.partition(MASK)[0])[0].strip()  # type: ignore[index]
-
-
-def _redact_removed(places: Collection[str], line: str) -> str:
-    """Redact a removed line if it begins with one of the words of `_secret_prefixes`."""
-    if "" in places and line.strip():
-        return MASK
-    bare = line.lstrip()
-    for word in places:
-        if word and bare.startswith(word) and not (word[-1].isalnum() and re.match(r"[\w-]", bare[len(word) :])):
-            begin = line[: len(line) - len(bare) + len(word)]
-            return f"{begin}{_SEPARATOR.match(bare[len(word) :])[0]}{MASK}"  # type: ignore[index]
-    return line
-
-
-def _hunk(kind: str, before: list[str], after: list[str]) -> Iterator[str]:
-    if kind == "equal":
-        yield from (f" {line}" for line in before)
-        return
-    yield from (f"-{line}" for line in before)
-    yield from (f"+{line}" for line in after)
-
-
-def _range(start: int, end: int) -> str:
-    """Format a range like diff(1): the first line, and the number of lines unless it is one."""
-    return f"{start + 1 if end > start else start}" + ("" if end - start == 1 else f",{end - start}")

@@ -1,20 +1,48 @@
-"""Find the value of a secret in lines, however they escape, quote, wrap or encode it."""
+"""The spellings of a secret: how programs escape, quote, wrap or encode it.
+
+Outputs can be large, so they are searched for the listed spellings. The lines of a file are decoded, which also finds combinations.
+"""
 
 import html
+import json
 import re
-from base64 import b64encode
+from base64 import b64encode, urlsafe_b64encode
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from itertools import accumulate
-from urllib.parse import unquote
+from urllib.parse import quote, quote_plus, unquote
 
-from nornir_stack.redaction import MIN_LENGTH, is_weak
-
+MIN_LENGTH = 4  # shorter values would hide half of every text
+_UNIQUE_LENGTH = 12  # a secret of this length is not in a file by chance
+# Such as admin, Debian, db-node1, ROOT or 3306, but not a word with a year.
+_ORDINARY_WORD = re.compile(r"([A-Z]?[a-z_.-]*|[A-Z_]*)(\d{0,3}(\.\d*)*)|[\d.]*")
 _BACKSLASH_CODE = re.compile(r"(?:\\+(?:x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U000[0-9a-fA-F]{5}|[0-3][0-7]{2}))+")
 # What quoting and wrapping add, and the characters in which the alphabets of Base64 differ.
 _FILLER = re.compile(r"(?:\\+[nrt])|[\s\\'\"+/_=-]")
 _DOUBLED = re.compile(r"(\W)\1+")  # as in $$ and %%
+_JINJA_JSON = str.maketrans({sign: f"\\u{ord(sign):04x}" for sign in "<>&'"})
+_JINJA_XML = str.maketrans({'"': "&#34;", "'": "&#39;"})
 _LAYERS = 3  # such as a URL in JSON in XML
+
+
+def is_weak(value: str) -> bool:
+    """Tell whether a secret can be in a text by chance, as an ordinary word or number."""
+    return len(value) < _UNIQUE_LENGTH and bool(_ORDINARY_WORD.fullmatch(value))
+
+
+def list_escapes(value: str) -> set[str]:
+    """List the forms of a value in a URL, XML, a shell script, SQL, a unit, Base64, JSON and an error of Python."""
+    data = value.encode("utf-8", "replace")
+    in_json, in_xml = json.dumps(value)[1:-1], html.escape(value, quote=False)
+    return {
+        *(quote(data), quote(data, safe=""), quote_plus(data)),
+        *(in_xml, in_xml.translate(_JINJA_XML), html.escape(value)),
+        *(value.replace("'", quoted) for quoted in ("'\"'\"'", "'\\''", "''")),
+        value.replace("%", "%%").replace("$", "$$"),
+        *(b64encode(data).decode(), b64encode(data + b"\n").decode()),  # `echo` adds the line end
+        *(in_json, in_json.translate(_JINJA_JSON), json.dumps(in_json)[1:-1], json.dumps(value, ensure_ascii=False)[1:-1]),
+        *(repr(value)[1:-1], repr(data)[2:-1]),
+    }
 
 
 def find_spellings(lines: Sequence[str], values: Iterable[str]) -> set[int]:
@@ -24,7 +52,7 @@ def find_spellings(lines: Sequence[str], values: Iterable[str]) -> set[int]:
     ends, text = list(accumulate(map(len, bare))), "".join(bare)
     found: set[int] = set()
     for value in values:
-        spellings = [_bare(form) for form in _encodings(value)]
+        spellings = [_bare(form) for form in list_encodings(value)]
         unescaped = _unescape(value)
         if is_weak(value) or len(_bare(unescaped)) < MIN_LENGTH:
             word = re.compile(rf"(?<![^\W_]){re.escape(unescaped)}(?![^\W_])")  # `test` is not in `latest`
@@ -37,14 +65,14 @@ def find_spellings(lines: Sequence[str], values: Iterable[str]) -> set[int]:
     return found
 
 
-def _encodings(value: str) -> list[str]:
+def list_encodings(value: str) -> list[str]:
     """List a value in hexadecimal, and in Base64 at each of the three positions that it can have in a longer text."""
-    data = value.encode("utf-8", "surrogateescape")
+    data = value.encode("utf-8", "replace")
     forms = [data.hex(), data.hex().upper()]
     for offset in range(3):
         # A character has 6 bits. Those at both ends also depend on the neighbouring bytes.
         first, last = (offset * 8 + 5) // 6, (offset + len(data)) * 8 // 6
-        forms.append(b64encode(bytes(offset) + data).decode()[first:last])
+        forms += [encode(bytes(offset) + data).decode()[first:last] for encode in (b64encode, urlsafe_b64encode)]
     return forms
 
 

@@ -13,19 +13,32 @@ from types import FrameType
 
 from nornir.core.task import Task
 
-from nornir_stack.redaction import MASK, SecretText, is_weak
+from nornir_stack.redaction import MASK, SecretText, contains_secret
+from nornir_stack.remote_files.files import split_windows
 from nornir_stack.reveals import frames_from, is_library, revealed_by, revealed_for
 from nornir_stack.secret import Secret, reveal
-from nornir_stack.spellings import find_spellings
+from nornir_stack.spellings import find_spellings, is_weak
 
 _WORD = re.compile(r"(?:[^\W_]|[\udc80-\udcff])+")
 # The result of a hash or an encoding: letters and digits in turn, or bytes that are not text. Not `ed25519` or `ExecStart`.
 _ENCODED = re.compile(r"(?=.{8})(?=.*\d[A-Za-z]+\d|.*\d[A-Za-z]{4}|.*[a-z][A-Z]{2,}[a-z]+[A-Z]{2})|.*[\udc80-\udcff]")
 _KEY = re.compile(r"\s*(?:export )?[\"'<]?(?P<name>[A-Za-z][\w.-]*)[\"']?(?:\s*[=:>]\s*|\s+)")
+_WRITING_MODULES = {__name__, "nornir_stack.node", "nornir_stack.rollback.apply"}
+
+
+def has_secret(task: Task, text: str) -> bool:
+    """Tell whether a secret certainly went into a text, by a template or by `reveal()`."""
+    return isinstance(text, SecretText) or contains_secret(text) or has_reveal(task, text)
+
+
+def has_reveal(task: Task, content: str | bytes | Secret) -> bool:
+    """Tell whether a content of any size certainly has a revealed secret. A weak one may be there by chance."""
+    values = [value for value in revealed_for(task.host.name) if not is_weak(value)]
+    return bool(values) and any(find_spellings([text], values) for text in split_windows(reveal(content)))
 
 
 def trace_reveals[C: (str | bytes | Secret)](task: Task, content: C, old: bytes | None, *, is_edit: bool = False) -> C | str:
-    """Return the content for a file, as a SecretText if a revealed secret may have gone into it. Only Node calls this.
+    """Return the content for a file, as a SecretText if a revealed secret may have gone into it.
 
     Args:
         task: The task that writes the file.
@@ -44,7 +57,7 @@ def trace_reveals[C: (str | bytes | Secret)](task: Task, content: C, old: bytes 
     old_lines = set((old or b"").decode("utf-8", "surrogateescape").splitlines())
     hidden = find_spellings(lines, values)
     has_new_secret = any(lines[index] not in old_lines for index in hidden)
-    is_private = has_new_secret or bool(hidden and find_spellings(lines, [value for value in values if not is_weak(value)]))
+    is_private = has_new_secret or (bool(hidden) and has_reveal(task, content))
     known_words = _known_words(task, writer)
     if revealed_by(task) and not is_library(writer):
         for index, line in enumerate(lines):
@@ -63,9 +76,9 @@ def trace_reveals[C: (str | bytes | Secret)](task: Task, content: C, old: bytes 
 
 
 def _find_writer() -> FrameType:
-    """Return the frame that has called Node."""
+    """Return the frame that has asked for the write."""
     frames = frames_from(inspect.currentframe())
-    return next(frame for frame in frames if frame.f_globals.get("__name__") not in {__name__, "nornir_stack.node"})
+    return next(frame for frame in frames if frame.f_globals.get("__name__") not in _WRITING_MODULES)
 
 
 def _known_words(task: Task, writer: FrameType) -> set[str]:

@@ -5,19 +5,21 @@ from __future__ import annotations
 import hashlib
 import re
 import shlex
+import stat
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from nornir_stack.commands import Command, read_script, sh
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.paths import HOST_FOLDER
-from nornir_stack.redaction import SecretText, contains_secret, redact_lines, redacted_diff
+from nornir_stack.redaction import SecretText, contains_secret, redact_lines
+from nornir_stack.remote_files.diffs import redacted_diff
 from nornir_stack.secret import Secret, reveal
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.values import parse_mode
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from nornir_stack.commands import Output
 
@@ -94,6 +96,11 @@ class FileState:
     def sha256(self) -> str:
         """As `checksum`, but an empty content has one too."""
         return self.large if self.content is None else _checksum(self.content)
+
+    @property
+    def is_private(self) -> bool:
+        """Whether only some users may read the file. It can then have secrets that this process does not know."""
+        return not int(self.mode, 8) & stat.S_IROTH
 
     @property
     def is_foreign(self) -> bool:
@@ -205,8 +212,12 @@ def create_command(folder: str, owner: str, entries: Sequence[str], contents: by
     return sh(_CREATE, folder, owner, HOST_FOLDER, *entries, stdin=contents, label=label)
 
 
-def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None, *, mode: str, owner: str) -> str:
+def choose_mode(
+    path: str, content: str | bytes | Secret, now: FileState | None, *, mode: str, owner: str, has_reveal: bool = False
+) -> str:
     """Return the mode for a write, so that other users cannot read a secret. '' keeps the default of `write_command`.
+
+    `has_reveal` states that a revealed secret went into a content that is not a SecretText.
 
     Raises:
         UsageError: `mode` lets all users read the secret.
@@ -214,8 +225,9 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
     """
     if not _mode_bits(path, mode or (now.mode if now else "644")) & _OTHERS:
         return mode
-    is_secret = isinstance(content, Secret) or (isinstance(content, SecretText) and content.is_private and not mode)
-    if not is_secret and not _has_secret(reveal(content), escaped=not mode):
+    is_traced = has_reveal or (isinstance(content, SecretText) and content.is_private)
+    is_secret = isinstance(content, Secret) or (is_traced and not mode)
+    if not is_secret and not any(contains_secret(text, escaped=not mode) for text in split_windows(reveal(content))):
         return mode
     if mode:
         raise UsageError(f"{path} has a secret, and mode {mode} lets all users read it. Use 0600, or 0640 with a group.")
@@ -229,10 +241,10 @@ def choose_mode(path: str, content: str | bytes | Secret, now: FileState | None,
     return f"{int(now.mode, 8) & ~_OTHERS:04o}"
 
 
-def _has_secret(content: bytes, *, escaped: bool) -> bool:
-    """Search in windows that overlap, because the text of a large content needs several times its memory."""
-    windows = (content[start : start + DIFF_BYTES + _OVERLAP_BYTES] for start in range(0, len(content), DIFF_BYTES))
-    return any(contains_secret(window.decode("utf-8", "replace"), escaped=escaped) for window in windows)
+def split_windows(content: bytes) -> Iterator[str]:
+    """Yield pieces that overlap, for a search. The text of a large content needs several times its memory."""
+    for start in range(0, len(content), DIFF_BYTES):
+        yield content[start : start + DIFF_BYTES + _OVERLAP_BYTES].decode("utf-8", "replace")
 
 
 def _mode_bits(path: str, mode: str) -> int:
@@ -256,7 +268,7 @@ def lost_lines(now: FileState, content: bytes) -> list[str]:
     kept = set(content.splitlines())
     lines = [line.strip() for line in (now.content or b"").splitlines() if line not in kept]
     lost = [line for line in lines if line and not line.startswith(b"#")]
-    if lost and not int(now.mode, 8) & 0o004:
+    if lost and now.is_private:
         return [f"{len(lost)} lines that only some users may read"]
     return redact_lines(b"\n".join(lost).decode("utf-8", "replace"))
 
@@ -291,7 +303,7 @@ def edit_lines(text: str, edit: Callable[[list[str]], list[str]]) -> str:
     return text if new == lines else "".join(f"{line}{end}" for line in new)
 
 
-def unified_diff(path: str, old: bytes | None, new: bytes | str | None) -> str:
+def unified_diff(path: str, old: bytes | None, new: bytes | str | None, *, is_private: bool = False) -> str:
     """Return a unified diff without secrets. None means: no file. Binary files have one line."""
     before, after = old or b"", reveal(new)
     if before == after and (old is None) == (new is None):
@@ -301,19 +313,20 @@ def unified_diff(path: str, old: bytes | None, new: bytes | str | None) -> str:
     text = [
         side if side is None or isinstance(side, SecretText) else reveal(side).decode("utf-8", "replace") for side in (old, new)
     ]
-    return redacted_diff(path, *text) or f"--- {path}\n+++ {path}\nonly bytes that are not UTF-8 text differ\n"
+    diff = redacted_diff(path, *text, is_private=is_private)
+    return diff or f"--- {path}\n+++ {path}\nonly bytes that are not UTF-8 text differ\n"
 
 
 def write_diff(path: str, now: FileState | None, content: bytes | str) -> str:
     """Return the diff of a file that is replaced. Of a large file only the size is known."""
     if now is not None and now.content is None:
         return f"--- {path}\n+++ {path}\n{now.size} bytes before, {len(reveal(content))} after\n"
-    return unified_diff(path, now.content if now else None, content)
+    return unified_diff(path, now.content if now else None, content, is_private=bool(now and now.is_private))
 
 
 def removal_diff(path: str, now: FileState) -> str:
     """Return the diff of a removed file or link. Private content is not shown: it may have old secrets."""
-    if now.content is not None and not now.link and int(now.mode, 8) & 0o004:
+    if now.content is not None and not now.link and not now.is_private:
         return unified_diff(path, now.content, None)
     what = f"{now.size} bytes" if now.kind.startswith("regular") else now.kind
     if now.content is not None:

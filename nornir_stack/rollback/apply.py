@@ -27,6 +27,7 @@ from nornir_stack.rollback import scripts
 from nornir_stack.rollback.losses import find_losses
 from nornir_stack.rollback.snapshot import Snapshot, parse_snapshot
 from nornir_stack.secret import Secret, reveal
+from nornir_stack.user_texts import trace_reveals
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -116,6 +117,7 @@ def apply_with_rollback(
     if wrong := [path for path in paths if not path.startswith("/") or path.rstrip("/") == "" or "\n" in path]:
         raise UsageError(f"{wrong[0]!r} is not the absolute path of a file or folder.")
     now = {step.path: node.file_state(step.path) for step in steps if isinstance(step, WriteFile)}
+    steps = [_trace(node, step, now[step.path]) if isinstance(step, WriteFile) else step for step in steps]
     change = scripts.NetworkChange(
         steps=[_write_command(step, now[step.path]) if isinstance(step, WriteFile) else step for step in steps],
         files=list(dict.fromkeys(path.rstrip("/") for path in paths)),
@@ -132,6 +134,10 @@ def apply_with_rollback(
     )
 
 
+def _trace(node: Node, step: WriteFile, now: files.FileState | None) -> WriteFile:
+    return WriteFile(step.path, trace_reveals(node.task, step.content, now.content if now else None), step.mode)
+
+
 def _write_command(step: WriteFile, now: files.FileState | None) -> Command:
     mode = files.choose_mode(step.path, step.content, now, mode=step.mode, owner="")
     return files.write_command(step.path, reveal(step.content), mode=mode, now=now)
@@ -141,9 +147,8 @@ def _diff(steps: Sequence[Command | WriteFile], now: Mapping[str, files.FileStat
     parts = []
     for step in steps:
         if isinstance(step, WriteFile):
-            old = now[step.path]
             content = step.content if isinstance(step.content, str) else reveal(step.content)
-            parts.append(files.unified_diff(step.path, None if old is None else old.content, content))
+            parts.append(files.write_diff(step.path, now[step.path], content))
     lines = [f"-{sentence}\n" for sentence in why] + [f"+{step.line}\n" for step in steps if isinstance(step, Command)]
     if lines:
         parts += ["--- network\n+++ network\n", *lines]

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Duration, Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
+from nornir_stack import Duration, Node, RefusedError, Result, SecretError, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import (
     MIN_UPTIME,
@@ -17,6 +17,7 @@ from nornir_stack.tasks.system.services import (
     systemctl_verbs,
     wait_for_start,
 )
+from nornir_stack.user_texts import has_secret
 
 UNIT_FOLDER = "/etc/systemd/system"
 _VERIFY = read_script("verify_units.sh")
@@ -43,7 +44,7 @@ def unit(
 
     Args:
         unit: A service, timer or path, such as `shop.service`.
-        text: The whole file.
+        text: The whole file. A secret is refused, because `systemctl show` prints it for all users.
         drop_in: The name of a drop-in, such as `limits`. The unit's own file then stays as it is.
         start: Also enable and start the unit.
         present: With no, remove the drop-in. Without `drop_in`: stop and disable the unit, and remove its file.
@@ -51,6 +52,8 @@ def unit(
     """
     check_min_uptime(min_uptime)
     _check_arguments(unit, text, drop_in, start=start, present=present)
+    if present:
+        require_no_secret(task, "text", text)
     node = Node(task)
     if unit.rpartition(".")[0] in _CARRY_THE_LOGIN:
         raise RefusedError(f"{node.name}: a change of {unit} can lock you out. Make it with apply_with_rollback.")
@@ -89,6 +92,15 @@ def _check_arguments(unit: str, text: str, drop_in: str, *, start: bool, present
         raise UsageError("Set text, or remove the file with present=no.")
     if start and not (present or drop_in):
         raise UsageError("A unit that is removed cannot start. Leave out start.")
+
+
+def require_no_secret(task: Task, parameter: str, text: str) -> None:
+    """Raise SecretError for a secret in a unit or a job. The mode of its file does not protect it."""
+    if has_secret(task, text):
+        raise SecretError(
+            f"{parameter} has a secret, which all users of the host could read with `systemctl show` or `ps`. Write the secret"
+            " to a private file. A unit reads that with EnvironmentFile= or LoadCredential=, and a job with `. FILE`."
+        )
 
 
 def check_unit_file(node: Node, state: UnitState, path: str, text: str) -> None:

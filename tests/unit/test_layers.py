@@ -31,8 +31,6 @@ ENGINE = (
         "chain",
         "file_operations",
         "node",
-        "user_texts",
-        "spellings",
         "output_lines",
         "dry_run_steps",
         "unfinished_writes",
@@ -45,6 +43,7 @@ ENGINE = (
         "connections",
     ),
     *(
+        "user_texts",
         "changes",
         "watching",
         "command_log",
@@ -67,6 +66,7 @@ ENGINE = (
         "errors",
     ),
     "redaction",
+    "spellings",
 )
 TASKS = (
     "site",
@@ -114,6 +114,7 @@ PUBLIC = (
     "nornir_stack.text",
     "nornir_stack.values",
     "nornir_stack.secret",
+    "nornir_stack.user_texts",
     "nornir_stack.caching",
     "nornir_stack.file_operations",
     "nornir_stack.stored_formats",

@@ -2,7 +2,8 @@
 
 import pytest
 
-from nornir_stack.redaction import MASK, redact, redact_data, redact_line, redact_lines, redacted_diff
+from nornir_stack.redaction import MASK, redact, redact_data, redact_line, redact_lines
+from nornir_stack.remote_files.diffs import redacted_diff
 from nornir_stack.secret import Secret
 
 OLD = "[DEFAULT]\ntransport_url = rabbit://a:pw1@h1:5672,a:pw2@h2:5672/\n[x]\nadmin_password = old1\ndebug = false\n"
@@ -132,6 +133,22 @@ def test_only_the_place_of_a_secret_is_hidden() -> None:
     secret = Secret(literal="s3cret of today").reveal()
     shown = redacted_diff("/x", "auth_pass OLD\nauth_pass_type x\ndebug 1\n", f"auth_pass {secret}\n")
     assert "-auth_pass_type x\n-debug 1\n" in shown
+
+
+def test_the_drift_of_a_private_file_has_sections_keys_and_switches():
+    old = "[DEFAULT]\ndebug = true\nhost = one\n[api]\nurl = http://old\nlimit = 5\npin = 4711\n"
+    new = "[DEFAULT]\ndebug = false\nhost = one\n[api]\nurl = http://new\nlimit = 5\n"
+    assert redacted_diff("/x", old, new, is_private=True).splitlines()[2:] == [
+        *("@@ -2 +2 @@ [DEFAULT]", "-debug = true", "+debug = false"),
+        *("@@ -5 +5 @@ [api]", f"-url = {MASK}", "+url = http://new"),
+        *("@@ -7 +6,0 @@ [api]", f"-pin = {MASK}"),
+    ]
+
+
+def test_a_private_file_shows_whose_public_key_is_removed():
+    key = "ssh-ed25519 AAAAC3Nz kim@laptop"
+    shown = redacted_diff("/x", f'{key}\ncommand="login Fig93" {key}\n', "", is_private=True)
+    assert shown.endswith(f"-{key}\n-{MASK} {key}\n")
 
 
 def test_a_file_that_goes_and_one_that_is_empty() -> None:

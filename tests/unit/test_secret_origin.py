@@ -8,7 +8,8 @@ import pytest
 from nornir_stack import Node, Secret
 from nornir_stack.connections.client import Client
 from nornir_stack.errors import RefusedError, SecretError
-from nornir_stack.redaction import MASK, SecretText, redact, redacted_diff
+from nornir_stack.redaction import MASK, SecretText, redact
+from nornir_stack.remote_files.diffs import redacted_diff
 from nornir_stack.remote_files.files import FileState, choose_mode
 from nornir_stack.secret import require_no_placeholder
 from nornir_stack.tasks import system

@@ -14,8 +14,9 @@ import jinja2
 import pytest
 from ruamel.yaml import YAML
 
-from nornir_stack import Node, Secret
-from nornir_stack.redaction import MASK, contains_secret
+from nornir_stack import Node, Secret, WriteFile, apply_with_rollback
+from nornir_stack.changes import RunState
+from nornir_stack.redaction import MASK, contains_secret, redact
 from nornir_stack.spellings import find_spellings
 from nornir_stack.tasks import system
 
@@ -143,6 +144,52 @@ def test_the_script_around_a_task_can_reveal_the_secret(nr, tmp_path, value):
 
 def test_the_last_net_knows_escaped_forms():
     assert contains_secret(json.dumps(Secret(literal=VALUE).reveal()))
+
+
+@pytest.mark.parametrize("name", sorted(SPELLINGS.keys() - {"yaml", "wrapped base64"}))
+def test_outputs_hide_each_spelling_in_one_line(name):
+    spelling = SPELLINGS[name](Secret(literal=VALUE).reveal())
+    before, mask, after = redact(spelling).partition(MASK)
+    assert mask
+    assert len(before + after) <= len('{"login": ""}')
+
+
+def test_a_large_content_is_private(nr, tmp_path, monkeypatch):
+    monkeypatch.setattr("nornir_stack.remote_files.batches.PIECE_BYTES", 40)
+    run(nr, lambda node: node.write_file(f"{tmp_path}/file", SPELLINGS["wrapped base64"](Secret(literal=VALUE).reveal())))
+    assert mode(tmp_path / "file") == 0o600
+
+
+def test_a_file_with_a_rollback_is_traced(nr, tmp_path):
+    def work(node):
+        key = hashlib.sha256(Secret(literal=VALUE).reveal().encode()).hexdigest()
+        apply_with_rollback(node, [WriteFile(f"{tmp_path}/file", f"psk {key}\n")])
+
+    nr.data = RunState(dry_run=True)
+    assert added(run(nr, work)) == [f"psk {MASK}"]
+
+
+WRITES = {
+    "line": lambda node, path: node.run_task(system.line, path=path, text="c 2", replaces="^c "),
+    "block": lambda node, path: node.run_task(system.block, path=path, purpose="p", text="more"),
+    "template": lambda node, path: node.run_task(system.template, path=path, text="c 1"),
+    "ini": lambda node, path: node.edit_ini(path, "main", {"c": "2"}),
+    "moved lines": lambda node, path: node.edit_lines(path, sorted),
+    "comments": lambda node, path: node.edit_lines(path, lambda lines: [f"# {line}" for line in lines]),
+    "rollback": lambda node, path: apply_with_rollback(node, [WriteFile(path, "c 1\n")]),
+}
+
+
+@pytest.mark.parametrize("name", WRITES)
+def test_a_diff_does_not_show_what_a_private_file_had(nr, tmp_path, name):
+    """An earlier run wrote these secrets, so this process does not know them."""
+    path = tmp_path / "file"
+    path.write_text('[main]\nb "Fig93\\u0026lantern"\nFig93 alone\nc 1\na = Fig93\n')
+    path.chmod(0o640)
+    nr.data = RunState(dry_run=True)
+    result = run(nr, lambda node: WRITES[name](node, str(path)))
+    assert "@@" in result.diff
+    assert "Fig93" not in result.diff
 
 
 def test_the_mode_of_the_task_wins(nr, tmp_path):

@@ -14,8 +14,9 @@ from nornir_stack.command_log import LOGGER
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.dask.messages import Outcome, Parcel, Poll, Request
-from nornir_stack.redaction import MIN_LENGTH, redact, remember_secret
+from nornir_stack.redaction import redact, remember_secret
 from nornir_stack.secret import resolve_reference
+from nornir_stack.spellings import MIN_LENGTH
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

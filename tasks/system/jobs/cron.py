@@ -36,7 +36,7 @@ def cron_job(
         user: Who runs the command.
         present: With no, remove the file.
     """
-    check_job(label=label, command=command, schedule=schedule, user=user, present=present)
+    check_job(task, label=label, command=command, schedule=schedule, user=user, present=present)
     node = Node(task)
     path = f"/etc/cron.d/{label}"
     with node.gate.planning():

@@ -60,7 +60,7 @@ def timer(
         user: Who runs the command.
         present: With no, remove the job. If it runs, it is stopped.
     """
-    check_job(label=label, command=command, schedule=schedule, user=user, present=present)
+    check_job(task, label=label, command=command, schedule=schedule, user=user, present=present)
     node = Node(task)
     with node.gate.planning():
         timer_state, service_state = read_unit(node, f"{label}.timer"), read_unit(node, f"{label}.service")

@@ -4,7 +4,7 @@ from importlib import import_module
 
 import pytest
 
-from nornir_stack import Node, UsageError, bind
+from nornir_stack import Node, Secret, UsageError, bind
 from nornir_stack.tasks import system
 from nornir_stack.tasks.system.jobs.cron import format_crontab
 from nornir_stack.tasks.system.package_managers import dnf
@@ -83,6 +83,16 @@ def test_refusals(site, task, arguments, reason):
     """Each comes before the first change."""
     site["web1"].files["/etc/cron.d/others"] = "@daily root backup\n"
     assert reason in site.refusal(bind(task, **arguments))
+
+
+@pytest.mark.parametrize("spell", [str, lambda value: value.encode().hex()], ids=["plain", "hex"])
+@pytest.mark.parametrize(
+    ("task", "arguments", "parameter"),
+    [(system.unit, SHOP, "text"), (system.timer, JOB, "command"), (system.cron_job, JOB, "command")],
+)
+def test_a_secret_that_all_users_would_see_is_refused(site, task, arguments, parameter, spell):
+    text = f"{arguments[parameter].strip()} --login {spell(Secret(literal='Fig-93-lantern').reveal())}"
+    assert "EnvironmentFile=" in site.refusal(bind(task, **{**arguments, parameter: text}))
 
 
 @pytest.mark.parametrize(
