@@ -48,7 +48,10 @@ def open(path: str | Path = "inventory") -> Nornir:  # noqa: A001  `nr = nornir_
         InventoryError: The files have errors. The exception lists all of them.
     """
     from nornir_stack.inventory import load  # noqa: PLC0415  imported on first use, as all names
+    from nornir_stack.inventory.declared_secrets import hide_declared_secrets  # noqa: PLC0415  likewise
     from nornir_stack.reports.kernel import display_inventories  # noqa: PLC0415  likewise
 
     display_inventories()
-    return load(path).nornir()
+    nr = load(path).nornir()
+    hide_declared_secrets(nr.inventory, run_commands=True)
+    return nr

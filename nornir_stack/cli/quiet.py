@@ -18,6 +18,7 @@ from nornir_stack.cli.run import build_chain, check_limit
 from nornir_stack.errors import Interrupted, InventoryError
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.inventory.common_keys import schedule_settings
+from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.reports.headline import find_failures
 from nornir_stack.results import Status
 from nornir_stack.text import advised_chain
@@ -75,6 +76,7 @@ def run_once(args: Namespace, job: str, *, solution: str = "") -> Outcome:
         with open_inventory(args.inventory, args.forks, quiet=True) as nr:
             chain = build_chain(entry, given, args.limit, nr)
             check_limit(chain, args.limit, nr)
+            hide_declared_secrets(nr.inventory, run_commands=True)
             report = chain.run(nr, dry_run=args.dry_run, limit=args.limit, wait=args.wait, timeout=args.timeout, job=job)
     except Interrupted as interrupted:
         return Outcome(_problems(interrupted.report, args, solution), interrupted.report.exit_code)

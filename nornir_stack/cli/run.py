@@ -20,6 +20,7 @@ from nornir_stack.cli.output import check_writable, print_error, print_line, pri
 from nornir_stack.cli.registry import find, python_lines
 from nornir_stack.errors import Interrupted, UsageError
 from nornir_stack.execution.consent import Answer, Consent
+from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 lazy from nornir_stack.chain import Chain, Stage, bind
 lazy from nornir_stack.cli.quiet import run_quietly
 lazy from nornir_stack.execution.executor import execute, selected_hosts
@@ -60,6 +61,7 @@ def command(args: Namespace) -> int:
     with open_inventory(args.inventory, args.forks) as nr:
         chain = build_chain(entry, given, args.limit, nr)
         check_limit(chain, args.limit, nr)
+        hide_declared_secrets(nr.inventory, run_commands=True)
         consent = Consent(_ask_again) if args.ask else None
         try:
             if consent and (code := _ask(chain, args, nr, consent)) is not None:

@@ -21,7 +21,7 @@ def hide_declared_secrets(inventory: Inventory, *, run_commands: bool = False) -
 
     Args:
         inventory: The inventory.
-        run_commands: Also resolve `cmd:`. A password store may ask for its passphrase.
+        run_commands: Also resolve `cmd:`. A password store may ask for its passphrase, so only callers that run tasks do this.
     """
     for secret in declared_secrets(inventory):
         reference = str(secret.reference)

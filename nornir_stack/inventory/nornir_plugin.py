@@ -32,5 +32,5 @@ class StackInventory:
             InventoryError: The files have errors. The exception lists all of them.
         """
         inventory = load(self.path, roles=self.roles).require().inventory
-        hide_declared_secrets(inventory)
+        hide_declared_secrets(inventory, run_commands=True)
         return inventory

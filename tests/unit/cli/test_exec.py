@@ -6,12 +6,14 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 import pytest
+from nornir import InitNornir
 
+import nornir_stack
 from nornir_stack.cli import exec as exec_command
 from nornir_stack.cli.main import main
 from nornir_stack.connections.local import LocalTransport
 from nornir_stack.connections.shell.connection import ShellConnection
-from nornir_stack.redaction import remember_secret
+from nornir_stack.redaction import MASK, redact, remember_secret
 from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
 
 if TYPE_CHECKING:
@@ -146,6 +148,24 @@ def test_a_declared_secret_is_hidden_before_any_task_used_it(place, capsys, monk
     secrets = f"[!secret '{reference.format(file=file)}', !secret 'env:NOT_SET', !secret 'cmd:false']"
     (place / "inventory/groups.yaml").write_text(f"member: {{}}\ngate: {{data: {{shop: {secrets}}}}}\n")
     assert printed(capsys, f"echo login $(cat {file})", "--limit", "db1") == (0, "db1\nlogin ********\n")
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        lambda _: main(["check", "system.facts", "--limit", "db1"]),
+        lambda _: main(["check", "system.facts", "--limit", "db1", "--quiet"]),
+        nornir_stack.open,
+        lambda folder: InitNornir(
+            inventory={"plugin": "StackInventory", "options": {"path": str(folder)}}, logging={"enabled": False}
+        ),
+    ],
+    ids=["check", "quiet", "open", "plugin"],
+)
+def test_each_way_to_run_tasks_hides_the_secret_of_a_command(place, start):
+    (place / "inventory/groups.yaml").write_text("member: {}\ngate: {data: {shop: !secret 'cmd:printf Fig-%s 93-lantern'}}\n")
+    start(place / "inventory")
+    assert redact("Fig-93-lantern") == MASK
 
 
 def test_report_files_are_private_until_the_operator_publishes_them(place, capsys):
