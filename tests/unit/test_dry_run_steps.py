@@ -47,6 +47,7 @@ def test_the_plan_continues_after_a_change_with_an_unknown_outcome(site):
         "create the user lee",
         "write /etc/app.conf",
         "restart_if_stale(unit=app, files=['/opt/app']), if needed",
+        "write /etc/nornir-stack-former-users",
         "userdel -- kim",
     ]
 

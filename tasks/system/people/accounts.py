@@ -8,6 +8,7 @@ from nornir_stack import Node, RefusedError, Secret, UsageError, read_script, sh
 from nornir_stack.text import parse_lists
 
 _PROBE = read_script("accounts.sh")
+FORMER_USERS = "/etc/nornir-stack-former-users"  # NAME:UID:GID in each line. accounts.sh reads it
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,31}")  # useradd(8)
 _LARGEST_ID = 2**32 - 2
 _PLANNED_USERS, _PLANNED_GROUPS = "users", "groups"
@@ -32,6 +33,10 @@ class User:
     shell: str = ""
     comment: str = ""
     locked: bool = False
+
+    def contains(self, path: str) -> bool:
+        """Tell whether a path is the home of this user, or is in it."""
+        return f"{path}/".startswith(f"{self.home.rstrip('/')}/")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -59,6 +64,10 @@ class Accounts:
         homes: The folder of new home directories.
         flags: The words that accounts.sh prints about the user, such as `has-processes`.
         home_owner: The UID of the user's home directory. None if it does not exist.
+        former: The last UID of each user that `system.user` has removed.
+        retired: All UIDs and GIDs of those users.
+        numbers: The range for new users.
+        system_numbers: The range for new users of services.
     """
 
     users: Mapping[str, User]
@@ -70,6 +79,10 @@ class Accounts:
     flags: frozenset[str]
     home_owner: int | None
     home_is_folder: bool
+    former: Mapping[str, int]
+    retired: frozenset[int]
+    numbers: range
+    system_numbers: range
 
 
 def read_accounts(
@@ -115,6 +128,15 @@ def parse_accounts(text: str, asked_user: str) -> Accounts:
             locked=name == asked_user and "expired" in lines,
         )
     owner, _, kind = "".join(lines["home"]).partition(" ")
+    former, retired = {}, set()
+    for name, uid, gid in re.findall(r"^(.+):(\d+):(\d+)$", "\n".join(lines["former"]), re.MULTILINE):
+        former[name] = int(uid)
+        retired |= {int(uid), int(gid)}
+
+    def limit(key: str, default: int) -> int:
+        return int(lines[key][-1]) if lines[key] else default
+
+    lowest = limit("UID_MIN", 1000)  # the defaults are those of login.defs(5)
     return Accounts(
         users=users,
         groups=groups,
@@ -125,6 +147,10 @@ def parse_accounts(text: str, asked_user: str) -> Accounts:
         flags=frozenset(name for name, values in lines.items() if values == [""]),
         home_owner=int(owner) if owner else None,
         home_is_folder=kind == "directory",
+        former=former,
+        retired=frozenset(retired),
+        numbers=range(lowest, limit("UID_MAX", 60000) + 1),
+        system_numbers=range(limit("SYS_UID_MIN", 101), limit("SYS_UID_MAX", lowest - 1) + 1),
     )
 
 

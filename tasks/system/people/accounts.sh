@@ -2,6 +2,7 @@
 # Print what the host knows about accounts: accounts.sh USER UID HOME SHELL GROUP...   Empty values are not looked up.
 # stdin has the hash of a password, or nothing. The stored hash is compared here, so that it does not leave the host.
 export LC_ALL=C
+former=/etc/nornir-stack-former-users
 user=$1 uid=$2 home=$3 shell=$4; shift 4
 read -r hash
 # getent ends with 2 for an unknown name. It also asks directories such as LDAP.
@@ -13,6 +14,8 @@ passwd=$(cat /etc/passwd) && group=$(cat /etc/group) || exit
 printf '%s\n' "$passwd" | cut -d: -f1,3- | sed 's/^/local-user /'
 printf '%s\n' "$group" | cut -d: -f1,3- | sed 's/^/local-group /'
 echo "login ${SUDO_USER:-$(id -un)}"
+[ ! -e "$former" ] || sed 's/^/former /' "$former" || exit
+[ ! -e /etc/login.defs ] || awk '$1 ~ /^(SYS_)?UID_M(IN|AX)$/ && $2 ~ /^[0-9]+$/ { print $1, $2 }' /etc/login.defs
 for name; do look_up known-group group "$name"; done
 [ -n "$user" ] || exit 0
 

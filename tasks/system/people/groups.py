@@ -4,6 +4,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, continues_dry_run
 from nornir_stack.tasks.system.people.accounts import Accounts, Group, check_id, check_name, note_group, read_accounts
+from nornir_stack.tasks.system.people.former_users import choose_number
 from nornir_stack.text import format_diff, join_words
 
 
@@ -46,6 +47,8 @@ def _create(node: Node, new: Group, accounts: Accounts, *, system: bool) -> Grou
             if other.gid == new.gid:
                 raise RefusedError(f"{node.name}: the group {other.name} has the number {new.gid}. Choose another gid.")
         options.append(f"--gid={new.gid}")
+    elif number := choose_number(node, accounts, (other.gid for other in accounts.groups.values()), system=system):
+        options.append(f"--gid={number}")
     node.change("groupadd", *options, "--", new.name, diff=format_diff("groups", added=[new.name]))
     note_group(node, new.name, new)
     return new if node.dry_run else read_accounts(node).groups[new.name]

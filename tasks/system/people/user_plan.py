@@ -56,7 +56,7 @@ def creation_blockers(new: User, accounts: Accounts, *, system: bool) -> Iterato
     for other in accounts.users.values():
         if new.uid is not None and other.uid == new.uid:
             yield f"the user {other.name} has the number {new.uid}. Choose another uid."
-    owner = accounts.home_owner
+    owner = accounts.former[new.name] if has_closed_home(new, accounts) else accounts.home_owner
     if owner is None or new.home == NO_HOME:
         return
     if not accounts.home_is_folder:
@@ -64,6 +64,11 @@ def creation_blockers(new: User, accounts: Accounts, *, system: bool) -> Iterato
     if owner != new.uid and not system:
         remedy = f"To give it back to {new.name}, set uid={owner}. Otherwise move it away." if owner else "Move it away."
         yield f"{new.home} exists, and belongs to the number {owner}. {remedy}"
+
+
+def has_closed_home(new: User, accounts: Accounts) -> bool:
+    """Tell whether the home of a new user went to root when a user with this name was removed."""
+    return accounts.home_owner == 0 and new.name in accounts.former and new.home.startswith(f"{accounts.homes}/")
 
 
 def change_blockers(old: User, new: User, accounts: Accounts) -> Iterator[str]:
@@ -96,7 +101,7 @@ def removal_blockers(old: User, accounts: Accounts, *, remove_home: bool) -> Ite
     if accounts.home_owner != old.uid:
         yield f"{old.home} does not belong to {name}. Leave out remove_home."
     for other in accounts.users.values():
-        if other.name != name and f"{other.home}/".startswith(f"{old.home.rstrip('/')}/"):
+        if other.name != name and old.contains(other.home):
             yield f"{old.home} also has the home of {other.name}. Leave out remove_home."
 
 

@@ -20,12 +20,14 @@ from nornir_stack.tasks.system.people.accounts import (
     read_accounts,
     refuse_missing,
 )
+from nornir_stack.tasks.system.people.former_users import choose_number, close_home, retire
 from nornir_stack.tasks.system.people.user_plan import (
     NO_HOME,
     DesiredUser,
     account_options,
     change_blockers,
     creation_blockers,
+    has_closed_home,
     plan_user,
     removal_blockers,
     user_diff,
@@ -63,7 +65,8 @@ def user(
 
     Args:
         user: The user.
-        present: With no, remove the user. The task refuses while it has processes.
+        present: With no, remove the user. The task refuses while it has processes. A home in /home stays, and only root can
+            enter it. This task and `system.group` do not choose its numbers again, because its files keep them.
         keys: SSH keys to add, as for `system.authorized_keys`.
         groups: Existing groups to join.
         exclusive: Leave all other groups.
@@ -174,6 +177,12 @@ def _create(node: Node, desired: DesiredUser, new: User, accounts: Accounts) -> 
     options.append("--no-create-home" if new.home == NO_HOME else "--create-home")
     if desired.system:
         options.append("--system")
+    if new.uid is None:
+        uids = (other.uid for other in accounts.users.values())
+        if number := choose_number(node, accounts, uids, system=desired.system):
+            options.append(f"--uid={number}")
+    elif has_closed_home(new, accounts):
+        node.make_directory(new.home, owner=str(new.uid))
     # Without PAM, sshd refuses a user with the default password, which means "locked".
     node.change(
         "useradd",
@@ -202,12 +211,13 @@ def _set_password(node: Node, name: str, password_hash: Secret, accounts: Accoun
 
 def _remove(node: Node, old: User, accounts: Accounts, *, remove_home: bool) -> None:
     _refuse(node, removal_blockers(old, accounts, remove_home=remove_home))
+    retire(node, old, accounts)
     if remove_home:
-        node.change("userdel", "--remove", "--", old.name, diff=user_diff(old.name, old, None))
+        description = f"remove the user {old.name}, and delete {old.home} and the mailbox"
+        node.change("userdel", "--remove", "--", old.name, description=description, diff=user_diff(old.name, old, None))
     else:
+        close_home(node, old, accounts)
         node.change("userdel", "--", old.name, diff=user_diff(old.name, replace(old, home=""), None))
-        if accounts.home_owner == old.uid:
-            node.explain([f"{old.home} stays. A later user with the number {old.uid} would own it, so archive or delete it."])
     note_user(node, old.name, None)
     own_group = accounts.groups.get(old.name)
     if own_group and old.group == old.name and not own_group.members:  # userdel removes it too

@@ -4,6 +4,7 @@ import pytest
 
 from nornir_stack import Chain, Node, Secret, Stage, all_hosts, bind
 from nornir_stack.tasks import system
+from nornir_stack.tasks.system.people.accounts import FORMER_USERS
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 from tests.unit.system.test_files_guards import KEYS_FILE, NEW_KEY, OLD_KEY, USER, answer_logins, list_verdicts
@@ -55,6 +56,7 @@ def site(scripted):
         (system.user, {"user": "lee", "uid": 5000}, "", "far has the number"),
         (system.user, {"user": "lee"}, "home 0 regular file", "is not a directory"),
         (system.user, {"user": "lee"}, "home 1005 directory", "set uid=1005"),
+        (system.user, {"user": "lee"}, "home 0 directory\nformer lee:1005:1005", "set uid=1005"),
         (system.user, {"user": "kim", "uid": 7}, "", "its files would keep"),
         (system.user, {"user": "kim", "home": "/srv/kim"}, "", "are in /home/kim"),
         (system.user, {"user": "far", "locked": True}, "", "Change it there"),
@@ -97,7 +99,7 @@ def test_refusals(site, task, arguments, facts, reason):
         ({"user": "kim", "exclusive": True}, ["usermod --groups= -- kim"]),
         ({"user": "kim", "locked": True}, ["usermod --expiredate=1970-01-02 -- kim"]),
         ({"user": "kim", "password_hash": HASH}, ["set the password of kim"]),
-        ({"user": "kim", "present": False}, ["userdel -- kim"]),
+        ({"user": "kim", "present": False}, [f"write {FORMER_USERS}", "userdel -- kim"]),
         ({"user": "lee", "present": False}, []),
     ],
 )
@@ -190,3 +192,36 @@ def test_a_new_user_takes_the_group_with_its_name(site):
     assert site.run(bind(system.user, user="adm", comment="O'Neil; $(id)")).ok
     (create,) = site["db1"].commands("useradd --")
     assert {"--gid=adm", "--no-user-group", "--comment=O'Neil; $(id)"} <= set(create.argv)
+
+
+def test_a_leaver_is_recorded_and_its_home_is_closed(site):
+    """Both come before the removal, so an interruption cannot skip them."""
+    site["db1"].folders.add("/home/lee")
+    site["db1"].answer("read the users and groups", f"{ACCOUNTS}local-user lee:1003:4::/home/lee:/bin/sh\nhome 1003 directory")
+    assert site.run(bind(system.user, user="lee", present=False)).ok
+    assert site["db1"].files[FORMER_USERS] == "lee:1003:1003\n"
+    assert all(word in site.changes[1] for word in ("/home/lee", "0700", "root:root"))
+    assert site.changes[2] == "db1: userdel -- lee"
+
+
+@pytest.mark.parametrize(
+    ("step", "option"),
+    [
+        (bind(system.user, user="new"), "--uid=1005"),
+        (bind(system.user, user="new", system=True), "--uid=998"),
+        (bind(system.group, group="new"), "--gid=1005"),
+    ],
+)
+def test_the_numbers_of_leavers_are_not_used_again(site, step, option):
+    """Their files still have them."""
+    accounts = ACCOUNTS.replace("known-", "other-") + "former lee:1003:1004\nformer app:999:999\n"
+    created = f"{accounts}local-user new:1:1::/:/bin/sh\nlocal-group new:1:\n"
+    site["db1"].answer("read the users and groups", lambda _: created if site.changes else accounts)
+    assert site.run(step).ok
+    assert site["db1"].commands(option)
+
+
+def test_a_deleted_home_is_in_the_summary(site):
+    """Nothing brings it back."""
+    report = site.run(bind(system.user, user="kim", present=False, remove_home=True))
+    assert "Removed or replaced:\n  db1: remove the user kim, and delete /home/kim" in str(report)
