@@ -11,14 +11,14 @@ import re
 import time
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from threading import Condition, Event
 from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakKeyDictionary
 
 from nornir.core.state import GlobalState
 
-from nornir_stack.errors import CancelledError, DryRunUnknownError, TimedOutError, UnwatchedError
+from nornir_stack.errors import CancelledError, CommandError, DryRunUnknownError, RefusedError, TimedOutError, UnwatchedError
 from nornir_stack.redaction import redact_fields
 from nornir_stack.watching import require_watched, watched
 
@@ -44,12 +44,16 @@ class Change:
         idempotent: Making the change twice is the same as once.
         path: The file, if the change affects only one. Then a dry run knows the outcome. With a slash at its end, it is a
             folder with all that it contains.
+        has_failed: It ended with an error, so it had no effect or only a part of it.
+        is_undone: The host has its former state again.
     """
 
     description: str
     diff: str = ""
     idempotent: bool = False
     path: str = ""
+    has_failed: bool = False
+    is_undone: bool = False
 
     def __post_init__(self) -> None:
         redact_fields(self, "description", "diff")
@@ -487,15 +491,26 @@ class ChangeGate:
             while self._log.before_change:
                 self._log.before_change.pop(0)()
             self._deadline.check(what)
+        position = len(self._log.changes)
         self._record(change)
         try:
             if self.dry_run:
                 return None
             done = send()
+        except CommandError, RefusedError:  # after other errors, such as a lost connection, the change may still succeed
+            self._log.changes[position] = replace(change, has_failed=True)
+            raise
         finally:
             self._discard_answers()
         self._deadline.check_finished(what)
         return done
+
+    def note_undone(self, paths: Sequence[str], *, since: int) -> None:
+        """Note that these files are restored. `since` is the number of `changes` before they were saved."""
+        for position in range(self._first + since, len(self._log.changes)):
+            change = self._log.changes[position]
+            if change.path in paths:
+                self._log.changes[position] = replace(change, is_undone=True)
 
     @property
     def allows_attempts(self) -> bool:

@@ -143,6 +143,9 @@ class TaskReport:
         diff_lengths: For each change, the number of its lines in `diff`.
         notes: The lines that the task gave to `Node.explain`.
         ends_early: The dry run could not follow the task to its end, so more changes may follow. `reason` names the place.
+        failed_changes: Those of `changes` that ended with an error.
+        undone_changes: Those of `changes` that the host has undone.
+        is_usage_error: The error is about the arguments of the task.
     """
 
     task: str
@@ -162,9 +165,17 @@ class TaskReport:
     diff_lengths: tuple[int, ...] = ()
     notes: tuple[str, ...] = ()
     ends_early: bool = False
+    failed_changes: tuple[str, ...] = ()
+    undone_changes: tuple[str, ...] = ()
+    is_usage_error: bool = False
 
     def __post_init__(self) -> None:
-        redact_fields(self, "diff", "error", "reason", "changes", "notes")
+        redact_fields(self, "diff", "error", "reason", "changes", "notes", "failed_changes", "undone_changes")
+
+    @property
+    def lasting_changes(self) -> int:
+        """The number of changes that neither failed nor were undone."""
+        return (len(self.changes) or int(self.changed)) - len(self.failed_changes) - len(self.undone_changes)
 
 
 @dataclass(frozen=True)

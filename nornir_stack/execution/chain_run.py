@@ -450,11 +450,15 @@ class ChainRun:
         acting = [name for name in names if name not in outcome.hosts]
         self.lock(acting)  # a chain function can select hosts that it did not declare
 
+        before_stage = frozenset(self.hosts_to_change)
         for number, batch in enumerate(self._batches(stage, acting, outcome.reasons)):
             if why := self._blocker_of(stage, path, batch, outcome, is_first=number == 0):
                 outcome.hosts |= {name: HostReport(name, Status.NOT_REACHED, why) for name in batch}
                 continue
-            outcome.hosts |= self._run_batch(stage, path, batch, outcome.reasons)
+            reports = self._run_batch(stage, path, batch, outcome.reasons)
+            # With `serial`, a host may need the changes of an earlier batch. Hosts that only take turns do not.
+            earlier = frozenset(self.hosts_to_change) if stage.serial else before_stage
+            outcome.hosts |= self._note_pending_changes(reports, earlier) if self.state.dry_run else reports
             self._judge_batch(stage, path, batch, outcome)
 
         report = StageReport(
@@ -550,11 +554,10 @@ class ChainRun:
         for name in batch:
             has_failed = name in answers and answers[name].failed
             reports[name] = progress[name].report(answers[name][0].exception if has_failed else None)
-        return self._note_pending_changes(reports) if self.state.dry_run else reports
+        return reports
 
-    def _note_pending_changes(self, reports: dict[str, HostReport]) -> dict[str, HostReport]:
-        """Remember the hosts that a dry run would change. Failures after earlier pending changes become unknown."""
-        earlier = frozenset(self.hosts_to_change)
+    def _note_pending_changes(self, reports: dict[str, HostReport], earlier: frozenset[str]) -> dict[str, HostReport]:
+        """Remember the hosts that a dry run would change. Failures after pending changes of `earlier` hosts become unknown."""
         corrected = {}
         for name, report in reports.items():
             corrected[name] = downgrade_dry_run_failures(report, pending=bool(earlier), has_own=name in earlier)

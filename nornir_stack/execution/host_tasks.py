@@ -166,6 +166,8 @@ def _merge_attempts(last: TaskReport, earlier: tuple[TaskReport, ...]) -> TaskRe
         changed=changed,
         diff="\n".join(filter(None, [*(report.diff for report in earlier), last.diff])),
         changes=tuple(change for report in (*earlier, last) for change in report.changes),
+        failed_changes=sum((report.failed_changes for report in (*earlier, last)), ()),
+        undone_changes=sum((report.undone_changes for report in (*earlier, last)), ()),
         diff_lengths=tuple(length for report in (*earlier, last) for length in report.diff_lengths),
         attempts=tuple(Attempt(one.status, one.error, one.started, one.duration) for one in (*earlier, last)),
     )
@@ -275,6 +277,9 @@ def task_report(name: str, result: NornirResult | None, error: BaseException | N
             is_unexpected=is_unexpected(error),
             diff_lengths=lengths,
             ends_early=known,
+            failed_changes=tuple(change.description for change in changes if change.has_failed and not change.is_undone),
+            undone_changes=tuple(change.description for change in changes if change.is_undone),
+            is_usage_error=type(error) is UsageError,  # its subclasses are about the inventory, secrets and code
         )
     skipped, unknown = getattr(result, "skipped", ""), getattr(result, "unknown", "")
     status = Status.CHANGED if changed else Status.SKIPPED if skipped else Status.UNKNOWN if unknown else Status.OK

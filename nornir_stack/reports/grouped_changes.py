@@ -24,9 +24,11 @@ _MOST_NEW_LINES = 5
 _MOST_PLAN_LINES = 55  # with the summary, a plan fits on a large screen
 _PLAIN_CHANGES_OF_A_STEP = (_MOST_PLAN_LINES, 6, 4, 3, 2)  # the first limit with which the plan fits is used
 # The commands of users' tasks have no other sign. A word too many only shows a line too many.
-_DESTROYING_WORDS = """dd delete destroy discard drop erase format kill lvremove mkfs mv purge remove replace revoke rm rmdir shred
-truncate unlink wipe wipefs"""
-_DESTROYS = re.compile(rf"(?<![\w/.-])-?({'|'.join(_DESTROYING_WORDS.split())})\b(?!-)", re.IGNORECASE)
+_DESTROYING_WORDS = """dd delete destroy discard drop erase format groupdel kill lvremove mkfs mv purge remove replace revoke rm rmdir shred
+truncate unlink userdel wipe wipefs"""
+_DESTROYS = re.compile(
+    rf"(?<![\w/.-])-?({'|'.join(_DESTROYING_WORDS.split())})\b(?!-)|--(delete|purge|remove)\b", re.IGNORECASE
+)
 # Only these changes are known to add something. Any other command might destroy, whatever its words are.
 _ADDS = re.compile(r"(create|fetch|grant|install|write) |systemctl (daemon-reload|enable|start)\b|service\(.*\), if needed$")
 _STOPS = re.compile(r"restart|stop|masked")
@@ -164,7 +166,8 @@ def _changes_of(task: TaskReport) -> Iterator[tuple[str, list[str]]]:
     if len(lengths) != len(descriptions) or sum(lengths) != len(lines):  # the task has made the diff itself
         lengths = [0] * (len(descriptions) - 1) + [len(lines)]
     for description, length in zip(descriptions, lengths, strict=True):
-        yield description, _edits(lines[:length])
+        if description not in task.undone_changes:
+            yield description, _edits(lines[:length])
         del lines[:length]
 
 

@@ -10,7 +10,9 @@ from nornir_stack.results import Status, unreached_hosts
 from nornir_stack.text import join_words, shorten_list
 
 if TYPE_CHECKING:
-    from nornir_stack.results import Report
+    from collections.abc import Iterator
+
+    from nornir_stack.results import Report, TaskReport
 
 _INVENTORY = re.compile(r" (?:-i ?|--inventory[ =])(?:'[^']*'|\S+)")  # in a command line. Another command needs it, too
 _LIMIT = re.compile(r" --limit[ =](?:'[^']*'|\S+)")
@@ -18,6 +20,7 @@ _GIVE_UP = "Start the host and repeat the command. Only if it stays down, contin
 _ASKS_FOR_FENCE = re.compile(r"\badd fenced=(\S+)\.$")
 _ASKS_FOR_TOKEN = re.compile(r"repeat the command with (confirm=\w+)")
 _TOKEN = re.compile(r" confirm=\S*")
+_ARGUMENT = re.compile(r" '?\w+=")
 _MOST_HOSTS = 6
 _MOST_LINES = 4
 
@@ -91,7 +94,24 @@ def next_step(report: Report) -> tuple[str, str]:
         token = _ASKS_FOR_TOKEN.search(failure.reason)
         if token and report.command:
             return "Only if you want this, continue with:", f"{_TOKEN.sub('', report.command)} {token[1]}"
-    return "When this is solved, continue with:", report.command
+    return _repetition(report)
+
+
+def _repetition(report: Report) -> tuple[str, str]:
+    """Advise the same command again, unless a task has rejected its arguments."""
+    if not _ARGUMENT.search(report.command):
+        return "When this is solved, continue with:", report.command
+    if any(task.is_usage_error for _, task in list_tasks(report)):
+        return "", ""
+    return "Solve this or correct the arguments, and continue with:", report.command
+
+
+def list_tasks(report: Report) -> Iterator[tuple[str, TaskReport]]:
+    """List the tasks of all stages, each with its host."""
+    for stage in report.stages:
+        for host in stage.hosts:
+            for task in host.tasks:
+                yield host.host, task
 
 
 def _remedy_command(report: Report, remedy: str) -> str:
@@ -183,7 +203,9 @@ def _all_fine(report: Report) -> str:
 
 
 def _changed(report: Report) -> str:
-    count = len({host.host for stage in report.stages for host in stage.hosts if host.changed})
+    count = len({host for host, task in list_tasks(report) if task.lasting_changes})
+    if report.changed and not count:
+        return "No change succeeded"
     hosts = "1 host" if count == 1 else f"{count} hosts"
     if count and incomplete_hosts(report):
         return f"Changes are pending on {hosts}, and more may follow"

@@ -9,7 +9,7 @@ from rich.text import Text
 
 from nornir_stack.reports.formatting import count_statuses, format_hosts
 from nornir_stack.reports.grouped_changes import group_changes
-from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, next_step
+from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, list_tasks, next_step
 from nornir_stack.reports.values import answer_table, cell_style, final_values
 from nornir_stack.results import Status, unreached_hosts
 from nornir_stack.text import advised_chain, format_duration, shorten_list
@@ -112,6 +112,8 @@ def _causes(report: Report) -> list[str]:
     if others := [failure.host or failure.stage for failures in causes[_MOST_CAUSES:] for failure in failures]:
         lines.append(f"Also failed: {format_hosts(others)}. -v shows why.")
 
+    lines += _left_out(report, causes)
+
     if report.interrupted:
         return [f"{report.chain} was interrupted.", *lines]
     if report.answer:
@@ -146,6 +148,17 @@ def _position(stage: StageReport) -> list[str]:
     return [f"'{name}' ran on {format_hosts(done)}, and stopped before {format_hosts(left)}."]
 
 
+def _left_out(report: Report, causes: list[list[Failure]]) -> list[str]:
+    """Name the hosts that a stage did not reach, because an earlier host failed."""
+    lines = []
+    for name in dict.fromkeys(failures[0].stage for failures in causes if failures[0].host):
+        stage = report.stage(name)
+        left = [host.host for host in stage.hosts if host.status is Status.NOT_REACHED]
+        if left and stage.kind == "stage":
+            lines.append(f"'{name.replace('/', ' > ')}' stopped before {format_hosts(left)}.")
+    return lines
+
+
 def _skipped_steps(report: Report) -> str:
     """Say what a failure has prevented. A chain that is a function has no list of its later steps."""
     if skipped := sum(stage.status is Status.NOT_REACHED for stage in report.stages):
@@ -158,8 +171,18 @@ def _progress(report: Report) -> str:
     """Say how far a run that failed has come."""
     if not report.changed:
         return "" if report.dry_run else "Nothing was changed."
-    changes, hosts = _count(len(report.changed), "change"), format_hosts(_changed_hosts(report))
-    return f"Found {changes} for {hosts} until then." if report.dry_run else f"Made {changes} on {hosts}."
+    if report.dry_run:
+        return f"Found {_count(len(report.changed), 'change')} for {format_hosts(_changed_hosts(report))} until then."
+    made, failed, undone = [], [], []  # a host for each change
+    for host, task in list_tasks(report):
+        made += [host] * task.lasting_changes
+        failed += [host] * len(task.failed_changes)
+        undone += [host] * len(task.undone_changes)
+    sentences = []
+    for form, hosts in (("Made {} on {}.", made), ("{} failed on {}.", failed), ("Undid {} on {}.", undone)):
+        if hosts:
+            sentences.append(form.format(_count(len(hosts), "change"), format_hosts(list(dict.fromkeys(hosts)))))
+    return " ".join(sentences)
 
 
 # What every summary has

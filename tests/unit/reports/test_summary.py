@@ -22,6 +22,7 @@ from nornir_stack import (
     Stage,
     Status,
     Survey,
+    UsageError,
     all_hosts,
     bind,
     chain,
@@ -179,7 +180,17 @@ def test_a_run_has_a_line_for_each_stage_that_did_something(site: Site) -> None:
     assert len(summary(report)) == 1
 
 
-@pytest.mark.parametrize("line", ["rm -rf /srv/old", "mysql -e DROP TABLE t", "wipefs -a /dev/sdb", "mkfs.ext4 /dev/sdb"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "rm -rf /srv/old",
+        "mysql -e DROP TABLE t",
+        "wipefs -a /dev/sdb",
+        "mkfs.ext4 /dev/sdb",
+        "userdel kim",
+        "rsync --delete a b",
+    ],
+)
 def test_a_destructive_change_is_in_the_summary(site: Site, line: str) -> None:
     report = site.run(Chain("c", Stage("s", [bind(send, line=line), bind(send, line="touch /etc/rm")], all_hosts)))
     assert summary(report)[1:] == ["Removed or replaced:", f"  a1, a2, a3: {line}"]
@@ -254,7 +265,7 @@ def test_a_failure_has_its_cause_once_then_the_skipped_steps_then_the_command(si
     assert summary(report) == [
         "c failed: a1, a2 in 'inner > start': `start app` ended with exit code 1: no space left",
         "Skipped 11 later steps.",
-        "Made 3 changes on a1, a2, a3.",
+        "Made 1 change on a3. 2 changes failed on a1, a2.",
         "When this is solved, continue with:",
         "  nornir-stack run c",
     ]
@@ -388,3 +399,19 @@ def test_a_role_that_no_host_has(site: Site) -> None:
     """`0 changed` alone would read as if all were as desired."""
     lines = summary(site.run(Chain("c", Stage("s", [nothing], role("web")))))
     assert lines[1:] == ["No host was selected. Check the roles in the inventory."]
+
+
+def test_hosts_after_a_failed_one_are_named(site: Site) -> None:
+    site["a2"].reachable = False
+    report = site.run(Chain("c", Stage("roll", [bind(send, line="deploy app")], all_hosts, serial=1)))
+    assert "  'roll' stopped before a3." in summary(report)
+
+
+def test_a_command_with_a_wrong_argument_is_not_repeated(site: Site) -> None:
+    def fail(task: Task, *, kind: type[Exception]) -> None:
+        del task
+        raise kind("No such path.")
+
+    command = "nornir-stack run c path=/x"
+    assert summary(site.run(bind(fail, kind=UsageError), command=command))[-1] == "Nothing was changed."
+    assert "correct the arguments" in summary(site.run(bind(fail, kind=RefusedError), command=command))[-2]
