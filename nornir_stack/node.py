@@ -25,7 +25,7 @@ from nornir_stack.remote_files.attempts import plain_directory, plain_write
 from nornir_stack.remote_files.plans import FileChange, plan_directory, plan_removal, plan_write
 from nornir_stack.results import Result
 from nornir_stack.rollback.lockout_commands import find_lockout_command
-from nornir_stack.rollback.login import guard_logins
+from nornir_stack.rollback.login import guard_folder, guard_logins
 from nornir_stack.secret import Secret, reveal, trace_secrets
 from nornir_stack.unfiltered import unfiltered
 from nornir_stack.unfinished_writes import counts_as_changed
@@ -216,12 +216,12 @@ class Node:
             wanted = replace(wanted, label=description)
         output = self.gate.change(
             description or wanted.line,
-            lambda: self._run(wanted, timeout, on_line=on_line),
+            lambda: _checked(self._run(wanted, timeout, on_line=on_line), exit_codes),
             connect=self._shell,
             diff=diff,
             idempotent=idempotent,
         )
-        return PendingOutput(wanted, 0, b"", b"", 0.0) if output is None else _checked(output, exit_codes)
+        return PendingOutput(wanted, 0, b"", b"", 0.0) if output is None else output
 
     @parses_arguments
     def wait_until[T](
@@ -448,7 +448,10 @@ class Node:
                 raise UsageError(f"{self.name}: {path} is not a directory but a {now.kind}.")
             return plan_directory(path, now, mode=mode, owner=owner)
 
-        return self.host_files.ensure(path, plan, plain_directory(path, mode=mode, owner=owner), ignore_pending=ignore_pending)
+        with guard_folder(self, path, mode=mode, owner=owner):
+            return self.host_files.ensure(
+                path, plan, plain_directory(path, mode=mode, owner=owner), ignore_pending=ignore_pending
+            )
 
     @_changes_a_file
     def remove_file(self, path: str) -> bool:

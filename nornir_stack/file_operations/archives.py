@@ -10,6 +10,7 @@ from nornir_stack.host_files import LONG_SECONDS
 from nornir_stack.node import Node
 from nornir_stack.remote_files import files
 from nornir_stack.remote_files.files import FileState
+from nornir_stack.rollback.login import guard_keys_in
 from nornir_stack.text import format_diff
 
 _FIRST_ENTRY = files.PATH_FUNCTIONS + read_script("first_entry.sh")
@@ -62,7 +63,8 @@ def _give_folder(node: Node, path: str, folder: FileState, owner: str) -> bool:
     if not files.has_other_attributes(folder, mode="", owner=owner):
         return False
     diff = format_diff(path, [f"owner {folder.owner}:{folder.group}"], [f"owner {owner}"])
-    _change(node, sh(_GIVE, path, owner, label=f"give {path} and its content to {owner}"), diff)
+    with guard_keys_in(node, path):
+        _change(node, sh(_GIVE, path, owner, label=f"give {path} and its content to {owner}"), diff)
     return True
 
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 
 from nornir_stack.commands import Command, read_script, sh
 from nornir_stack.errors import CommandError, RefusedError, UsageError
@@ -11,10 +12,12 @@ from nornir_stack.host_files import CHANGE_SECONDS, LONG_SECONDS
 from nornir_stack.node import Node
 from nornir_stack.redaction import redact_line
 from nornir_stack.remote_files import files
+from nornir_stack.rollback.login import guard_keys_in
 from nornir_stack.text import format_diff, parse_lists, shorten_list
 
 _READ = files.PATH_FUNCTIONS + read_script("git.sh", "read_checkout.sh")
 _CHECK_OUT = files.PATH_FUNCTIONS + read_script("git.sh", "check_out.sh")
+_LIST = files.PATH_FUNCTIONS + read_script("git.sh", "list_checkout.sh")
 _COMMIT = re.compile(r"[0-9a-fA-F]{40}")
 
 
@@ -60,12 +63,15 @@ def check_out(node: Node, repository: str, path: str, *, revision: str, owner: s
         raise RefusedError(
             f"{node.name}: somebody has edited {shorten_list(facts['edited'])} in {path}. Keep the edits with `git stash` there."
         )
+    if before:
+        _require_free_names(node, path, repository, commit)
 
     if folder is None:
         node.make_directory(path, owner=owner, ignore_pending=True)
     command = sh(_CHECK_OUT, path, repository, commit, label=f"check out {revision} of {repository} in {path}")
     diff = format_diff(path, [f"commit {before}"] if before else [], [f"commit {commit}"])
-    node.host_files.change(command.line, lambda: node.host_files.send(command, timeout=LONG_SECONDS), diff=diff, path="")
+    with guard_keys_in(node, path):
+        node.host_files.change(command.line, lambda: node.host_files.send(command, timeout=LONG_SECONDS), diff=diff, path="")
     return Checkout(commit, before, changed=True)
 
 
@@ -103,6 +109,31 @@ def _require_own_checkout(node: Node, path: str, repository: str, facts: Mapping
             f"{node.name}: {path} is a checkout of {redact_line(origin)}. If the repository has moved, run there:"
             f" git remote set-url origin {repository}"
         )
+
+
+def _require_free_names(node: Node, path: str, repository: str, commit: str) -> None:
+    """Refuse if an untracked file is in the way of a commit. git would refuse too, but not in a dry run."""
+    place = node.host_files.behind_links(path)
+    read = sh(_LIST, place, repository, commit, label=f"list the untracked files of {path}")
+    words = node.host_files.read(read, timeout=CHANGE_SECONDS).stdout.split("\0")
+    end = words.index("")
+    untracked = []
+    for name in words[:end]:
+        is_removed = node.host_files.overlay.get(f"{place}/{name}", True) is None
+        if not (is_removed or name.endswith("/")):  # a slash marks another repository
+            untracked.append(PurePosixPath(name))
+    new_files: set[PurePosixPath] = set()
+    new_folders: set[PurePosixPath] = set()
+    for entry in words[end + 1 : -1]:
+        details, _, name = entry.partition("\t")
+        if " blob " in details:
+            new_files.add(PurePosixPath(name))
+            new_folders.update(PurePosixPath(name).parents)
+    if untracked and not new_files and node.dry_run:
+        node.explain([f"{path} has untracked files. Only the real run fetches the commit, and fails if one is in its way."])
+    in_the_way = [str(name) for name in untracked if name in new_folders or not new_files.isdisjoint((name, *name.parents))]
+    if in_the_way:
+        raise RefusedError(f"{node.name}: the checkout would overwrite {shorten_list(in_the_way)} in {path}. Move that away.")
 
 
 def _find_commit(repository: str, name: str, lines: Sequence[str]) -> str:

@@ -34,7 +34,8 @@ def fetch_file(node: Node, path: str, folder: str) -> Fetched:
     copy = Path(folder).expanduser().absolute() / node.name.replace("/", "_") / path.lstrip("/")
     now = read_target(node, path)
     if now is None and not node.gate.pending:
-        raise UsageError(f"{node.name}: {path} does not exist.")
+        hint = " system.fetch takes no patterns, so name one file." if set(path) & set("*?[") else ""
+        raise UsageError(f"{node.name}: {path} does not exist.{hint}")
 
     def store() -> None:
         if now is not None:  # only a dry run comes here without the file, and that stores nothing

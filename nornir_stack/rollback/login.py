@@ -5,6 +5,7 @@ from __future__ import annotations
 import posixpath
 import re
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir_stack.commands import command, read_script, sh
@@ -28,6 +29,7 @@ _RELOAD_SSHD = read_script("reload_sshd.sh")
 _SSHD_SETTINGS = re.compile(r"/+etc/ssh/sshd_config(\.d/[^/]+)?")
 _SUDOERS = re.compile(r"/+etc/sudoers(\.d/[^/]+)?")
 _KEYS = re.compile(r".*/\.ssh/authorized_keys2?")
+_USUAL_HOMES = re.compile(r"/+(root|home/[^/]+)")
 
 
 @contextmanager
@@ -39,7 +41,8 @@ def checked_by_login(node: Node, *paths: str) -> Iterator[None]:
 
     From the first change, the block and the login have a minute. Then the host restores the files by itself, even if the run was
     killed. If they are settings of sshd, it reloads them before the login, and after a restore.
-    The methods of `Node` and the file tasks do all this by themselves for authorized_keys, sudoers and the settings of sshd.
+    The methods of `Node` and the file tasks do all this by themselves for authorized_keys, sudoers and the settings of sshd,
+    and for the mode and the owner of the login's home and its `.ssh`.
 
     Raises:
         RolledBackError: The files have their old content.
@@ -51,11 +54,12 @@ def checked_by_login(node: Node, *paths: str) -> Iterator[None]:
     names = shorten_list(paths)
     has_sshd_settings = any(_SSHD_SETTINGS.fullmatch(posixpath.normpath(path)) for path in paths)
     restore = []
-    for path in paths:
+    for path in sorted(paths):  # a folder before its files
         restore += _restore_commands(node, path)
     if has_sshd_settings:
         restore.append(sh(_RELOAD_SSHD))
     timers: list[str] = []
+    note_undone = partial(node.gate.note_undone, paths, since=len(node.gate.changes))
     try:
         with node.gate.before_first_change(lambda: timers.append(_start_timer(node, restore, names))):
             yield
@@ -64,10 +68,15 @@ def checked_by_login(node: Node, *paths: str) -> Iterator[None]:
     except Exception:
         with suppress(NornirStackError):  # then the timer does it
             for folder in timers:
-                _send(node, "undo", folder)
+                if _send(node, "undo", folder).ok:
+                    note_undone()
         raise
-    for folder in timers:
-        _confirm_by_login(node, folder, names)
+    try:
+        for folder in timers:
+            _confirm_by_login(node, folder, names)
+    except RolledBackError:
+        note_undone()
+        raise
 
 
 def guard_logins(node: Node, paths: Iterable[str]) -> AbstractContextManager[None]:
@@ -75,10 +84,34 @@ def guard_logins(node: Node, paths: Iterable[str]) -> AbstractContextManager[Non
     guarded = []
     for path in paths if _logs_in(node) else ():
         plain = posixpath.normpath(str(path))
-        # A new file of keys takes no key away.
-        if _SSHD_SETTINGS.fullmatch(plain) or _SUDOERS.fullmatch(plain) or (_KEYS.fullmatch(plain) and node.file_state(path)):
+        if _SSHD_SETTINGS.fullmatch(plain) or _SUDOERS.fullmatch(plain) or _leads_to_keys(node, plain):
             guarded.append(path)
     return checked_by_login(node, *guarded)
+
+
+def guard_folder(node: Node, path: str, *, mode: str, owner: str) -> AbstractContextManager[None]:
+    """Return `guard_logins` for a new mode or owner of a folder, unless sshd accepts them in any case."""
+    home = posixpath.normpath(path).removesuffix("/.ssh")
+    is_safe = str(mode).lstrip("0") in {"", "700", "750", "755"} and owner.partition(":")[0] in {"", posixpath.basename(home)}
+    return guard_logins(node, [] if is_safe else [path])
+
+
+def guard_keys_in(node: Node, folder: str) -> AbstractContextManager[None]:
+    """Return `checked_by_login` for a change of unknown files in a folder, which may be a home or its `.ssh`."""
+    paths = [folder + name for name in ("", "/.ssh", "/.ssh/authorized_keys", "/authorized_keys")]
+    return checked_by_login(node, *(path for path in paths if _logs_in(node) and _leads_to_keys(node, path)))
+
+
+def _leads_to_keys(node: Node, path: str) -> bool:
+    """Tell whether a path is a file of keys, the home of the login, or its `.ssh`. A new one takes no key away.
+
+    sshd ignores the keys if others can write to one of these: see StrictModes in sshd_config(5).
+    """
+    if _KEYS.fullmatch(path):
+        return node.file_state(path) is not None
+    home, login = path.removesuffix("/.ssh"), node.host.username
+    is_home = posixpath.basename(home) == login if login else _USUAL_HOMES.fullmatch(home)
+    return bool(is_home) and node.file_state(f"{home}/.ssh") is not None
 
 
 def _logs_in(node: Node) -> bool:
@@ -89,10 +122,13 @@ def _restore_commands(node: Node, path: str) -> list[Command]:
     old = node.file_state(path)
     if old is None:
         return [command("rm", "-f", "--", path)]
+    owner = f"{old.uid}:{old.gid}"
+    link = [command("ln", "-sfT", "--", old.path, path)] if old.link else []
+    if old.kind == "directory":
+        return [command("mkdir", "-p", "--", old.path), files.attributes_command(old.path, mode=old.mode, owner=owner), *link]
     if old.content is None:
         raise UsageError(f"{node.name}: cannot save {path}, because it is not a regular file of at most 1 MiB.")
-    write = files.write_command(old.path, old.content, mode=old.mode, owner=f"{old.uid}:{old.gid}")
-    return [write, command("ln", "-sfT", "--", old.path, path)] if old.link else [write]
+    return [files.write_command(old.path, old.content, mode=old.mode, owner=owner), *link]
 
 
 def _start_timer(node: Node, restore: Sequence[Command], names: str) -> str:

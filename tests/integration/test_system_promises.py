@@ -195,6 +195,19 @@ def test_settings_of_sshd_that_lock_the_run_out_are_restored(nr, text):
     assert on(nr, "cat /etc/ssh/sshd_config") == before
 
 
+@pytest.mark.parametrize("path", ["/root", "/root/.ssh"])
+def test_a_mode_with_which_sshd_ignores_the_keys_is_restored(nr, path):
+    """StrictModes is on by default."""
+
+    def open_folder(task):
+        Node(task).make_directory(path, mode="0777")
+
+    before = on(nr, f"stat -c %a {path}")
+    assert "so it was restored" in error(run(nr, open_folder))
+    nr.close_connections()
+    assert on(nr, f"stat -c %a {path}") == before
+
+
 def test_trees_and_uploads_are_tried_by_a_login_too(nr, tmp_path):
     """A harmless setting stays."""
     folder = "/etc/ssh/sshd_config.d"

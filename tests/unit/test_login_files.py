@@ -93,3 +93,28 @@ def test_the_timer_does_not_run_while_the_operator_is_asked(site):
 
     assert execute(chain_of(bind(use_node, call=change_pam)), site.nr, consent=Consent(ask)).ok
     assert (timers, list_verdicts(site)) == ([[]], ["start", "confirm"])
+
+
+def test_the_summary_does_not_list_what_was_undone(site):
+    """The file is there again."""
+    answer_logins(site, login=1)
+    text = str(site.run(bind(use_node, call=lambda node: node.remove_file(SUDOERS))))
+    assert "Undid 1 change on db1." in text
+    assert "Removed or replaced" not in text
+    assert "Made" not in text
+
+
+@pytest.mark.parametrize(("path", "verdicts"), [("/root", ["start", "undo"]), ("/root/.ssh", ["start", "undo"]), ("/etc", [])])
+def test_the_mode_of_the_folders_of_the_keys_is_tried(site, path, verdicts):
+    """sshd ignores keys that others could replace."""
+    answer_logins(site, login=1)
+    site.run(bind(use_node, call=lambda node: node.make_directory(path, mode="0777")))
+    assert list_verdicts(site) == verdicts
+
+
+def test_a_checkout_over_the_keys_is_tried(site):
+    """The commit may have other keys."""
+    answer_logins(site, login=1)
+    site["db1"].answer("compare /root with", "origin /repository\nhead 1\n")
+    site["db1"].answer("list the untracked", "\0")
+    assert "restored" in reasons(site.run(bind(system.checkout, repository="/repository", path="/root", revision="2" * 40)))

@@ -210,3 +210,17 @@ def test_a_dry_run_does_not_guess_what_it_has_not_written(host):
 
     host.run(deploy, dry_run=True)
     assert host.value == "reached"
+
+
+@pytest.mark.parametrize("untracked", ["new/file", "new", "new/file/deep"])
+def test_a_dry_run_finds_an_untracked_file_in_the_way(host, repository, untracked):
+    """Other untracked files stay."""
+    commit(host.source, "1")
+    host.change(system.checkout, **repository)
+    make_tree(host.source, {"new/file": "2"})
+    git(host.source, "add", "new")
+    commit(host.source, "2")
+    make_tree(host.root / "app", {untracked: "theirs"})
+    assert f"would overwrite {untracked} in" in host.refusal(system.checkout, **repository, dry_run=True)
+    (host.root / "app" / untracked).rename(host.root / "app/other")
+    host.change(system.checkout, **repository)

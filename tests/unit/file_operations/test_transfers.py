@@ -190,6 +190,7 @@ def test_a_file_may_grow_during_a_fetch_but_not_change(host, later, is_fetched):
 
 
 def test_a_missing_file_cannot_be_fetched(host):
+    assert "takes no patterns" in host.refusal(system.fetch, path=f"{host.root}/*.log", to=str(host.source))
     assert "does not exist" in host.refusal(system.fetch, path=f"{host.root}/log", to=str(host.source))
 
 
