@@ -39,6 +39,7 @@ from .repositories import pin_packages as pin_packages
 from .repositories import remove_repository as remove_repository
 from .repositories import repository as repository
 from .restart_if_stale import restart_if_stale as restart_if_stale
+from .roll_out import Rollout as Rollout
 from .roll_out import roll_out as roll_out
 from .selinux import file_context as file_context
 from .selinux import selinux_mode as selinux_mode

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from nornir.core.task import Task
 
 from nornir_stack import Duration, Node, Result, UsageError, continues_dry_run, read_script, sh
+from nornir_stack.tasks.system.planned_starts import find_planned_start
 from nornir_stack.tasks.system.services import MIN_UPTIME, UnitState, reload_note, reload_service, restart_unit, service
 
 _TIMES = read_script("written_times.sh", "unit_and_file_times.sh")
@@ -46,11 +47,18 @@ def is_stale(node: Node, unit: str, files: Sequence[str], *, reload: bool = Fals
     """Tell whether a unit started before one of its files was written. With `reload`, a later `reload_service` counts too."""
     # In a dry run the times on the host are still those of the old files. `would_change` knows the other changes.
     ignore_pending = ignore_pending or not node.gate.pending
-    read = sh(_TIMES, unit, *files, label=f"read the start of {unit} and the times of its files")
-    times = node.read(read, ignore_pending=ignore_pending)
+    times = read_times(node, unit, files, ignore_pending=ignore_pending)
+    if start := find_planned_start(node, unit):
+        return start.is_before_change(node, files)
     if any(map(node.would_change, files)):
         return True
-    return started_before_change(times.stdout) and not (reload and _has_reloaded(node, unit, files))
+    return started_before_change(times) and not (reload and _has_reloaded(node, unit, files))
+
+
+def read_times(node: Node, unit: str, files: Sequence[str], *, ignore_pending: bool = False) -> str:
+    """Read when a unit started and when the files were written, for `started_before_change`."""
+    read = sh(_TIMES, unit, *files, label=f"read the start of {unit} and the times of its files")
+    return node.read(read, ignore_pending=ignore_pending).stdout
 
 
 def _has_reloaded(node: Node, unit: str, files: Sequence[str]) -> bool:

@@ -26,6 +26,7 @@ from nornir_stack import (
     read_script,
     sh,
 )
+from nornir_stack.tasks.system.planned_starts import find_planned_start, forget_start
 from nornir_stack.text import parse_pairs
 
 SETTLE_SECONDS = 90
@@ -148,6 +149,7 @@ def service(
         return seen.exists and seen.settled and not systemctl_verbs(seen, state=state, enabled=enabled, masked=masked)
 
     current = node.gate.recent(("unit", unit), lambda: read_unit(node, unit, seconds=SETTLE_SECONDS), is_usable=is_as_wanted)
+    current = _after_planned_start(node, current)
     if not current.exists and not node.dry_run:
         if state != "started" and not enabled and masked is None:
             return node.result(current)
@@ -201,7 +203,7 @@ def reload_service(task: Task, *, unit: str, min_uptime: Duration = MIN_UPTIME) 
     node = Node(task)
     current = read_unit(node, unit)
     _check_exists(node, current)
-    if current.exists and not (current.running and current.can_reload):
+    if current.exists and not (_after_planned_start(node, current).running and current.can_reload):
         problem = "cannot reload its configuration" if current.running else f"is {current.active_state}"
         raise RefusedError(f"{node.name}: {unit} {problem}. Restart it instead.")
     run_systemctl(node, "reload", current)
@@ -275,6 +277,14 @@ def read_unit(node: Node, name: str, *, seconds: int = 0, twice: bool = False) -
     return parse_unit_state(shown.stdout)
 
 
+def _after_planned_start(node: Node, unit: UnitState) -> UnitState:
+    """Return the state that a unit would have if an earlier task of this dry run starts it."""
+    start = find_planned_start(node, unit.name)
+    if start is None:
+        return unit
+    return replace(unit, load_state="loaded", active_state="active", sub_state="running", file_state=start.file_state)
+
+
 def _check_exists(node: Node, unit: UnitState) -> None:
     if not unit.exists and not node.dry_run:
         raise RefusedError(f"{node.name}: the service {unit.name} does not exist. Check the name, or install its package.")
@@ -292,9 +302,12 @@ def run_systemctl(node: Node, verb: str, unit: UnitState) -> None:
     # For a unit that also has an init script, Debian updates the links of sysvinit, and systemd reads all units three times.
     skip = () if unit.file_state.endswith("-sysv") else ("env", "SYSTEMCTL_SKIP_SYSV=1")
     change = Command((*skip, *words), label=shlex.join(words))
-    done = node.change(change, exit_codes=None, timeout=_START_SECONDS, idempotent=verb != "restart")
-    if not node.dry_run and not done.ok:
-        raise _unit_error(node, unit.name, done)
+    if verb.startswith(("stop", "disable", "mask")):
+        forget_start(node, unit.name)
+    try:
+        node.change(change, timeout=_START_SECONDS, idempotent=verb != "restart")
+    except CommandError as error:
+        raise _unit_error(node, unit.name, error.output) from None
 
 
 def check_min_uptime(seconds: float) -> None:

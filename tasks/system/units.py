@@ -6,6 +6,7 @@ from dataclasses import replace
 from nornir.core.task import Task
 
 from nornir_stack import Duration, Node, RefusedError, Result, SecretError, UsageError, continues_dry_run, read_script, sh
+from nornir_stack.tasks.system.planned_starts import note_start
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import (
     MIN_UPTIME,
@@ -133,7 +134,11 @@ def run_with_file(node: Node, state: UnitState, path: str, *, start: bool, min_u
         verbs.append("restart")
     for verb in verbs:
         run_systemctl(node, verb, state)
-    if {"start", "restart"}.intersection(verbs) and not node.dry_run:
+    if not {"start", "restart"}.intersection(verbs):
+        return
+    if node.dry_run:
+        note_start(node, state.name, "enabled" if "enable" in verbs else state.file_state)
+    else:
         wait_for_start(node, state.name, min_uptime)
 
 

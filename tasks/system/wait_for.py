@@ -15,6 +15,7 @@ from nornir_stack.text import url_host
 _PORTS = range(1, 65536)
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _PAUSE_SECONDS = 0.5
+_SOURCE = re.compile(r"^.*?: (?=no answer at )")  # a connection names its host by the address of sshd
 
 
 @dataclass(frozen=True)
@@ -102,5 +103,5 @@ def _find_problem(node: Node, peer: tuple[str, int], url: str, wanted: int) -> s
         path = urlunsplit(("", "", parts.path or "/", parts.query, ""))
         status, _, _ = request_page(node, peer, path, tls=ssl.create_default_context() if parts.scheme == "https" else None)
     except (ConnectError, HTTPException, OSError) as error:
-        return f"{error!s:.200}".removeprefix(f"{node.name}: ")
+        return _SOURCE.sub("", f"{error!s:.200}")
     return "" if status == wanted else f"status {status} instead of {wanted}"

@@ -147,8 +147,13 @@ def test_the_life_of_a_user(lab, converges, refusal, tmp_path):
     assert "still has processes" in refusal(system.user, user="lee", present=False)
     end_sessions(lab, "lee")
     assert converges(system.user, user="lee", present=False) is None
+    assert on(lab, "stat -c '%U %a' /home/lee") == "root 700"
+    assert converges(system.user, user="next").uid > 1000
+    assert on(lab, "find /home/lee -user next -o -group next") == ""
+    converges(system.user, user="next", present=False, remove_home=True)
     assert "set uid=1000" in refusal(system.user, user="lee")
     converges(system.user, user="lee", uid=1000, group="dev")
+    assert on(lab, "stat -c %U /home/lee") == "lee"
     assert "primary group of lee" in refusal(system.group, group="dev", present=False)
     converges(system.user, user="lee", present=False, remove_home=True)
     converges(system.group, group="dev", present=False)
@@ -268,6 +273,16 @@ def test_an_application_rolls_out_and_goes_back(lab, nr):
     assert "status 500 instead of 200" in reasons(run(nr, rollout.shop, where=NAMES, version="3.0", timeout=2))
     assert (versions(), on(lab, DRIFT, "node2")) == (["2.0", "2.0"], untouched)
     assert run(nr, system.wait_for, where=NAMES, url="http://localhost:8080/health", timeout=0).ok
+    assert run(nr, system.packages, present=["shop=1.0"]).ok
+    direct = {"package": "shop", "version": "1.0", "unit": "shop", "port": 8080, "min_uptime": 1}
+    assert run(nr, system.roll_out, **direct).changed == ("it node1: systemctl restart -- shop.service",)
+    assert run(nr, system.roll_out, **direct).changed == ()
+    on(lab, "systemctl stop shop")
+    assert run(nr, system.roll_out, dry_run=True, **direct).exit_code == 3
+    assert run(nr, system.roll_out, **direct).value(system.roll_out, "node1").restarted
+    assert run(nr, system.unit, unit="shop.service", drop_in="short", text="[Service]\nRuntimeMaxSec=5").ok
+    assert "after its start" in reasons(run(nr, rollout.shop, version="2.0"))
+    assert run(nr, system.unit, unit="shop.service", drop_in="short", present=False, start=True).ok
 
 
 def test_plain_hosts_behind_a_jump_host(lab, tmp_path):

@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from nornir_stack import Command, read_script, sh
+from nornir_stack import Command, command, read_script, sh
 from nornir_stack.tasks.system.package_managers.transaction import (
     MAX_LIST_AGE,
     InstalledPackage,
@@ -78,6 +78,11 @@ def parse_query(text: str) -> PackageState:
         if name not in packages or not is_configured:  # a package can be there for two architectures
             packages[name] = InstalledPackage(version, is_configured)
     return PackageState(packages, frozenset(held), was_interrupted="unfinished" in text.splitlines())
+
+
+def install_time_command(name: str) -> Command:
+    """Return the command that prints when the files of a package were installed, in seconds since 1970."""
+    return command("dpkg-query", "-W", "-f", r"${db-fsys:Last-Modified}\n", name)
 
 
 def name_with_version(name: str, version: str) -> str:

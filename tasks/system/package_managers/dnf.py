@@ -7,7 +7,7 @@ The name of a package can include a version (`haproxy-2.4.22`, `haproxy-2.4.22-3
 import re
 from collections.abc import Sequence
 
-from nornir_stack import Command, read_script, sh
+from nornir_stack import Command, command, read_script, sh
 from nornir_stack.tasks.system.package_managers.transaction import (
     MAX_LIST_AGE,
     InstalledPackage,
@@ -49,6 +49,11 @@ def parse_query(text: str) -> PackageState:
             name, _, version = line.partition("\t")
             packages[name] = InstalledPackage(version)
     return PackageState(packages, frozenset(held))
+
+
+def install_time_command(name: str) -> Command:
+    """Return the command that prints when the files of a package were installed, in seconds since 1970."""
+    return command("rpm", "-q", "--qf", r"%{INSTALLTIME}\n", name)
 
 
 def name_with_version(name: str, version: str) -> str:

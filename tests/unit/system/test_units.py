@@ -4,7 +4,7 @@ from importlib import import_module
 
 import pytest
 
-from nornir_stack import Node, Secret, UsageError, bind
+from nornir_stack import ConnectError, Node, Secret, UsageError, bind
 from nornir_stack.tasks import system
 from nornir_stack.tasks.system.jobs.cron import format_crontab
 from nornir_stack.tasks.system.package_managers import dnf
@@ -274,3 +274,28 @@ def test_a_mount_is_required_even_after_an_interrupted_run(site):
     assert "/etc/systemd/system/php8.4-fpm.service.d/50-nornir-stack-mount.conf" in site["web1"].files
     site["web1"].answer("--no-pager -p Id", f"Id=php8.4-fpm.service\n{RUNNING}\nNeedDaemonReload=yes")
     assert site.run(require).changed == ("run web1: systemctl daemon-reload",)
+
+
+@pytest.mark.parametrize(("is_later", "verbs"), [(False, ["enable", "start"]), (True, ["enable", "start", "restart"])])
+def test_a_plan_starts_a_new_unit_once(site, is_later, verbs):
+    """It restarts only for a file that is written after the start."""
+
+    def deploy(task):
+        Node(task).write_file("/etc/shop.conf", "1")
+        system.unit(task, unit="shop.service", text=f"{SHOP['text']}[Install]\nWantedBy=default.target", start=True)
+        if is_later:
+            system.template(task, path="/etc/shop.conf", text="2")
+        system.restart_if_stale(task, unit="shop", files=["/etc/shop.conf"])
+
+    changes = site.run(deploy, dry_run=True).stages[0].hosts[0].tasks[0].changes
+    assert [change.split()[1] for change in changes if " -- shop" in change] == verbs
+
+
+def test_the_error_of_a_wait_does_not_have_the_address_of_sshd(site):
+    """The host has its name."""
+
+    def refuse():
+        raise ConnectError("192.0.2.1:22: no answer at localhost:80: refused")
+
+    site["web1"].sockets["localhost", 80] = refuse
+    assert "after 0 s (no answer at localhost:80" in reasons(site.run(bind(system.wait_for, port=80, timeout=0)))
