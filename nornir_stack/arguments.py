@@ -19,7 +19,7 @@ _MARK = "parses_arguments"  # `wraps` copies it to further decorators
 
 
 def parses_arguments[**P, R](function: Callable[P, R]) -> Callable[P, R]:
-    """Make a function parse text for a switch, a number or a `Duration` as the command line does, whoever calls it.
+    """Make a function parse text for a switch, a number or a `Duration` as the command line does, in every call.
 
     All tasks and chains of the library do this, and so do the methods of `Node` and your chain functions. So
     `remove_home=host["wipe"]` is right even if the inventory has the text `no`. Without this decorator, a run refuses text for a

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from nornir.core.inventory import Host
+from nornir.core.inventory import Defaults, Host
 
 from nornir_stack.connections import login_parameters
 from nornir_stack.inventory.problems import ProblemList
@@ -16,7 +16,7 @@ _KEYS = frozenset((*_NEXT_TO_DATA, *_IN_EXTRAS))
 def check_misplaced_logins(problems: ProblemList) -> None:
     """Warn about such a key, unless the host also has the real setting."""
     inventory = problems.inventory
-    owners = (*inventory.hosts.values(), *inventory.groups.values(), inventory.defaults)
+    owners: tuple[Host | Defaults, ...] = (*inventory.hosts.values(), *inventory.groups.values(), inventory.defaults)
     if all(_KEYS.isdisjoint(owner.data) for owner in owners):  # the lookups below are slow in a large inventory
         return
     for host in inventory.hosts.values():
