@@ -16,6 +16,9 @@ MASK = "********"
 _LEADING_KEYWORD = r"(?i:pass(word|wd|phrase)?|secret|token)[ \t=:'\"]+"  # as in Redis's `requirepass WORD`
 _ENCODING_LENGTH = 6  # a shorter piece of Base64 is in other texts by chance
 _FEW_SECRETS = 200  # up to here, a search for each one is faster than the index
+# Most secrets are long words, and most of a log is not. From these sizes on, it pays to pick out the long words first.
+_LARGE_TEXT, _SOME_SECRETS = 10_000, 50
+_LONG_WORD = re.compile(r"(?<!\S)\S{16,}")
 _revealed: set[str] = set()
 # Texts that outputs hide, but that do not make a file secret: a line of a secret can be "-----END CERTIFICATE-----".
 _parts: set[str] = set()
@@ -108,6 +111,7 @@ class _Index:
         self._sources, self._count = (_revealed, _parts), 0
         self._known: set[str] = set()
         self._by_start: dict[str, set[str]] = {}
+        self._short: set[str] = set()  # the values that are not one long word
         self.values: list[str] = []
         self.escaped: dict[str, str] = {}  # the secret of each escaped form
 
@@ -131,16 +135,26 @@ class _Index:
             if len(value) >= MIN_LENGTH:
                 self._by_start.setdefault(value[:MIN_LENGTH], set()).add(value)
                 self.values.append(value)
+                if not _LONG_WORD.fullmatch(value):
+                    self._short.add(value)
         self._known.add(secret)
 
     def find(self, text: str) -> list[str]:
         """List the values that a text has, the longest first."""
+        if len(text) > _LARGE_TEXT and len(self.values) > _SOME_SECRETS and len(self._short) <= _FEW_SECRETS:
+            found = self._search(" ".join(_LONG_WORD.findall(text)))
+            found.update(value for value in self._short.copy() if value in text)
+        else:
+            found = self._search(text)
+        return sorted(found, key=lambda value: (-len(value), value))
+
+    def _search(self, text: str) -> set[str]:
         candidates: Collection[str] = self.values
         if len(candidates) > _FEW_SECRETS:
             pieces = (text[at : at + MIN_LENGTH] for at in range(len(text)))
             starts = {piece for piece in pieces if piece in self._by_start}
             candidates = set().union(*map(self._by_start.__getitem__, starts))
-        return sorted((value for value in candidates if value in text), key=lambda value: (-len(value), value))
+        return {value for value in candidates if value in text}
 
 
 _index = _Index()

@@ -157,6 +157,14 @@ def test_a_file_that_goes_and_one_that_is_empty() -> None:
     assert redacted_diff("/x", None, "") == "--- /dev/null\n+++ /x\nempty\n"
 
 
+@pytest.mark.parametrize("value", ["Fig-93", "a passphrase of several words", "one-long-word-of-today"])
+def test_a_large_text_hides_secrets_of_each_shape(value):
+    for secret in (value, *(f"the-secret-of-host-{number}" for number in range(20))):
+        Secret(literal=secret).reveal()
+    log = "one line of a log\n" * 1000
+    assert redact(f"{log}login=({value})") == f"{log}login=({MASK})"
+
+
 def test_many_secrets_are_all_hidden():
     """Above some hundred secrets, an index finds them."""
     values = [Secret(literal=f"{number:x}-of-host-{number}.").reveal() for number in range(500)]
