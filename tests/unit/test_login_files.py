@@ -1,10 +1,13 @@
 """A change of keys, sudoers or the settings of sshd is tried by a new login, whichever file operation makes it."""
 
+import hashlib
+
 import pytest
 
 from nornir_stack import Node, bind, checked_by_login
 from nornir_stack.execution.consent import Answer, Consent
 from nornir_stack.execution.executor import execute
+from nornir_stack.file_operations.archives import _name_of_mark
 from nornir_stack.tasks import system
 from tests.unit.execution.test_consent import chain_of
 from tests.unit.fleets import fleet
@@ -118,3 +121,12 @@ def test_a_checkout_over_the_keys_is_tried(site):
     site["db1"].answer("compare /root with", "origin /repository\nhead 1\n")
     site["db1"].answer("list the untracked", "\0")
     assert "restored" in reasons(site.run(bind(system.checkout, repository="/repository", path="/root", revision="2" * 40)))
+
+
+def test_a_new_owner_of_an_unpacked_home_is_tried(site, monkeypatch):
+    """The keys get that owner too."""
+    monkeypatch.setattr("nornir_stack.host_files.run_together", lambda commands, run: map(run, commands))
+    answer_logins(site, login=1)
+    mark = _name_of_mark(hashlib.sha256(b"archive").hexdigest(), strip=False)
+    site["db1"].files.update({"/home.tar": "archive", f"/root/{mark}": ""})
+    assert "restored" in reasons(site.run(bind(system.unpack, archive="/home.tar", path="/root", owner="kim")))

@@ -157,3 +157,16 @@ def test_the_report_has_the_versions_but_not_the_note(shop):
     report = shop.site.run(ROLL_OUT)
     assert report.value(system.roll_out, "web1") == system.Rollout(before="1", version="2", restarted=True)
     assert "/run/" not in str(report.changed)
+
+
+def test_a_service_between_two_crashes_is_not_healthy(shop, monkeypatch):
+    """The version is installed already, and systemd keeps restarting it."""
+    properties = shop.systemd["web1"].units["shop"]
+    properties["NRestarts"] = "3"
+
+    def answer_and_end(task, **options):
+        properties["ActiveState"] = "failed"
+        return shop.wait_for(task, **options)
+
+    monkeypatch.setattr(import_module("nornir_stack.tasks.system.roll_out"), "wait_for", answer_and_end)
+    assert "shop is failed" in reasons(shop.run("1"))
