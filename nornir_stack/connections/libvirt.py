@@ -200,8 +200,15 @@ def _connect(uri: str, *, writable: bool) -> virConnect:
         raise UsageError(_EXTRA) from None
 
     libvirt.registerErrorHandler(lambda *_: None, None)  # libvirt would print each error, which is also raised
+    connect = libvirt.open if writable else libvirt.openReadOnly
     try:
-        return libvirt.open(uri) if writable else libvirt.openReadOnly(uri)
+        try:
+            return connect(uri)
+        except libvirt.libvirtError as error:
+            # An idle libvirtd ends after two minutes, and resets a connection that arrives at that moment.
+            if error.get_error_code() != libvirt.VIR_ERR_SYSTEM_ERROR:
+                raise
+            return connect(uri)
     except libvirt.libvirtError as error:
         raise ConnectError(f"{_shown(uri)}: {error}. Check that libvirtd runs there and that this login may use it.") from None
 

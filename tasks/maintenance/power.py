@@ -33,6 +33,7 @@ from nornir_stack.tasks.openstack.cloud import INSTANCES
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.system.reboot import AFTER_ANSWER
 from nornir_stack.tasks.system.services import one_uptime_check, service
+from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
 from nornir_stack.text import join_words
 
 HYPERVISORS = role("hypervisor")
@@ -40,7 +41,7 @@ _SKIPPED = Selector("skipped", lambda host: bool(host.get("skip")))
 # Load balancers only tell which member takes the writes, so a skipped one is not needed. A skipped member may still run.
 _DATABASE_HOSTS = DB | (LOADBALANCER - _SKIPPED)
 _VM_STOP_SECONDS = 300.0  # for a VM to switch off. systemd gives each of its services 90 seconds.
-_LIST_VMS = "if command -v virsh >/dev/null; then timeout 30 virsh -q -c qemu:///system list --name </dev/null; fi"
+_LIST_VMS = ASK_LIBVIRT + "if command -v virsh >/dev/null; then ask_libvirt list --name; fi"
 
 
 @chain("maintenance.shutdown", hosts=shell_hosts | _DATABASE_HOSTS)

@@ -51,13 +51,14 @@ from nornir_stack.tasks.vm.uplink_rules import (
     proxied_routes,
     rules,
 )
+from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
 
 # Hosts have files of these names. New names would leave the old rules loaded.
 RULES = "/etc/nornir-stack/external.nft"
 UNIT = "nornir-stack-external.service"
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
 _FORWARD = "/proc/sys/net/ipv4/ip_forward"
-_RUNNING_XML = 'virsh -c qemu:///system net-list --name | grep -qxF "$1" && virsh -c qemu:///system net-dumpxml "$1"'
+_RUNNING_XML = ASK_LIBVIRT + 'ask_libvirt net-list --name | grep -qxF "$1" && ask_libvirt net-dumpxml "$1"'
 _RELEASE_BRIDGE = read_script("release_bridge.sh")
 _TARGETS = ("multi-user.target", "nftables.service")
 

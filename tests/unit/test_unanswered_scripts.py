@@ -9,6 +9,7 @@ from nornir_stack.tasks.maintenance.health.checks.units import UNITS
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE
 from nornir_stack.tasks.maintenance.pending_updates import _PROBE, parse_pending_updates
 from nornir_stack.tasks.maintenance.power import _LIST_VMS
+from nornir_stack.tasks.openstack.nova.compute_node import _OWNERS
 from tests import ROOT
 from tests.unit.script_shell import Shell
 
@@ -37,6 +38,7 @@ def run(shell, script):
     ("program", "script"),
     [
         ("virsh", _LIST_VMS),
+        ("virsh", _OWNERS.replace("systemctl", "false")),
         ("pvs", read("storage/lvm_probe.sh")),
         ("lvs", read("storage/lvm_probe.sh")),
         ("dpkg-query", read("system/package_managers/query_dpkg.sh")),
@@ -53,6 +55,12 @@ def test_the_script_fails_with_its_program(shell, program, script) -> None:
     assert run(shell, script).returncode == 0
     shell.replace(program, "exit 2")
     assert run(shell, script).returncode != 0
+
+
+def test_libvirt_is_asked_again_if_it_was_just_ending(shell) -> None:
+    shell.replace("virsh", "[ -e asked ] || { touch asked; exit 1; }; echo control1")
+    done = run(shell, _LIST_VMS)
+    assert (done.returncode, done.stdout) == (0, "control1\n")
 
 
 @pytest.mark.parametrize(("program", "check"), [("ovs-vsctl", OVS_PORTS), ("rabbitmqctl", RABBITMQ), ("systemctl", UNITS)])

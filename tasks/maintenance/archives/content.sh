@@ -5,20 +5,18 @@ umask 077
 IFS='
 '
 
-query() { timeout 30 virsh -q "$@" </dev/null; }
-
 # write_kind FOLDER KIND PREFIX OPTION...: write the XML of each name on the standard input. PREFIX is that of virsh's commands.
 write_kind() {
     folder=$1 kind=$2 prefix=$3
     shift 3
     while read -r item; do
-        [ -z "$item" ] || query "${prefix}dumpxml" --inactive "$@" "$item" >"$folder/$kind-$item.xml" || return
+        [ -z "$item" ] || ask_libvirt "${prefix}dumpxml" --inactive "$@" "$item" >"$folder/$kind-$item.xml" || return
     done
 }
 
 # list_kind PREFIX FOLDER: print the names of one kind. If libvirt does not answer, there are none only if its folder has none.
 list_kind() {
-    query "$1list" --all --name 2>/dev/null && return
+    ask_libvirt "$1list" --all --name 2>/dev/null && return
     for file in "$2"/*.xml; do
         [ ! -e "$file" ] || { echo "libvirt does not list the definitions in $2. Start libvirt." >&2; return 1; }
     done
@@ -35,7 +33,7 @@ write_definitions() {
         mkdir -p -- "$1/libvirt" || return
         names=$(list_kind '' /etc/libvirt/qemu) && printf '%s\n' "$names" | write_kind "$1/libvirt" vm '' --security-info || return
         # The package defines a network, also on a host that never starts libvirt.
-        if query list >/dev/null 2>&1; then
+        if ask_libvirt list >/dev/null 2>&1; then
             names=$(list_kind net- /etc/libvirt/qemu/networks) && printf '%s\n' "$names" | write_kind "$1/libvirt" network net- || return
             names=$(list_kind pool- /etc/libvirt/storage) && printf '%s\n' "$names" | write_kind "$1/libvirt" pool pool- || return
         fi

@@ -16,13 +16,14 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
+from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
 
 DIGITS = 12
 CONFIRM_SECONDS = 12 * 3600  # confirm an archive only once a night
 _NAME = re.compile(r"(?P<node>.+)-(?P<time>\d{8}T\d{6}Z)-(?P<digest>[0-9a-f]{12})\.tar\.gz", re.ASCII)
 _TIME = "%Y%m%dT%H%M%SZ"
 ARCHIVE_FORMAT = StoredFormat("the archive")
-CONTENT = f"format={shlex.quote(ARCHIVE_FORMAT.format_text(''))}\n" + read_script("content.sh")
+CONTENT = f"format={shlex.quote(ARCHIVE_FORMAT.format_text(''))}\n" + ASK_LIBVIRT + read_script("content.sh")
 _INSPECT = read_script("inspect.sh")
 READ_SECONDS = 3600.0
 _STATUS = CONTENT + read_script("status.sh")

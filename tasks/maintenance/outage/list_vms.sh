@@ -1,11 +1,10 @@
 # shellcheck shell=sh
 # Print a line for each VM that is on: its kind and its name. A transient VM has no definition, so it cannot start again.
 command -v virsh >/dev/null || exit 0
-ask() { LC_ALL=C timeout 30 virsh -q -c qemu:///system "$@" </dev/null; }
-names=$(ask list --name) || exit
+names=$(ask_libvirt list --name) || exit
 echo "$names" | while read -r name; do
     [ -n "$name" ] || continue
-    case $(ask dumpxml "$name"; ask dominfo "$name" | tr -s ' ') in
+    case $(ask_libvirt dumpxml "$name"; ask_libvirt dominfo "$name" | tr -s ' ') in
     *openstack.org/xmlns/libvirt/nova*) echo "instance $name" ;;
     *"Persistent: no"*) echo "transient $name" ;;
     *"State: paused"*) echo "paused $name" ;;

@@ -5,9 +5,10 @@ from collections.abc import Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
 from nornir_stack.text import join_words
 
-LIST_VMS = read_script("list_vms.sh")
+LIST_VMS = ASK_LIBVIRT + read_script("list_vms.sh")
 _VIRSH = ("virsh", "-q", "-c", "qemu:///system")
 # libvirt may start the VM at the same moment.
 _START = 'virsh -q -c qemu:///system start "$1" || virsh -q -c qemu:///system list --name | grep -qxF -e "$1"'

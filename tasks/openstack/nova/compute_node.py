@@ -24,6 +24,7 @@ from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.vm.settings import HypervisorSettings
 from nornir_stack.tasks.vm.specs import reserved_memory
+from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
 
 # Nova counts a service as up for one minute after its last report (service_down_time).
 _SERVICES = """SELECT host, COALESCE(last_seen_up, created_at) > UTC_TIMESTAMP() - INTERVAL 60 SECOND FROM services
@@ -33,7 +34,7 @@ _MAPPED = "SELECT host FROM host_mappings"
 _DISCOVER = ("runuser", "-u", "nova", "--", "nova-manage", "cell_v2", "discover_hosts")
 # 2: nova-scheduler added the same host at the same moment. It does so every minute (nova/cmd/manage.py, HostMappingExists).
 _DISCOVERED = (0, 2)
-_OWNERS = read_script("read_vm_owners.sh")
+_OWNERS = ASK_LIBVIRT + read_script("read_vm_owners.sh")
 _VISIBLE = read_script("visible_folders.sh")
 _REGISTER = read_script("register_compute.sh")
 # libvirt does not show a private secret.

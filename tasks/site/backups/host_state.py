@@ -11,11 +11,12 @@ from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKU
 from nornir_stack.tasks.openstack.cloud import CLOUD_DB
 from nornir_stack.tasks.openstack.secret_record import RECORD, RESTORE_MARKER
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
+from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
 from nornir_stack.text import parse_lists
 
 BEGUN, HAS_FILES, HAS_DATABASES = "begun", "files", "databases"
 _MARKER_FORMAT = StoredFormat("the marker of a restore")
-_READ = read_script("read_host.sh")
+_READ = ASK_LIBVIRT + read_script("read_host.sh")
 
 
 @dataclass(frozen=True, kw_only=True)

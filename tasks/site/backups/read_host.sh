@@ -9,6 +9,6 @@ shift 2
 for file; do [ ! -e "$file" ] || echo "deployed yes"; done
 findmnt --raw --noheadings --output TARGET | sed 's/^/mount /'
 if [ -S /run/libvirt/libvirt-sock ]; then
-    running=$(virsh -c qemu:///system list --uuid) || exit
+    running=$(ask_libvirt list --uuid) || exit
     for uuid in $running; do echo "running $uuid"; done
 fi

@@ -1,9 +1,12 @@
 """The URI of a hypervisor."""
 
+import socket
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
-from nornir_stack import UsageError
-from nornir_stack.connections.libvirt import libvirt_uri
+from nornir_stack import ConnectError, UsageError
+from nornir_stack.connections.libvirt import LibvirtConnection, libvirt_uri
 
 
 def test_uri_has_the_ssh_login() -> None:
@@ -22,3 +25,21 @@ def test_a_host_without_a_hostname_is_refused() -> None:
     """Otherwise ssh would look for a host with the name None."""
     with pytest.raises(UsageError, match="needs a hostname"):
         libvirt_uri({"hostname": None}, local=False)
+
+
+def test_a_reset_connection_is_opened_once_more(tmp_path) -> None:
+    """That is what an idle libvirtd does while it ends."""
+
+    def reset_twice(server):
+        for _ in range(2):
+            with server.accept()[0] as client:
+                client.recv(1)  # the rest of the request stays unread, so closing resets the connection
+
+    with socket.socket(socket.AF_UNIX) as server, ThreadPoolExecutor(1) as pool:
+        server.bind(str(tmp_path / "s"))
+        server.listen()
+        server.settimeout(30)
+        served = pool.submit(reset_twice, server)
+        with pytest.raises(ConnectError, match="Connection reset"):
+            LibvirtConnection(f"qemu+unix:///system?socket={tmp_path}/s")
+        served.result()

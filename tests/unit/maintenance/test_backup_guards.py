@@ -162,7 +162,7 @@ def test_a_silent_libvirt_is_not_an_empty_one(tmp_path: Path, failing: str, exit
     """The host has a VM, and no pool."""
     shell = Shell(tmp_path, "tar", "dpkg-query")
     shell.write({"etc/libvirt/qemu/ctl.xml": ""})
-    shell.replace("virsh", f"case $2 in {failing}) exit 1 ;; list) echo ctl ;; esac")
+    shell.replace("virsh", f"case $4 in {failing}) exit 1 ;; list) echo ctl ;; esac")
     assert shell.run(shell.move(_PACK, "/etc/libvirt"), "/work", "a.tar.gz", "etc").returncode == exit_code
 
 

@@ -27,9 +27,9 @@ if TYPE_CHECKING:
 N1 = hosts("n1")
 DISCOVER = "c1: add n1 to Nova's cell"
 VIRSH = """
-case $3 in
+case $4 in
 list) echo "{vms}" ;;
-dumpxml) case $4 in nova) echo http://openstack.org/xmlns/libvirt/nova/1.1 ;; lost) exit 1 ;; esac ;;
+dumpxml) case $5 in nova) echo http://openstack.org/xmlns/libvirt/nova/1.1 ;; lost) exit 1 ;; esac ;;
 esac
 """
 
