@@ -171,7 +171,7 @@ def wipe(run, *, force: bool = False):
     ("mistake", "error"),
     [
         (lambda: batches(["web1", "web2"], "100"), "not '100'"),
-        (lambda: chain(hosts=all_hosts)(wipe)(force="no"), "force"),
+        (lambda: chain(hosts=all_hosts)(wipe)(force="never"), "force"),
         (lambda: Plan("p", look, partial(wipe, force="no"), all_hosts), "force"),
         (lambda: chain(hosts=all_hosts)(wipe)(forse=True), "forse"),
         (lambda: chain(hosts=all_hosts)(lambda _run, *_names: None), "needs a name"),
@@ -182,7 +182,7 @@ def wipe(run, *, force: bool = False):
     ],
 )
 def test_a_mistake_in_a_chain_is_refused_before_it_runs(mistake, error):
-    """The text "no" would be a true flag."""
+    """A text would be a true flag."""
     with pytest.raises(UsageError, match=error):
         mistake()
 
