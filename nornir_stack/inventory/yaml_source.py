@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, Any, cast
 from ruamel.yaml import YAML
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, ScalarNode, SequenceNode
-from ruamel.yaml.representer import RoundTripRepresenter, SafeRepresenter
 from ruamel.yaml.resolver import VersionedResolver
 
 from nornir_stack.errors import LaterFormatError, SecretError
 from nornir_stack.inventory import limits, spelling
+from nornir_stack.inventory.yaml_numbers import register_written_numbers
 from nornir_stack.redaction import MASK, is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
-from nornir_stack.values import WrittenFloat, WrittenInt, as_written
+from nornir_stack.values import as_written
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -54,11 +54,6 @@ _USE_QUOTES = "If it is a password, put it in quotes."
 _KEY = re.compile(r"[^#]*:(\s|$)")
 _MAY_BE_SECRET = re.compile(r"pass|pw|secret|token|key|auth|credential|community|://\S*@|\S{40}", re.IGNORECASE)
 INVENTORY_FORMAT = StoredFormat("the inventory")
-
-# A script may write the data of a host as YAML again.
-for _representer in (SafeRepresenter, RoundTripRepresenter):
-    _representer.add_representer(WrittenInt, lambda dumper, number: dumper.represent_scalar(f"{_CORE}int", number.text))
-    _representer.add_representer(WrittenFloat, lambda dumper, number: dumper.represent_scalar(f"{_CORE}float", number.text))
 
 
 @dataclass(frozen=True)
@@ -275,6 +270,7 @@ class _Reader:
         value = self._scalar(node)
         written = _as_written(value, node)
         if written is not value and self.is_foreign(path):
+            register_written_numbers()
             return written
         if value is not None and _DOUBTFUL_NUMBER.fullmatch(node.value) and not self.is_foreign(path):
             self.add_problem(node, "YAML reads this as a number. Write plain digits, or put text in quotes", warning=True)
@@ -346,6 +342,7 @@ class _Reader:
             self.add_problem(node, "a key must be plain text")
             return "?"
         if str(node.tag) != _TEXT and self.is_foreign(path):
+            register_written_numbers()
             return _as_written(self._scalar(node), node)
         self._check_text(node, path)
         return str(node.value)

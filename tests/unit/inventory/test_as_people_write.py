@@ -7,11 +7,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
+import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 from jinja2 import Template
 from ruamel.yaml import YAML
 
+import nornir_stack
 from nornir_stack import Secret, UsageError, settings_of
 from nornir_stack.arguments import check_texts
 from nornir_stack.connections.local import LocalPlugin
@@ -386,3 +388,9 @@ def test_the_exclusion_of_ansible_gets_our_spelling(tmp_path, selection):
 
 def test_a_host_without_an_address_is_shown_so(tmp_path):
     assert host_rows(read(tmp_path, "elm: {hostname: null}"))[0].connection == "ssh, no address"
+
+
+@pytest.mark.parametrize("dump", [yaml.dump, yaml.safe_dump])
+def test_a_script_writes_own_numbers_with_pyyaml(tmp_path, dump):
+    (tmp_path / "hosts.yaml").write_text("web1: {hostname: elm, data: {shop: {version: 1.10, mode: 0640}}}")
+    assert dump(nornir_stack.open(tmp_path).inventory.hosts["web1"]["shop"]) == "mode: 0640\nversion: 1.10\n"
