@@ -194,7 +194,8 @@ def test_a_drain_ends_only_the_sessions_of_the_writer(deployed: tuple[Site, Bala
     ("arguments", "active_state", "reason"),
     [
         ({"server": "db9", "state": "drain"}, "active", "no listener has the backend 'db9'"),
-        ({"server": "db1", "state": "drain; disable frontend reads"}, "active", "is invalid"),
+        ({"server": "db1", "state": "drain; disable frontend reads"}, "active", "expected 'ready' or"),
+        ({"server": "db1", "state": None}, "active", "is invalid"),
         ({"server": "db1", "state": "drain"}, "inactive", "HAProxy does not answer"),
     ],
 )

@@ -117,6 +117,8 @@ def test_a_disk_that_does_not_fit_is_refused(site: Site, state: str, arguments: 
 def test_an_unknown_file_system_is_refused(site: Site) -> None:
     """Python callers can pass any text."""
     arguments: dict[str, Any] = {"device": "/dev/vdb", "mount": "/srv/data", "label": "data", "filesystem": "zfs"}
+    assert "expected 'ext4' or 'xfs'" in site.refusal(lambda task: data_disk(task, **arguments))
+    arguments["filesystem"] = None
     assert "neither ext4 nor xfs" in site.refusal(lambda task: data_disk(task, **arguments))
 
 
