@@ -103,11 +103,11 @@ GATE = {
         Proof(
             "system",
             on_hosts(
-                "system_packages_dnf system_week system_files system_promises system_tasks"
+                "site_damaged_store system_packages_dnf system_week system_files system_promises system_tasks"
                 " system_firewall system_data_disk system_swap_file cli_run_task"
                 " networking_deploy networking_deploy_managers networking_ovs_bridge networking_static_routes"
                 " maintenance_shutdown maintenance_check_health maintenance_patch maintenance_limit_logs maintenance_backup"
-                " site_damaged_store vm_deploy vm_libvirt vm_deploy_uplinks vm_create_cloud_init cli_init"
+                " vm_deploy vm_libvirt vm_deploy_uplinks vm_create_cloud_init cli_init"
             ),
         ),
         alone("ceph-and-vms", "ceph_deploy ceph_replace vm_deploy_debian hosts_set_up_by_others monitoring_deploy"),

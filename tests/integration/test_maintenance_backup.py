@@ -37,8 +37,8 @@ printf ring >/etc/swift/account.ring.gz; printf builder >/etc/swift/account.buil
 cat >/usr/bin/virsh <<'X'
 #!/bin/sh
 case "$*" in
-    "-q list --all --name") echo ctl;;
-    "-q dumpxml --inactive --security-info ctl") echo "<domain type='kvm'><name>ctl</name></domain>";;
+    "-q -c qemu:///system list --all --name") echo ctl;;
+    "-q -c qemu:///system dumpxml --inactive --security-info ctl") echo "<domain type='kvm'><name>ctl</name></domain>";;
 esac
 X
 chmod 755 /usr/bin/virsh
