@@ -20,6 +20,7 @@ from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.connections.shell.session import Sudo
+from nornir_stack.connections.ssh_config import accept_openssh_spellings
 from nornir_stack.connections.ssh_errors import LoginAttempt, reason_of, to_connection_error
 from nornir_stack.errors import ConnectError, ConnectionLostError, UsageError
 from nornir_stack.secret import Secret
@@ -37,6 +38,7 @@ _USER_CONFIG = Path("~/.ssh/config")
 
 # asyncssh loads the user's keys twice for each host, and OpenSSL 3 takes 0.3 s to validate an RSA key. OpenSSH does not validate it.
 asyncssh.set_default_skip_rsa_key_validation(True)
+accept_openssh_spellings()
 
 
 class SshPlugin(Plugin[ShellConnection]):
