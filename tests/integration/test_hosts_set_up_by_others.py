@@ -17,6 +17,7 @@ import pytest
 from nornir_stack.chain import Chain, Stage
 from nornir_stack.lab import host_system as machine
 from nornir_stack.node import Node
+from nornir_stack.redaction import MASK
 from nornir_stack.reports.terminal import print_report
 from nornir_stack.selection import hosts
 from nornir_stack.tasks.galera.adopt import adopt
@@ -212,16 +213,20 @@ def run(lab: Lab, chain: Chain, *, dry_run: bool = False) -> Report:
 def lost(before: Sequence[str], now: Sequence[str], plans: Sequence[Report]) -> list[str]:
     """Return the lines that disappeared without an announcement in a dry run.
 
-    A line is announced if one sentence, or one line that a diff removes, has all of its words.
+    A line is announced if one sentence, or one line that a diff removes, has all of its words. The diff of a private file
+    shows only the key of a setting.
     """
     stages = [stage for plan in plans for stage in plan.stages]
     sentences = [sentence for stage in stages for sentence in (*stage.decided, *stage.warnings)]
     tasks = [task for stage in stages for host in stage.hosts for task in host.tasks]
     sentences += [line for task in tasks for line in task.diff.splitlines() if line.startswith("-")]
+    masked = [sentence for sentence in sentences if sentence.startswith("-") and sentence.endswith(f"={MASK}")]
+    keys = tuple(sentence[1:].removesuffix(MASK) for sentence in masked)
 
     def is_announced(line: str) -> bool:
-        words = line.split("\t", 2)[2].split()
-        return any(all(word in sentence for word in words) for sentence in sentences)
+        text = line.split("\t", 2)[2]
+        words = text.split()
+        return text.startswith(keys) or any(all(word in sentence for word in words) for sentence in sentences)
 
     return [line for line in before if line not in now and not is_announced(line)]
 
