@@ -46,9 +46,11 @@ class SharedChange:
     lines: list[str]
     hosts: list[str]
     shown: list[str] = field(init=False)
+    _known: set[str] = field(init=False)  # to search a list of thousands of hosts for each host is too slow
 
     def __post_init__(self) -> None:
         self.shown = list(self.lines)
+        self._known = set(self.hosts)
 
     @property
     def is_destructive(self) -> bool:
@@ -65,7 +67,7 @@ class SharedChange:
 
     def add(self, host: str, lines: list[str]) -> bool:
         """Add a host if this is its change too. Return whether it is."""
-        if host in self.hosts or len(lines) != len(self.lines):
+        if host in self._known or len(lines) != len(self.lines):
             return False
         different = [number for number, line in enumerate(lines) if line != self.lines[number]]
         shown = {number: _common_line(self.lines[number], self.hosts[0], lines[number], host) for number in different}
@@ -74,6 +76,7 @@ class SharedChange:
         for number, line in shown.items():
             self.shown[number] = _GAP if self.shown[number] == _GAP else line
         self.hosts.append(host)
+        self._known.add(host)
         return True
 
 
