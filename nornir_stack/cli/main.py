@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from types import FrameType
 
 _INTERRUPTED = 130
-_MODULES = {"check": "run", "list": "list_command"}
+_MODULES = {"check": "run", "init": "init.command", "list": "list_command"}
 _WITH_PARAMETERS = {"run", "check", "explain"}
 # Options of Ansible and pyinfra.
 _FOREIGN_OPTIONS = {

@@ -162,7 +162,7 @@ def _run_init(lab: Lab, folder: Path) -> None:
     with nornir(lab, {"hypervisor": ["host1"]}) as nr:
         facts = survey(nr, read_machine, all_hosts)["host1"]
     options = f"--address {address(lab, 'host1')} --public-addresses {lab.spec.network[64]}/28 --uplink bridged --memory 16"
-    with patch("nornir_stack.cli.cloud_answers.read_machine", return_value=facts):
+    with patch("nornir_stack.cli.init.questions.read_machine", return_value=facts):
         assert main(["init", str(folder), "--cloud", *options.split(), "--disk", "30"]) == 0
 
 

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack.cli.cloud_inventory import IMAGE_URL
+from nornir_stack.cli.init.cloud_files import IMAGE_URL
 from nornir_stack.lab.host_system import run, wait_for
 from nornir_stack.lab.images import MIRROR_URL, bootstrap, cached_build
 from nornir_stack.results import Report

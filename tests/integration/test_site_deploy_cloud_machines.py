@@ -78,7 +78,7 @@ class Machines:
         block = f"{self.lab.spec.network[64]}/28" if uplink == "bridged" else "203.0.113.8/29"
         options = ["--name", "shop", "--address", ",".join(found), "--public-addresses", block]
         options += ["--data-interface", "data0"] if len(hosts) > 1 else ["--uplink", uplink]
-        with patch("nornir_stack.cli.cloud_answers.read_machine", found.get):
+        with patch("nornir_stack.cli.init.questions.read_machine", found.get):
             assert main(["init", str(self.folder / name), "--cloud", *options, "--memory", "16", "--disk", "30"]) == 0
         defaults = self.folder / name / "inventory/defaults.yaml"
         defaults.write_text(defaults.read_text().replace("    workers:", "    compute_driver: qemu\n    workers:"))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.cli.cloud_inventory import create_secrets
+from nornir_stack.cli.init.cloud_files import create_secrets
 from nornir_stack.lab.host_system import wait_for
 from tests import ROOT
 from tests.integration.cloud_lab import address, enter, mask_controller_services, well

@@ -76,7 +76,7 @@ def scripted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Script
 def all_options(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Write the inventory of `nornir-stack init` with all its options: lines such as `#port: 22` without the #."""
     folder = tmp_path_factory.mktemp("all-options")
-    for file in (ROOT / "nornir_stack/cli/templates").glob("*.yaml"):
+    for file in (ROOT / "nornir_stack/cli/init/templates").glob("*.yaml"):
         (folder / file.name).write_text(re.sub(r"^( *)#(?! \S|$)", r"\1", file.read_text(), flags=re.MULTILINE))
     return folder
 

@@ -33,8 +33,8 @@ EXAMPLES = [
     *sorted((ROOT / "docs").rglob("*.ipynb")),
     *sorted((ROOT / "scripts/maintenance").glob("*.py")),
     *sorted((ROOT / "scripts/examples").glob("*.py")),
-    *sorted((ROOT / "nornir_stack/cli/templates").glob("*.py")),
-    *sorted((ROOT / "nornir_stack/cli/templates").glob("*.ipynb")),
+    *sorted((ROOT / "nornir_stack/cli/init/templates").glob("*.py")),
+    *sorted((ROOT / "nornir_stack/cli/init/templates").glob("*.ipynb")),
 ]
 _SECONDS = 600
 

@@ -14,5 +14,5 @@ if TYPE_CHECKING:
 
 def init_cloud(folder: Path, *options: str) -> None:
     """Write the cloud `shop` on 198.51.100.7. No packet is sent there."""
-    with patch("nornir_stack.cli.cloud_answers.read_machine", side_effect=ConnectError("No route to host")):
+    with patch("nornir_stack.cli.init.questions.read_machine", side_effect=ConnectError("No route to host")):
         assert main(["init", str(folder), "--cloud", "--name", "shop", "--address", "198.51.100.7", *options]) == 0

@@ -15,10 +15,10 @@ import pytest
 from ruamel.yaml import YAML
 
 from nornir_stack import ConnectError, role, settings_of
-from nornir_stack.cli.cloud_answers import TAKEN_NAMES, USUAL_NETWORKS, CloudMachine
-from nornir_stack.cli.cloud_inventory import render
-from nornir_stack.cli.cloud_machines import DataLink, Hypervisor
-from nornir_stack.cli.cloud_uplink import CloudUplink
+from nornir_stack.cli.init.cloud_files import render
+from nornir_stack.cli.init.questions import TAKEN_NAMES, USUAL_NETWORKS, CloudMachine
+from nornir_stack.cli.init.three_machines import DataLink, Hypervisor
+from nornir_stack.cli.init.uplink import CloudUplink
 from nornir_stack.cli.main import main
 from nornir_stack.importers.machine import Machine
 from nornir_stack.inventory import host_rows, load, networks_of
@@ -59,7 +59,7 @@ PUBLIC = ("--public-addresses", "203.0.113.8/29")
 def machine(monkeypatch: pytest.MonkeyPatch) -> Mock:
     """Return the function that reads the machine."""
     read = Mock(return_value=SERVER)
-    monkeypatch.setattr("nornir_stack.cli.cloud_answers.read_machine", read)
+    monkeypatch.setattr("nornir_stack.cli.init.questions.read_machine", read)
     monkeypatch.setattr("sys.stdin", io.StringIO())
     return read
 

@@ -46,7 +46,7 @@ def machines(monkeypatch: pytest.MonkeyPatch) -> dict[str, Machine]:
             raise ConnectError("No route to host")
         return found[address]
 
-    monkeypatch.setattr("nornir_stack.cli.cloud_answers.read_machine", read)
+    monkeypatch.setattr("nornir_stack.cli.init.questions.read_machine", read)
     monkeypatch.setattr("nornir_stack.connections.routes._own_address", lambda _: None)
     monkeypatch.setattr("sys.stdin", io.StringIO())
     return found

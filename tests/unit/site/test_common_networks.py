@@ -9,7 +9,7 @@ import pytest
 
 import nornir_stack
 from nornir_stack import chain
-from nornir_stack.cli.cloud_inventory import create_secrets, render
+from nornir_stack.cli.init.cloud_files import create_secrets, render
 from nornir_stack.tasks.vm.deploy import HYPERVISORS
 from tests.unit.cli.test_init_cloud import THREE_MACHINES
 from tests.unit.maintenance.models import note_task

@@ -10,9 +10,16 @@ from ipaddress import IPv4Address, IPv4Network
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
-from nornir_stack.cli.cloud_backups import BackupPlace, parse_backup_place
-from nornir_stack.cli.cloud_machines import MACHINES, DataLink, Hypervisor, common_machine, list_hypervisors, parse_data_link
-from nornir_stack.cli.cloud_uplink import CloudUplink, choose_uplink, describe_uplink, parse_public_addresses
+from nornir_stack.cli.init.backup_place import BackupPlace, parse_backup_place
+from nornir_stack.cli.init.three_machines import (
+    MACHINES,
+    DataLink,
+    Hypervisor,
+    common_machine,
+    list_hypervisors,
+    parse_data_link,
+)
+from nornir_stack.cli.init.uplink import CloudUplink, choose_uplink, describe_uplink, parse_public_addresses
 from nornir_stack.cli.output import print_line
 from nornir_stack.errors import ConnectError, UsageError
 from nornir_stack.importers.machine import read_machine

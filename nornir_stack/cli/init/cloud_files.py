@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from nornir_stack.cli.cloud_backups import describe_backup_place
-from nornir_stack.cli.cloud_machines import Hypervisor
+from nornir_stack.cli.init.backup_place import describe_backup_place
+from nornir_stack.cli.init.three_machines import Hypervisor
 from nornir_stack.cli.output import print_line
 from nornir_stack.lab.keys import create_key_pair, create_password
 from nornir_stack.values import as_address
 
 if TYPE_CHECKING:
-    from nornir_stack.cli.cloud_answers import CloudMachine
+    from nornir_stack.cli.init.questions import CloudMachine
 
 FILES = ("hosts.yaml", "groups.yaml", "defaults.yaml", "clouds.yaml")
 IMAGE_URL = "https://cloud.debian.org/images/cloud/trixie/latest/debian-13-genericcloud-amd64.qcow2"

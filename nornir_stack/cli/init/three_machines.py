@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from nornir_stack.cli.cloud_uplink import CloudUplink, choose_uplink
+from nornir_stack.cli.init.uplink import CloudUplink, choose_uplink
 from nornir_stack.errors import UsageError
 from nornir_stack.text import shorten_list
 

@@ -11,8 +11,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack.cli.cloud_answers import QUESTIONS, ask
-from nornir_stack.cli.cloud_inventory import IMAGE_URL, create_secrets, create_secrets_folder, print_next_steps, render
+from nornir_stack.cli.init.cloud_files import IMAGE_URL, create_secrets, create_secrets_folder, print_next_steps, render
+from nornir_stack.cli.init.questions import QUESTIONS, ask
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.schedule import site_of
 from nornir_stack.errors import UsageError

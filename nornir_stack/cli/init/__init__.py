@@ -1,0 +1,1 @@
+"""The command `init`: its questions, and the files that it writes."""
