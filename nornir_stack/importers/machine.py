@@ -14,10 +14,10 @@ from nornir_stack.importers.temporary import open_temporary
 from nornir_stack.inventory.writer import InventoryData
 from nornir_stack.node import Node
 from nornir_stack.selection import all_hosts
-from nornir_stack.tasks.networking.observe import read_network
+from nornir_stack.tasks.networking.state.observe import read_network
 from nornir_stack.tasks.networking.uplink_settings import can_join_bridge, dhcp_addresses, list_wireless_nics
-from nornir_stack.tasks.site.machine_network import find_firewall
-from nornir_stack.tasks.vm.kvm import read_kvm
+from nornir_stack.tasks.site.machines.network import find_firewall
+from nornir_stack.tasks.vm.hypervisor.kvm import read_kvm
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.results import Result
-    from nornir_stack.tasks.networking.observe import LinkState, NetworkState
-    from nornir_stack.tasks.vm.kvm import KvmState
+    from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
+    from nornir_stack.tasks.vm.hypervisor.kvm import KvmState
 
 _READ = read_script("machine.sh")
 _KIB_PER_GIB = 1 << 20

@@ -50,7 +50,7 @@ from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
-from nornir_stack.tasks.vm.deploy import VMS
+from nornir_stack.tasks.vm.settings import VMS
 from nornir_stack.text import did_you_mean, shorten_list
 
 

@@ -47,8 +47,7 @@ from nornir_stack.tasks.openstack.topology import (
     local_topology,
 )
 from nornir_stack.tasks.system.services import list_running
-from nornir_stack.tasks.vm.deploy import VMS
-from nornir_stack.tasks.vm.settings import VmSettings
+from nornir_stack.tasks.vm.settings import VMS, VmSettings
 from nornir_stack.text import join_words
 
 VIRTUAL_IPS, APIS, DATABASE, MESSAGES = "virtual IPs", "APIs", "database", "messages"

@@ -7,8 +7,14 @@ from pathlib import Path
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, command, read_script, sh
-from nornir_stack.tasks.monitoring.prometheus_api import read_metric, read_page
-from nornir_stack.tasks.monitoring.prometheus_config import FOLDER, TARGETS_FILE, add_entries, list_targets, render_targets
+from nornir_stack.tasks.monitoring.server.prometheus_api import read_metric, read_page
+from nornir_stack.tasks.monitoring.server.prometheus_config import (
+    FOLDER,
+    TARGETS_FILE,
+    add_entries,
+    list_targets,
+    render_targets,
+)
 from nornir_stack.tasks.monitoring.targets import PROMETHEUS_PORT
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import reload_service, service, service_status
@@ -18,7 +24,7 @@ CONFIG = "/etc/prometheus/prometheus.yml"
 RULES = sorted(Path(__file__).with_name("rules").glob("*.yml"))
 DASHBOARDS = sorted(Path(__file__).with_name("dashboards").glob("*.json"))
 _FLAG = "--config.file"
-_ARGUMENTS = read_script("unit_arguments.sh")
+_ARGUMENTS = read_script("server/unit_arguments.sh")
 _NOT_INSTALLED = 127
 
 

@@ -5,8 +5,8 @@ import json
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Survey
-from nornir_stack.tasks.monitoring.prometheus_api import read_page
-from nornir_stack.tasks.monitoring.prometheus_config import JOB, list_targets
+from nornir_stack.tasks.monitoring.server.prometheus_api import read_page
+from nornir_stack.tasks.monitoring.server.prometheus_config import JOB, list_targets
 
 PROMETHEUS_PORT = 9090
 

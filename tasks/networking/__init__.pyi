@@ -3,10 +3,10 @@ from .devices.ovs_bridge import OvsBridge as OvsBridge
 from .devices.ovs_bridge import open_vswitch as open_vswitch
 from .devices.ovs_bridge import ovs_bridge as ovs_bridge
 from .links import links as links
-from .observe import NetworkState as NetworkState
-from .observe import status as status
 from .services import services as services
 from .settings import NetworkSettings as NetworkSettings
+from .state.observe import NetworkState as NetworkState
 from .static_routes import RouterSettings as RouterSettings
 from .static_routes import static_routes as static_routes
+from .status import status as status
 from .uplink_settings import UplinkSettings as UplinkSettings

@@ -20,7 +20,30 @@ from nornir_stack import (
     sh,
 )
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.networking.applied_state import (
+from nornir_stack.tasks.networking.backends import networkd, networkmanager
+from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files
+from nornir_stack.tasks.networking.backends.registry import choose_backend, ovs_blocker
+from nornir_stack.tasks.networking.devices import bonds, offload, ovs_ports, vlans
+from nornir_stack.tasks.networking.devices.interface_names import name_file
+from nornir_stack.tasks.networking.planning.diff import (
+    carrier_problems,
+    check_applicable,
+    problems,
+    problems_by_link,
+    virtual_ip_blockers,
+)
+from nornir_stack.tasks.networking.planning.link_order import is_ovs_port, kernel_devices, with_bridge_macs, with_implicit_links
+from nornir_stack.tasks.networking.planning.management_path import (
+    ipv6_blockers,
+    management_blockers,
+    port_blockers,
+    vlan_parent_blockers,
+)
+from nornir_stack.tasks.networking.planning.removals import planned_removals
+from nornir_stack.tasks.networking.planning.validation import networking_problems
+from nornir_stack.tasks.networking.router.uplink_routes import with_upstream_routes
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.applied_state import (
     APPLIED_STATE_FILE,
     AppliedState,
     format_applied_state,
@@ -28,19 +51,7 @@ from nornir_stack.tasks.networking.applied_state import (
     released_ports,
     stale_routes_and_rules,
 )
-from nornir_stack.tasks.networking.backends import networkd, networkmanager
-from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files
-from nornir_stack.tasks.networking.backends.registry import choose_backend, ovs_blocker
-from nornir_stack.tasks.networking.devices import bonds, offload, ovs_ports, vlans
-from nornir_stack.tasks.networking.devices.interface_names import name_file
-from nornir_stack.tasks.networking.diff import (
-    carrier_problems,
-    check_applicable,
-    problems,
-    problems_by_link,
-    virtual_ip_blockers,
-)
-from nornir_stack.tasks.networking.inherited import (
+from nornir_stack.tasks.networking.state.inherited import (
     inherited_options,
     inherited_rules,
     inherited_settings,
@@ -52,19 +63,8 @@ from nornir_stack.tasks.networking.inherited import (
     with_inherited,
     with_kept_options,
 )
-from nornir_stack.tasks.networking.link_order import is_ovs_port, kernel_devices, with_bridge_macs, with_implicit_links
-from nornir_stack.tasks.networking.management_path import (
-    ipv6_blockers,
-    management_blockers,
-    port_blockers,
-    vlan_parent_blockers,
-)
-from nornir_stack.tasks.networking.observe import NetworkState, dns_of_links, read_network
-from nornir_stack.tasks.networking.removals import planned_removals
-from nornir_stack.tasks.networking.settings import NetworkSettings
-from nornir_stack.tasks.networking.uplink_routes import with_upstream_routes
+from nornir_stack.tasks.networking.state.observe import NetworkState, dns_of_links, read_network
 from nornir_stack.tasks.networking.uplink_settings import dhcp_addresses, with_uplink_bridges
-from nornir_stack.tasks.networking.validation import networking_problems
 from nornir_stack.tasks.system.packages import packages
 
 TIMEOUT = 60.0

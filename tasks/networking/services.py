@@ -19,15 +19,15 @@ from nornir_stack import (
     read_script,
     sh,
 )
-from nornir_stack.tasks.networking.management_path import networkmanager_blocker
-from nornir_stack.tasks.networking.observe import read_network
+from nornir_stack.tasks.networking.planning.management_path import networkmanager_blocker
+from nornir_stack.tasks.networking.state.observe import read_network
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import UnitState, service_status
 
 OnOff = Literal["on", "off"]
 _UNITS = {"network_manager": "NetworkManager.service", "firewalld": "firewalld.service"}
 _NETWORKING_UNITS = {"debian": "networking.service", "redhat": "network.service"}  # ifupdown; network scripts
-_START = read_script("start_service.sh")
+_START = read_script("backends/start_service.sh")
 
 
 @parses_arguments

@@ -10,14 +10,14 @@ from nornir.core.task import Task
 
 from nornir_stack import DeviceClient, DeviceError, Node, RefusedError, Result, RollbackError, RolledBackError, settings_of
 from nornir_stack.tasks.networking.links import links
-from nornir_stack.tasks.networking.router_dialects import (
+from nornir_stack.tasks.networking.router.dialects import (
     DIALECTS,
     RouterDialect,
     StaticRoute,
     parse_active_routes,
     plan_static_routes,
 )
-from nornir_stack.tasks.networking.uplink_routes import upstream_routes
+from nornir_stack.tasks.networking.router.uplink_routes import upstream_routes
 
 # FRR's staticd passes a route to zebra, which first looks for the way to the gateway.
 _ACTIVATION_SECONDS = 3.0

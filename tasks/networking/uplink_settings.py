@@ -10,8 +10,9 @@ from nornir.core.inventory import Host, Inventory
 from nornir_stack import Node, RefusedError, role, settings_of, sh
 from nornir_stack.inventory import Network, networks_of, read_networks
 from nornir_stack.settings import Address, Device, Ipv4, SettingsProblem, Text, join_path
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, is_virtual_ip
-from nornir_stack.tasks.networking.settings import AnyInterface, Link, NetworkSettings, Route
+from nornir_stack.tasks.networking.link_settings import AnyInterface, Link, Route
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, is_virtual_ip
 from nornir_stack.tasks.system.firewall_backends.rules import IPV4, IPV6
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import as_address

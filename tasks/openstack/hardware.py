@@ -7,11 +7,11 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Survey, settings_of, sh
 from nornir_stack.tasks.openstack.topology import COMPUTE, controller_settings
 from nornir_stack.tasks.system.support import KVM
-from nornir_stack.tasks.vm.capacity import Reservation, check_capacity
-from nornir_stack.tasks.vm.kvm import KvmState, describe_kvm_problem, read_kvm
+from nornir_stack.tasks.vm.guest.specs import sizes_of
+from nornir_stack.tasks.vm.hypervisor.capacity import Reservation, check_capacity
+from nornir_stack.tasks.vm.hypervisor.kvm import KvmState, describe_kvm_problem, read_kvm
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
-from nornir_stack.tasks.vm.specs import sizes_of
 
 _READ = r"getconf _NPROCESSORS_ONLN; sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo"
 

@@ -53,7 +53,7 @@ from nornir_stack.tasks.site.backups.store import (
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
-from nornir_stack.tasks.vm.deploy import HYPERVISORS
+from nornir_stack.tasks.vm.settings import HYPERVISORS
 from nornir_stack.text import join_words, shorten_list
 
 _NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them

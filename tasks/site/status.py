@@ -24,7 +24,7 @@ from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
-from nornir_stack.tasks.site.public_address import public_address_problems, reaches_public_address, select_neighbours
+from nornir_stack.tasks.site.machines.public_address import public_address_problems, reaches_public_address, select_neighbours
 from nornir_stack.tasks.system.textfile import write_textfile
 from nornir_stack.text import shorten_list
 

@@ -1,5 +1,6 @@
 from .create import create as create
 from .deploy import deploy as deploy
+from .deploy_uplinks import deploy_uplinks as deploy_uplinks
 from .hotplug import attach_disk as attach_disk
 from .hotplug import attach_nic as attach_nic
 from .hotplug import detach_disk as detach_disk
@@ -14,10 +15,9 @@ from .lifecycle import stop as stop
 from .migrate import migrate as migrate
 from .networks import networks as networks
 from .pools import pools as pools
+from .settings import HYPERVISORS as HYPERVISORS
 from .settings import HypervisorSettings as HypervisorSettings
 from .settings import VmSettings as VmSettings
 from .snapshots import revert as revert
 from .snapshots import snapshot as snapshot
-from .teardown import HYPERVISORS as HYPERVISORS
 from .teardown import teardown as teardown
-from .uplinks import deploy_uplinks as deploy_uplinks

@@ -15,10 +15,16 @@ from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system import known_hosts as hostkeys
 from nornir_stack.tasks.system.support import KVM
-from nornir_stack.tasks.vm import capacity, hotplug, volumes
-from nornir_stack.tasks.vm.addresses import declared_dns, nics_of
+from nornir_stack.tasks.vm import hotplug
+from nornir_stack.tasks.vm.disks import volumes
+from nornir_stack.tasks.vm.disks.volumes import Volume, VolumeSpec
+from nornir_stack.tasks.vm.guest.addresses import declared_dns, nics_of
+from nornir_stack.tasks.vm.guest.naming import mac_of, volume_of
+from nornir_stack.tasks.vm.guest.seed_disk import GuestIdentity, seed_disk
+from nornir_stack.tasks.vm.guest.specs import desired_disks, seed_pool, sizes_of
+from nornir_stack.tasks.vm.hypervisor import capacity
+from nornir_stack.tasks.vm.hypervisor.kvm import boots_with_kvm
 from nornir_stack.tasks.vm.images import image_files
-from nornir_stack.tasks.vm.kvm import boots_with_kvm
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DiskAttachment,
@@ -32,19 +38,15 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
     resize_xml,
 )
 from nornir_stack.tasks.vm.lifecycle import check_not_paused, read_domains, set_autostart, with_domain
-from nornir_stack.tasks.vm.naming import mac_of, volume_of
 from nornir_stack.tasks.vm.networks import vms_of
-from nornir_stack.tasks.vm.seed_disk import GuestIdentity, seed_disk
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VirtualNetwork, VmSettings
-from nornir_stack.tasks.vm.specs import desired_disks, seed_pool, sizes_of
-from nornir_stack.tasks.vm.volumes import Volume, VolumeSpec
 from nornir_stack.text import did_you_mean
 
 if TYPE_CHECKING:
     from libvirt import virConnect
 
 _SEED_SIZE = Size.parse("1M")
-_NAME_SERVERS = read_script("name_servers.sh")
+_NAME_SERVERS = read_script("guest/name_servers.sh")
 
 
 @dataclass(frozen=True)

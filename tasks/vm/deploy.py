@@ -9,18 +9,16 @@ from nornir_stack.tasks.storage.lvm import volume_groups
 from nornir_stack.tasks.storage.nfs import nfs_exports
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.tasks.vm.create import create
-from nornir_stack.tasks.vm.guest_nics import configure_new_nics
+from nornir_stack.tasks.vm.guest.new_nics import configure_new_nics
+from nornir_stack.tasks.vm.guest.ovs_bridges import ovs_bridges
+from nornir_stack.tasks.vm.hypervisor.install import libvirt
 from nornir_stack.tasks.vm.images import image
-from nornir_stack.tasks.vm.install import libvirt
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.lifecycle import status
 from nornir_stack.tasks.vm.migration.location import list_domains, misplaced_vms
 from nornir_stack.tasks.vm.networks import networks
-from nornir_stack.tasks.vm.ovs_bridges import ovs_bridges
 from nornir_stack.tasks.vm.pools import pools
-from nornir_stack.tasks.vm.settings import HypervisorSettings
-
-HYPERVISORS, VMS = role("hypervisor"), role("vm")
+from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings
 
 
 @chain("vm.deploy", hosts=HYPERVISORS, needs=[LibvirtClient])

@@ -12,7 +12,8 @@ from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, UsageError, parses_arguments, settings_of
 from nornir_stack.settings import Size
-from nornir_stack.tasks.vm import volumes
+from nornir_stack.tasks.vm.disks import volumes
+from nornir_stack.tasks.vm.guest.naming import DISK_NAME, RESERVED_DISKS, mac_of, volume_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DiskAttachment,
@@ -26,7 +27,6 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
     target_of,
 )
 from nornir_stack.tasks.vm.lifecycle import exclusive_disks, get_domain, read_domains, used_by_others
-from nornir_stack.tasks.vm.naming import DISK_NAME, RESERVED_DISKS, mac_of, volume_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.text import did_you_mean, require_confirmation
 

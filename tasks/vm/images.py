@@ -8,10 +8,10 @@ from nornir_stack import Command, LibvirtClient, Node, RefusedError, Result, par
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.settings import System
+from nornir_stack.tasks.vm.disks.volumes import backing_files, refresh_pools
+from nornir_stack.tasks.vm.guest.seed_disk import first_boot_files
 from nornir_stack.tasks.vm.libvirt_xml.domain import ImageFiles
-from nornir_stack.tasks.vm.seed_disk import first_boot_files
 from nornir_stack.tasks.vm.settings import HypervisorSettings, Image
-from nornir_stack.tasks.vm.volumes import backing_files, refresh_pools
 from nornir_stack.text import did_you_mean
 
 # Increase this number when build_image.sh builds something else from the same packages.
@@ -44,9 +44,9 @@ _LABEL = "root"
 # An emulated VM may need more than the 90 s that systemd gives to a unit.
 _CMDLINE = f"root=LABEL={_LABEL} rw console=ttyS0 net.ifnames=0 panic=-1 systemd.default_timeout_start_sec=900"
 _BUILD_SECONDS = 1800.0
-_FIND = read_script("find_image.sh")
-_BUILD = read_script("build_image.sh")
-_FETCH = read_script("fetch_image.sh")
+_FIND = read_script("disks/find_image.sh")
+_BUILD = read_script("disks/build_image.sh")
+_FETCH = read_script("disks/fetch_image.sh")
 
 
 def image_files(image: Image, folder: str) -> ImageFiles:

@@ -21,6 +21,8 @@ from nornir_stack import (
     settings_of,
     sh,
 )
+from nornir_stack.tasks.vm.disks.volumes import backing_files, map_volumes
+from nornir_stack.tasks.vm.guest.naming import volume_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DomainState,
@@ -31,9 +33,7 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
     read_domain_xml,
     source_of,
 )
-from nornir_stack.tasks.vm.naming import volume_of
-from nornir_stack.tasks.vm.settings import VmSettings
-from nornir_stack.tasks.vm.volumes import backing_files, map_volumes
+from nornir_stack.tasks.vm.settings import HYPERVISORS, VmSettings
 from nornir_stack.text import did_you_mean, require_confirmation
 
 if TYPE_CHECKING:
@@ -43,8 +43,8 @@ _POLL_SECONDS = 0.5
 _CHECKPOINTS = 5_006_000  # the first version of libvirt with checkpoints
 # Their clusters need a majority of all members, even of those that have stopped in order.
 _VOTERS = (role("controller"), role("ceph"))
-DISK_LOCKS = read_script("disk_locks.sh")
-IMAGE_FILES = read_script("image_files.sh")
+DISK_LOCKS = read_script("disks/disk_locks.sh")
+IMAGE_FILES = read_script("disks/image_files.sh")
 
 
 def status(task: Task) -> Result[dict[str, DomainState]]:
@@ -149,7 +149,7 @@ def start(task: Task, *, vm: str, confirm: str = "") -> Result[bool]:
 def _check_off_elsewhere(node: Node, vm: str, confirm: str) -> None:
     """Raise RefusedError if another hypervisor runs the VM. For one that does not answer, the operator must vouch."""
     unreachable = []
-    for other in role("hypervisor").resolve(node.task.nornir.inventory):
+    for other in HYPERVISORS.resolve(node.task.nornir.inventory):
         if other == node.name:
             continue
         try:

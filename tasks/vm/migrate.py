@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Duration, LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts, role
+from nornir_stack import Duration, LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts
 from nornir_stack.tasks.system.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths
 from nornir_stack.tasks.vm.lifecycle import (
@@ -21,9 +21,8 @@ from nornir_stack.tasks.vm.migration.live import move_running_vm
 from nornir_stack.tasks.vm.migration.location import list_domains, locate
 from nornir_stack.tasks.vm.migration.manifest import ALREADY_THERE, checksum_files
 from nornir_stack.tasks.vm.migration.preflight import preflight_source, preflight_target
+from nornir_stack.tasks.vm.settings import HYPERVISORS
 from nornir_stack.text import confirmation_token, require_confirmation
-
-HYPERVISORS = role("hypervisor")
 
 
 @chain("vm.migrate", hosts=HYPERVISORS, needs=[LibvirtClient])

@@ -11,6 +11,7 @@ from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, parses_arguments, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
+from nornir_stack.tasks.vm.guest.naming import mac_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.network import (
     DhcpReservation,
@@ -22,14 +23,13 @@ from nornir_stack.tasks.vm.libvirt_xml.network import (
     with_ovs_port,
 )
 from nornir_stack.tasks.vm.libvirt_xml.network_merge import merge_network
-from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 
 if TYPE_CHECKING:
     from libvirt import virConnect, virNetwork
 
-_BRIDGE_PORTS = read_script("bridge_ports.sh")
-_ATTACH_PORTS = read_script("attach_ports.sh")
+_BRIDGE_PORTS = read_script("hypervisor/bridge_ports.sh")
+_ATTACH_PORTS = read_script("hypervisor/attach_ports.sh")
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar, Literal
 
 from nornir.core.inventory import Host, Inventory
 
-from nornir_stack import InventoryError, settings_of
+from nornir_stack import InventoryError, role, settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.settings import (
     AbsolutePath,
@@ -27,9 +27,11 @@ from nornir_stack.settings import (
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.system.settings import PublicKey
-from nornir_stack.tasks.vm.naming import DISK_NAME, RESERVED_DISKS, is_nova_name, mac_of, volume_of
+from nornir_stack.tasks.vm.guest.naming import DISK_NAME, RESERVED_DISKS, is_nova_name, mac_of, volume_of
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import as_address
+
+HYPERVISORS, VMS = role("hypervisor"), role("vm")
 
 Name = Annotated[str, matching(r"[A-Za-z0-9][A-Za-z0-9_.-]*", "a name: letters, digits, dots, - and _")]
 Checksum = Annotated[str, matching(r"[0-9a-f]{64}", "a SHA-256 checksum: 64 digits 0-9 and a-f")]

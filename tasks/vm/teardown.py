@@ -8,17 +8,15 @@ from typing import TYPE_CHECKING
 
 from nornir.core.task import Task
 
-from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts, role, settings_of
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts, settings_of
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState, check_not_nova, host_key_of, macs_of, pools_of
 from nornir_stack.tasks.vm.lifecycle import check_disks_not_open, delete_domain, exclusive_disks, extra_state, read_domains
 from nornir_stack.tasks.vm.networks import check_management_path, guests_on, list_bridge_ports, vms_of
-from nornir_stack.tasks.vm.settings import HypervisorSettings
+from nornir_stack.tasks.vm.settings import HYPERVISORS, HypervisorSettings
 from nornir_stack.text import require_confirmation
 
 if TYPE_CHECKING:
     from libvirt import virConnect
-
-HYPERVISORS = role("hypervisor")
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from nornir_stack import Node, Result, Survey, UsageError, parses_arguments, rea
 
 TRIES = 6
 _MARK = "---- nornir-stack: status "
-_LOAD = read_script("load_page.sh")
+_LOAD = read_script("server/load_page.sh")
 _SETTING = re.compile(r"<tr><th>(\w+)</th><td>(.*?)</td></tr>")
 _ROW = re.compile(r"<tr>((?:<td [^>]*>.*?</td>)+)</tr>", re.DOTALL)
 _CELL = re.compile(r"<td [^>]*>(.*?)</td>", re.DOTALL)

@@ -10,7 +10,7 @@ Each YAML file of this folder lists the modules of one domain:
         survivors:                       # mutants that no test can notice, as `python -m tests.guards` prints them
           "expire: always: if expired": The command does nothing without arguments.
     harmless:
-      tasks/web/table.py: Only creates a table that is missing.
+      tasks/web/server/table.py: Only creates a table that is missing.
 """
 
 from dataclasses import dataclass, field

@@ -100,10 +100,10 @@ dangerous:
   tasks/galera/setup/account_record.py:
     danger: Decides which users are dropped, and which grants are revoked.
     tests: [tests/unit/galera/test_account_guards.py]
-  tasks/web/apache.py:
+  tasks/web/server/apache.py:
     danger: Overwrites a web page, and reloads Apache.
     tests: [tests/unit/web/test_deploy.py]
-  tasks/web/table.py:
+  tasks/web/server/table.py:
     danger: Inserts a row into a table that may belong to an application.
     tests: [tests/unit/web/test_deploy.py]
   tasks/web/deploy.py:
@@ -118,13 +118,13 @@ dangerous:
   tasks/monitoring/prometheus.py:
     danger: Edits a configuration of Prometheus that others wrote, and reloads it.
     tests: [tests/unit/monitoring/test_deploy.py]
-  tasks/monitoring/prometheus_config.py:
+  tasks/monitoring/server/prometheus_config.py:
     danger: Refuses an edit that would lose parts of a configuration of Prometheus.
     tests: [tests/unit/monitoring/test_prometheus_config.py]
   tasks/monitoring/deploy.py:
     danger: Builds the chain that restarts exporters and changes load balancers.
     tests: [tests/unit/monitoring/test_deploy.py, tests/unit/site/test_growth.py]
-  tasks/site/database.py:
+  tasks/site/deploy_database.py:
     danger: Inserts a stage into the chain of galera.deploy, which bootstraps.
     tests: [tests/unit/test_deploy_database.py, tests/unit/site/test_growth.py]
     survivors:

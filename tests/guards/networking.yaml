@@ -5,10 +5,10 @@ dangerous:
   tasks/networking/links.py:
     danger: Replaces the network files of a host, and deletes devices, routes and rules.
     tests: [tests/unit/networking/test_links.py]
-  tasks/networking/management_path.py:
+  tasks/networking/planning/management_path.py:
     danger: Decides whether a change would lose the management address.
     tests: [tests/unit/networking/test_links.py, tests/unit/networking/test_management_path.py]
-  tasks/networking/diff.py:
+  tasks/networking/planning/diff.py:
     danger: Decides whether a change would lose a virtual IP or a device, and whether it is confirmed.
     tests: [tests/unit/networking/test_diff.py, tests/unit/networking/test_links.py]
   tasks/networking/backends/registry.py:
@@ -20,7 +20,7 @@ dangerous:
   tasks/networking/uplink_settings.py:
     danger: Moves the addresses of a NIC to a bridge.
     tests: [tests/unit/networking/test_uplinks.py]
-  tasks/networking/uplink_routes.py:
+  tasks/networking/router/uplink_routes.py:
     danger: Decides which routes of the upstream router are stale.
     tests: [tests/unit/networking/test_uplinks.py]
   tasks/networking/devices/ovs_ports.py:

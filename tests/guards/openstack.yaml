@@ -3,7 +3,7 @@ dangerous:
   tasks/site/backup.py:
     danger: Deletes old backups, and decides whether a backup counts as complete.
     tests: [tests/unit/site/test_backup.py]
-  tasks/site/lost_controller.py:
+  tasks/site/deployment/lost_controller.py:
     danger: Keeps a deployment from starting an empty cloud on the disks of a lost one.
     tests: [tests/unit/site/test_lost_controller.py]
   tasks/site/replace_machine.py:
@@ -245,7 +245,7 @@ dangerous:
     tests:
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
-  tasks/site/machines.py:
+  tasks/site/machines/requirements.py:
     danger: Refuses machines that do not suit the inventory.
     tests: [tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud_machines.py]
   tasks/openstack/systems.py:
@@ -253,7 +253,7 @@ dangerous:
     tests:
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/test_systems.py
-  tasks/site/cloud.py:
+  tasks/site/deploy_cloud.py:
     danger: Plans the bootstrap of VMs, a database cluster and a cloud.
     tests:
       - tests/unit/site/test_common_networks.py

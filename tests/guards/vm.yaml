@@ -11,7 +11,7 @@ dangerous:
   tasks/vm/hotplug.py:
     danger: Detaches NICs and disks of running VMs, and deletes disks.
     tests: [tests/unit/vm/test_hotplug_guards.py, tests/unit/vm/test_create_guards.py]
-  tasks/vm/volumes.py:
+  tasks/vm/disks/volumes.py:
     danger: Deletes, replaces and resizes volumes.
     tests: [tests/unit/vm/test_hotplug_guards.py, tests/unit/vm/test_create_guards.py]
     survivors:
@@ -20,7 +20,7 @@ dangerous:
   tasks/vm/create.py:
     danger: Replaces seed disks and definitions, deletes new disks, and can start a second VM with the same address.
     tests: [tests/unit/vm/test_create_guards.py]
-  tasks/vm/capacity.py:
+  tasks/vm/hypervisor/capacity.py:
     danger: Has the refusals without which a hypervisor runs out of memory and kills VMs.
     tests: [tests/unit/vm/test_capacity.py]
   tasks/vm/libvirt_xml/domain.py:
@@ -37,10 +37,10 @@ dangerous:
   tasks/vm/deploy.py:
     danger: Builds the chain that restarts networks, starts VMs and changes their NICs.
     tests: [tests/unit/vm/test_deploy.py]
-  tasks/vm/guest_nics.py:
+  tasks/vm/guest/new_nics.py:
     danger: Changes the network configuration inside a VM.
     tests: [tests/unit/vm/test_deploy.py]
-  tasks/vm/ovs_bridges.py:
+  tasks/vm/guest/ovs_bridges.py:
     danger: Makes NICs of a VM ports of a bridge, where their addresses do not work.
     tests: [tests/unit/vm/test_deploy.py]
   tasks/vm/networks.py:
@@ -52,7 +52,7 @@ dangerous:
   tasks/vm/libvirt_xml/network_merge.py:
     danger: Decides which settings and DHCP reservations of others stay in a network.
     tests: [tests/unit/vm/libvirt_xml/test_network.py]
-  tasks/vm/uplinks.py:
+  tasks/vm/deploy_uplinks.py:
     danger: Loads packet filters and enables proxy ARP, which can cut off the host and its neighbours.
     tests: [tests/unit/vm/test_uplinks_guards.py, tests/unit/vm/test_uplinks_release.py]
     survivors:
@@ -85,4 +85,4 @@ dangerous:
     danger: Has the refusals that come before a VM is shut down.
     tests: [tests/unit/vm/test_migrate_guards.py]
 harmless:
-  tasks/vm/install.py: Only installs packages.
+  tasks/vm/hypervisor/install.py: Only installs packages.

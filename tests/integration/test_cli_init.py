@@ -10,7 +10,7 @@ import pytest
 from nornir_stack import role, survey
 from nornir_stack.cli.main import main
 from nornir_stack.inventory import load
-from nornir_stack.tasks.site.cloud import deploy_cloud
+from nornir_stack.tasks.site.deploy_cloud import deploy_cloud
 from nornir_stack.tasks.vm.deploy import deploy
 from nornir_stack.tasks.vm.lifecycle import status
 from tests.integration.cloud_lab import enter

@@ -17,7 +17,7 @@ from nornir_stack.tasks.galera.status import status
 from nornir_stack.tasks.maintenance.check_health import check_health
 from nornir_stack.tasks.monitoring.deploy import deploy
 from nornir_stack.tasks.monitoring.prometheus import DASHBOARDS
-from nornir_stack.tasks.monitoring.prometheus_config import FOLDER
+from nornir_stack.tasks.monitoring.server.prometheus_config import FOLDER
 from tests import CASES_DIR
 from tests.integration.cloud_lab import address
 from tests.integration.cluster_lab import DB, GALERA, inside

@@ -13,8 +13,8 @@ from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.selection import role
 from nornir_stack.tasks.networking.deploy import deploy
 from nornir_stack.tasks.networking.links import links
-from nornir_stack.tasks.networking.observe import status
 from nornir_stack.tasks.networking.services import services
+from nornir_stack.tasks.networking.status import status
 from tests.integration.conftest import nornir
 from tests.integration.link_trials import (
     EXTERNAL,

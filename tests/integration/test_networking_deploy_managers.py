@@ -11,7 +11,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.selection import role
 from nornir_stack.tasks.networking.backends import netplan, networkd
 from nornir_stack.tasks.networking.backends import networkmanager as keyfile
-from nornir_stack.tasks.networking.dns import DnsConfig
+from nornir_stack.tasks.networking.planning.dns import DnsConfig
 from nornir_stack.tasks.networking.services import services
 from tests.integration.conftest import nornir
 from tests.integration.link_trials import (

@@ -20,10 +20,10 @@ from nornir_stack.cli.main import main
 from nornir_stack.importers import machine
 from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks.vm.deploy import HYPERVISORS
-from nornir_stack.tasks.vm.install import libvirt
+from nornir_stack.tasks.vm.deploy_uplinks import uplink_rules
+from nornir_stack.tasks.vm.hypervisor.install import libvirt
 from nornir_stack.tasks.vm.networks import networks
-from nornir_stack.tasks.vm.uplinks import uplink_rules
+from nornir_stack.tasks.vm.settings import HYPERVISORS
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.conftest import nornir
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from nornir_stack import Chain, Report, Run
     from nornir_stack.lab import Lab
 
-cloud = import_module("nornir_stack.tasks.site.cloud")
+cloud = import_module("nornir_stack.tasks.site.deploy_cloud")
 HOSTS = ("host1", "host2", "host3")
 IN_A_CONTAINER = """printf '%s\\n' 'security_driver = "none"' 'cgroup_controllers = [ ]' 'namespaces = [ ]' 'remember_owner = 0' \\
     >>/etc/libvirt/qemu.conf"""

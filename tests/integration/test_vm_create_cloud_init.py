@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.lab.keys import create_key_pair
 from nornir_stack.tasks.system.known_hosts import generate_host_key
-from nornir_stack.tasks.vm.seed_disk import GuestIdentity, GuestNic, nocloud
+from nornir_stack.tasks.vm.guest.seed_disk import GuestIdentity, GuestNic, nocloud
 
 if TYPE_CHECKING:
     from collections.abc import Callable

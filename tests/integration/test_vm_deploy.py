@@ -21,13 +21,13 @@ from nornir_stack.errors import ConnectError, LibvirtError
 from nornir_stack.selection import hosts, role
 from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.deploy import create_images, deploy
+from nornir_stack.tasks.vm.guest.naming import mac_of
 from nornir_stack.tasks.vm.hotplug import attach_disk, attach_nic, detach_disk, detach_nic
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_targets, macs_of
 from nornir_stack.tasks.vm.lifecycle import delete, start, stop
 from nornir_stack.tasks.vm.migrate import migrate
 from nornir_stack.tasks.vm.migration.preflight import PARTIAL_SUFFIX
-from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.tasks.vm.networks import networks
 from nornir_stack.tasks.vm.pools import pools
 from nornir_stack.tasks.vm.snapshots import revert, snapshot

@@ -15,7 +15,7 @@ from nornir_stack.results import Status
 from nornir_stack.selection import role
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
 from nornir_stack.tasks.networking.links import links
-from nornir_stack.tasks.vm.uplinks import PublicRanges, deploy_uplinks, load_uplink_rules, uplink_rules
+from nornir_stack.tasks.vm.deploy_uplinks import PublicRanges, deploy_uplinks, load_uplink_rules, uplink_rules
 from tests.integration.cloud_lab import enter
 from tests.integration.conftest import nornir
 from tests.integration.docker import start_docker

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.vm.deploy import deploy
-from nornir_stack.tasks.vm.install import PACKAGES
+from nornir_stack.tasks.vm.hypervisor.install import PACKAGES
 from tests.integration.cloud_lab import enter, well
 from tests.integration.conftest import nornir
 

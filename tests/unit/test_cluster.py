@@ -381,7 +381,5 @@ def test_a_cluster_can_leave_its_hosts_unguarded(kv: Model) -> None:
 
 def test_no_import_of_the_library_adds_a_guard() -> None:
     """Otherwise the checks of a command would depend on which other domains the program has used."""
-    script = (
-        "import nornir_stack.tasks.site.cloud, nornir_stack.tasks.ceph.deploy, nornir_stack.peers as p; assert not p._clusters"
-    )
+    script = "import nornir_stack.tasks.site.deploy_cloud, nornir_stack.tasks.ceph.deploy, nornir_stack.peers as p; assert not p._clusters"
     subprocess.run([sys.executable, "-c", script], check=True)

@@ -8,9 +8,9 @@ import pytest
 from nornir_stack.results import Survey
 from nornir_stack.tasks.openstack.hardware import Hardware, hardware_blockers
 from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
-from nornir_stack.tasks.site.cloud import image_file_blockers, missing_vm_blockers
-from nornir_stack.tasks.site.machines import hostname_blockers
-from nornir_stack.tasks.vm.capacity import Reservation
+from nornir_stack.tasks.site.deploy_cloud import image_file_blockers, missing_vm_blockers
+from nornir_stack.tasks.site.machines.requirements import hostname_blockers
+from nornir_stack.tasks.vm.hypervisor.capacity import Reservation
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.migration.location import HostDomains
 

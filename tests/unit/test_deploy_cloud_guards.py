@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -10,16 +11,17 @@ import pytest
 from nornir_stack import Chain, Node, RefusedError, Run, Secret, Stage, Status, chain, hosts
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
-from nornir_stack.tasks.site import cloud as parts
-from nornir_stack.tasks.site.cloud import deploy_cloud
-from nornir_stack.tasks.site.public_address import reaches_public_address
-from nornir_stack.tasks.vm.install import libvirt
+from nornir_stack.tasks.site.deploy_cloud import deploy_cloud
+from nornir_stack.tasks.site.machines.public_address import reaches_public_address
+from nornir_stack.tasks.vm.hypervisor.install import libvirt
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
 from tests.unit.openstack.nova.test_instance_hosts import PUBLIC
 from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import lose_answer, reasons
 from tests.unit.vm.test_uplinks_guards import Kernel
+
+parts = import_module("nornir_stack.tasks.site.deploy_cloud")
 
 if TYPE_CHECKING:
     from nornir.core.task import Task

@@ -10,9 +10,9 @@ import pytest
 
 from nornir_stack import hosts
 from nornir_stack.inventory import load
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.site.machine_network import MachineNetwork, network_blockers, new_public_addresses
-from nornir_stack.tasks.site.machine_space import _READ, read_space, space_blockers, space_warnings
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
+from nornir_stack.tasks.site.machines.network import MachineNetwork, network_blockers, new_public_addresses
+from nornir_stack.tasks.site.machines.space import _READ, read_space, space_blockers, space_warnings
 from tests.unit.cli.clouds import init_cloud
 
 if TYPE_CHECKING:

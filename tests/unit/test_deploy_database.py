@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.tasks.site.database import deploy_database
+from nornir_stack.tasks.site.deploy_database import deploy_database
 from tests.unit.galera.backed_up_cluster import BALANCER, Cluster
 from tests.unit.installed_host import InstalledHost
 from tests.unit.scripted import reasons

@@ -17,7 +17,7 @@ from nornir_stack.settings import AbsolutePath, Address, Line, PathPattern, Text
 from nornir_stack.tasks.galera.arbitrator import render_garb
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.maintenance.settings import Care
-from nornir_stack.tasks.networking.settings import Interface, Target
+from nornir_stack.tasks.networking.link_settings import Interface, Target
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.packstack.parameters import format_value
 from nornir_stack.tasks.openstack.settings import SwiftSettings

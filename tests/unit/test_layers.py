@@ -127,7 +127,6 @@ INTERNAL_PLAN = ("nornir_stack.tasks.galera.steps.stages", "nornir_stack.chain")
 # What tasks import for type checkers only: an optional package, and types whose module calls the functions that take them.
 ONLY_FOR_TYPES = {
     "libvirt",
-    "nornir_stack.tasks.networking.settings",
     "nornir_stack.tasks.openstack.config.settings",
     "nornir_stack.tasks.openstack.packstack.settings",
     "nornir_stack.tasks.openstack.topology",

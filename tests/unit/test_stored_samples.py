@@ -24,8 +24,8 @@ from nornir_stack.tasks.maintenance.health.checks.cloud_backup import parse_reco
 from nornir_stack.tasks.maintenance.health.trends import parse_samples
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, read_note
 from nornir_stack.tasks.maintenance.service_state import parse_stopped_services
-from nornir_stack.tasks.networking.applied_state import APPLIED_STATE_FILE, parse_applied_state
 from nornir_stack.tasks.networking.links import links
+from nornir_stack.tasks.networking.state.applied_state import APPLIED_STATE_FILE, parse_applied_state
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import parse_record
 from nornir_stack.tasks.openstack.packstack.run import parse_progress
 from nornir_stack.tasks.openstack.secret_record import require_same_secret

@@ -42,7 +42,7 @@ def run(shell, script):
         ("pvs", read("storage/lvm_probe.sh")),
         ("lvs", read("storage/lvm_probe.sh")),
         ("dpkg-query", read("system/package_managers/query_dpkg.sh")),
-        ("ovs-vsctl", read("networking/observe.sh")),
+        ("ovs-vsctl", read("networking/state/observe.sh")),
         ("systemctl", _PROBE),
         ("nft", FIREWALL),
         ("iptables-save", FIREWALL),

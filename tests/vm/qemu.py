@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from nornir_stack.lab.host_system import LabError, run, wait_for
-from nornir_stack.tasks.vm.kvm import KVM_PROBE
+from nornir_stack.tasks.vm.hypervisor.kvm import KVM_PROBE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

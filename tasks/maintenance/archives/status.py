@@ -16,7 +16,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
-from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
+from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 
 DIGITS = 12
 CONFIRM_SECONDS = 12 * 3600  # confirm an archive only once a night

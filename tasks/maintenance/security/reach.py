@@ -18,8 +18,7 @@ from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
 from nornir_stack.tasks.system.firewall_backends.rules import Network
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES
-from nornir_stack.tasks.vm.deploy import HYPERVISORS, VMS
-from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
+from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
 
 _INSTANCES, _THIS_MACHINE = "the network of instances", "this machine"
 _IPV4 = 4

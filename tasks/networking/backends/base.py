@@ -1,6 +1,6 @@
 """What all backends share. A backend writes the files of one network manager, and makes it apply them.
 
-For a new option of a link, add a field in `networking/settings.py`, and write it in the `render` function of each backend.
+For a new option of a link, add a field in `networking/link_settings.py`, and write it in the `render` function of each backend.
 """
 
 import re
@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from nornir_stack import Command, Node
-from nornir_stack.tasks.networking.dns import DnsConfig
-from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.planning.dns import DnsConfig
 from nornir_stack.tasks.networking.settings import BackendName, NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 HEADER = "# written by nornir_stack from the inventory's `networking`\n"
 # Types of routes that the inventory cannot express. The kernel shows them without a link (ip-route(8)).

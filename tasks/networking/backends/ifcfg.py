@@ -10,8 +10,9 @@ from types import MappingProxyType
 
 from nornir_stack import Command, Node, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, Backend, FileContent, Files, ForeignConfig
-from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
-from nornir_stack.tasks.networking.link_order import (
+from nornir_stack.tasks.networking.link_settings import Link
+from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig
+from nornir_stack.tasks.networking.planning.link_order import (
     bridge_of,
     has_other_default_route,
     ip_route,
@@ -24,8 +25,8 @@ from nornir_stack.tasks.networking.link_order import (
     rules_of,
     vlans_on,
 )
-from nornir_stack.tasks.networking.observe import NetworkState
-from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 _FOLDER = "/etc/sysconfig/network-scripts"
 _REPLACED = re.compile(

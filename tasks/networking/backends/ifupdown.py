@@ -9,8 +9,9 @@ from types import MappingProxyType
 from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files
 from nornir_stack.tasks.networking.backends.interfaces_file import OUR_FILE, foreign_config
-from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
-from nornir_stack.tasks.networking.link_order import (
+from nornir_stack.tasks.networking.link_settings import Link
+from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig
+from nornir_stack.tasks.networking.planning.link_order import (
     bridge_of,
     ip_route,
     ip_rule,
@@ -21,7 +22,7 @@ from nornir_stack.tasks.networking.link_order import (
     routes_of,
     rules_of,
 )
-from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.settings import NetworkSettings
 
 _APPLY = read_script("ifupdown_bring_up.sh", "ifupdown_apply.sh")
 _ROLLBACK = read_script("ifupdown_bring_up.sh", "ifupdown_rollback.sh")

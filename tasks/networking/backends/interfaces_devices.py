@@ -7,8 +7,9 @@ runs the stanzas of a link in their order, so the options move to stanzas at the
 import re
 from collections.abc import Collection, Iterator, Mapping
 
-from nornir_stack.tasks.networking.observe import NetworkState
-from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.link_settings import Link
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 Options = Mapping[str, str]
 DEVICE_OPTION = re.compile(r"(bond|bridge|vlan)-.*|slaves")

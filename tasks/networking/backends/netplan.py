@@ -1,6 +1,6 @@
 """netplan: Ubuntu's network configuration (its YAML reference, netplan.readthedocs.io).
 
-For a new option, add a field in networking/settings.py, and write it in `render`.
+For a new option, add a field in networking/link_settings.py, and write it in `render`.
 
 netplan has no setting for the tags of ports, for a patch port without its peer, or for the datapath of Open vSwitch. They are
 in Open vSwitch's own database, which survives a reboot. If two files configure a link, the later file wins for scalars, and
@@ -18,10 +18,11 @@ from ruamel.yaml.error import YAMLError
 
 from nornir_stack import Node, RefusedError, command, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING_TYPES, Backend, FileContent, Files, ForeignConfig
-from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
-from nornir_stack.tasks.networking.link_order import kernel_devices, needs_onlink, routes_of, rules_of
-from nornir_stack.tasks.networking.observe import NetworkState
-from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.link_settings import Link
+from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig
+from nornir_stack.tasks.networking.planning.link_order import kernel_devices, needs_onlink, routes_of, rules_of
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 _READ = read_script("netplan_read.sh")
 _FOLDER = "/etc/netplan/"

@@ -6,8 +6,9 @@ from types import MappingProxyType
 
 from nornir_stack import Command, Node, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, ForeignConfig, format_ini
-from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
-from nornir_stack.tasks.networking.link_order import (
+from nornir_stack.tasks.networking.link_settings import Link
+from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig
+from nornir_stack.tasks.networking.planning.link_order import (
     bridge_of,
     is_ovs_port,
     kernel_devices,
@@ -17,8 +18,8 @@ from nornir_stack.tasks.networking.link_order import (
     rules_of,
     vlans_on,
 )
-from nornir_stack.tasks.networking.observe import NetworkState
-from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 _APPLY = read_script("networkd_apply.sh")
 # networkd uses the first file that matches a link. Installers and netplan write 10-..., so ours begin with 05.

@@ -11,8 +11,9 @@ from uuid import NAMESPACE_DNS, uuid5
 
 from nornir_stack import Command, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files, format_ini
-from nornir_stack.tasks.networking.dns import NO_DNS, DnsConfig
-from nornir_stack.tasks.networking.link_order import (
+from nornir_stack.tasks.networking.link_settings import Link
+from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig
+from nornir_stack.tasks.networking.planning.link_order import (
     bridge_of,
     has_other_default_route,
     ip_version,
@@ -22,8 +23,8 @@ from nornir_stack.tasks.networking.link_order import (
     routes_of,
     rules_of,
 )
-from nornir_stack.tasks.networking.observe import NetworkState
-from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 from nornir_stack.text import parse_pairs
 
 type Section = tuple[str, Mapping[str, object]]

@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from nornir_stack import RefusedError
 from nornir_stack.tasks.networking.backends import ifcfg, ifupdown, netplan, networkd, networkmanager
 from nornir_stack.tasks.networking.backends.base import Backend
-from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.planning.validation import OVS_KINDS
 from nornir_stack.tasks.networking.settings import NetworkSettings
-from nornir_stack.tasks.networking.validation import OVS_KINDS
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 BACKENDS: Mapping[str, Backend] = {
     module.BACKEND.name: module.BACKEND for module in (networkd, ifupdown, netplan, networkmanager, ifcfg)

@@ -11,8 +11,8 @@ became its ports.
 from collections.abc import Sequence
 
 from nornir_stack import Command, read_script, sh
-from nornir_stack.tasks.networking.observe import NetworkState
 from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 _MIIMON = 100  # milliseconds
 _SET_MODE = read_script("set_bond_mode.sh")

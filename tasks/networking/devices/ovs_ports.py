@@ -5,9 +5,10 @@ from types import MappingProxyType
 
 from nornir_stack import Command, RefusedError, command
 from nornir_stack.tasks.networking.devices.ovs_database import PortState
-from nornir_stack.tasks.networking.link_order import master_of
-from nornir_stack.tasks.networking.observe import NetworkState
-from nornir_stack.tasks.networking.settings import Link, NetworkSettings
+from nornir_stack.tasks.networking.link_settings import Link
+from nornir_stack.tasks.networking.planning.link_order import master_of
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 Operations = list[list[str]]  # commands of ovs-vsctl, which `--` joins to a transaction
 

@@ -5,9 +5,9 @@ VLAN until it configures the parent again.
 """
 
 from nornir_stack import Command, read_script, sh
-from nornir_stack.tasks.networking.link_order import kernel_devices
-from nornir_stack.tasks.networking.observe import NetworkState
+from nornir_stack.tasks.networking.planning.link_order import kernel_devices
 from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState
 
 _RECREATE = read_script("recreate_vlan.sh")
 

@@ -22,9 +22,9 @@ from nornir_stack.tasks.openstack.topology import CephStorage, address_of, get_t
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.vm.guest.specs import reserved_memory
+from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.tasks.vm.settings import HypervisorSettings
-from nornir_stack.tasks.vm.specs import reserved_memory
-from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
 
 # Nova counts a service as up for one minute after its last report (service_down_time).
 _SERVICES = """SELECT host, COALESCE(last_seen_up, created_at) > UTC_TIMESTAMP() - INTERVAL 60 SECOND FROM services

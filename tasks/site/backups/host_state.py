@@ -11,7 +11,7 @@ from nornir_stack.tasks.maintenance.health.checks.cloud_backup import LAST_BACKU
 from nornir_stack.tasks.openstack.cloud import CLOUD_DB
 from nornir_stack.tasks.openstack.secret_record import RECORD, RESTORE_MARKER
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
-from nornir_stack.tasks.vm.virsh import ASK_LIBVIRT
+from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.text import parse_lists
 
 BEGUN, HAS_FILES, HAS_DATABASES = "begun", "files", "databases"

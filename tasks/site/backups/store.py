@@ -33,7 +33,7 @@ from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, 
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
-from nornir_stack.tasks.vm.deploy import VMS
+from nornir_stack.tasks.vm.settings import VMS
 
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB
 SSH_FOLDER = "/etc/nornir-stack/backup"

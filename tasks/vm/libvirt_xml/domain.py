@@ -12,9 +12,9 @@ from jinja2 import Environment, StrictUndefined
 
 from nornir_stack import RefusedError
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.vm.capacity import Reservation, Sizes
+from nornir_stack.tasks.vm.guest.naming import is_nova_name, mac_of
+from nornir_stack.tasks.vm.hypervisor.capacity import Reservation, Sizes
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
-from nornir_stack.tasks.vm.naming import is_nova_name, mac_of
 
 if TYPE_CHECKING:
     from libvirt import virConnect, virDomain

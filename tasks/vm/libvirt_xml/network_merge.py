@@ -4,9 +4,9 @@ from collections.abc import Collection
 from xml.etree import ElementTree as ET
 
 from nornir_stack import RefusedError
+from nornir_stack.tasks.vm.guest.naming import mac_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.network import has_own_bridge
-from nornir_stack.tasks.vm.naming import mac_of
 
 # These elements of `network` come from the inventory. Their other attributes and elements stay.
 _DECLARED = frozenset({"name", "forward", "bridge", "ip"})

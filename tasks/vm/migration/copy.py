@@ -11,13 +11,13 @@ from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, command, read_script, settings_of, sh
 from nornir_stack.tasks.system import known_hosts as hostkeys
+from nornir_stack.tasks.vm.disks.volumes import refresh_pools, stream_copy
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of, migration_id_of, read_domain_xml, relocated_xml
 from nornir_stack.tasks.vm.lifecycle import read_domains, set_autostart, with_domain
 from nornir_stack.tasks.vm.migration.manifest import CHECKSUM_SECONDS, CHECKSUMS, STAMP_FORMAT, Manifest
 from nornir_stack.tasks.vm.migration.preflight import PARTIAL_SUFFIX, check_resources, target_path, target_pool
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
-from nornir_stack.tasks.vm.volumes import refresh_pools, stream_copy
 
 if TYPE_CHECKING:
     from libvirt import virConnect

@@ -11,6 +11,7 @@ from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, Survey, bind, hosts, sh
 from nornir_stack.tasks.system.ssh_check import ssh_check
+from nornir_stack.tasks.vm.disks.volumes import refresh_pools
 from nornir_stack.tasks.vm.libvirt_xml.domain import backing_chain, boot_files, disk_paths, host_key_of
 from nornir_stack.tasks.vm.lifecycle import DISK_LOCKS, check_not_paused, get_domain, read_domains
 from nornir_stack.tasks.vm.migration.copy import finish_import
@@ -18,7 +19,6 @@ from nornir_stack.tasks.vm.migration.location import HostDomains, locate
 from nornir_stack.tasks.vm.migration.manifest import STAMP_FORMAT
 from nornir_stack.tasks.vm.migration.preflight import check_resources
 from nornir_stack.tasks.vm.networks import vms_of
-from nornir_stack.tasks.vm.volumes import refresh_pools
 from nornir_stack.text import url_host
 
 if TYPE_CHECKING:

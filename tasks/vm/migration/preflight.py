@@ -10,7 +10,10 @@ from xml.etree import ElementTree as ET
 from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, read_script, settings_of, sh
-from nornir_stack.tasks.vm import capacity
+from nornir_stack.tasks.vm.disks.volumes import map_volumes
+from nornir_stack.tasks.vm.guest.naming import volume_of
+from nornir_stack.tasks.vm.guest.specs import seed_pool, sizes_of
+from nornir_stack.tasks.vm.hypervisor import capacity
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DomainState,
@@ -22,11 +25,8 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
     target_of,
 )
 from nornir_stack.tasks.vm.lifecycle import extra_state, get_domain, read_domains
-from nornir_stack.tasks.vm.naming import volume_of
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
-from nornir_stack.tasks.vm.specs import seed_pool, sizes_of
-from nornir_stack.tasks.vm.volumes import map_volumes
 from nornir_stack.text import did_you_mean, format_size
 
 if TYPE_CHECKING:

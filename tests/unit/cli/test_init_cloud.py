@@ -22,10 +22,10 @@ from nornir_stack.cli.init.uplink import CloudUplink
 from nornir_stack.cli.main import main
 from nornir_stack.importers.machine import Machine
 from nornir_stack.inventory import host_rows, load, networks_of
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState
+from nornir_stack.tasks.networking.planning.validation import networking_problems
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, outside_address, public_ranges, with_uplink_bridges
-from nornir_stack.tasks.networking.validation import networking_problems
-from nornir_stack.tasks.vm.specs import reserved_memory
+from nornir_stack.tasks.vm.guest.specs import reserved_memory
 from tests import ROOT
 from tests.unit.shown_commands import join_continued_lines
 

@@ -11,16 +11,16 @@ import pytest
 from nornir_stack import ConnectError, settings_of
 from nornir_stack.cli.main import main
 from nornir_stack.inventory import host_rows, load, networks_of
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState
 from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.tasks.openstack.certificates import permitted_names
 from nornir_stack.tasks.openstack.swift.rings import get_layout, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.site.common_networks import expected_neighbours
-from nornir_stack.tasks.site.growth import growth_blockers
-from nornir_stack.tasks.site.machine_network import MachineNetwork, network_blockers, virtual_ip_blockers
+from nornir_stack.tasks.site.machines.common_networks import expected_neighbours
+from nornir_stack.tasks.site.machines.growth import growth_blockers
+from nornir_stack.tasks.site.machines.network import MachineNetwork, network_blockers, virtual_ip_blockers
+from nornir_stack.tasks.vm.deploy_uplinks import plan_isolation
 from nornir_stack.tasks.vm.settings import VmSettings
-from nornir_stack.tasks.vm.uplinks import plan_isolation
 from tests.unit.cli.test_init_cloud import on_network
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from ruamel.yaml import YAML
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.tasks.monitoring.prometheus import CONFIG, find_config
-from nornir_stack.tasks.monitoring.prometheus_config import JOB, add_entries, list_targets, render_targets
+from nornir_stack.tasks.monitoring.server.prometheus_config import JOB, add_entries, list_targets, render_targets
 from nornir_stack.tasks.monitoring.targets import describe_targets
 from nornir_stack.tasks.system.metrics_clients import metrics_clients
 

@@ -3,9 +3,9 @@
 from typing import Any
 
 from nornir_stack import validation as schema
-from nornir_stack.tasks.networking.applied_state import AppliedState
-from nornir_stack.tasks.networking.link_order import with_implicit_links
+from nornir_stack.tasks.networking.planning.link_order import with_implicit_links
 from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.applied_state import AppliedState
 
 
 def links(**data: Any) -> NetworkSettings:

@@ -18,14 +18,15 @@ from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import RefusedError
 from nornir_stack.node import Node
 from nornir_stack.settings import Device
-from nornir_stack.tasks.networking import observe
 from nornir_stack.tasks.networking.backends import ifcfg, ifupdown, interfaces_file, netplan, networkd, networkmanager
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
-from nornir_stack.tasks.networking.dns import DnsConfig
-from nornir_stack.tasks.networking.link_order import ip_route, routes_of, with_implicit_links
+from nornir_stack.tasks.networking.link_settings import Route
 from nornir_stack.tasks.networking.links import render_files
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, status
-from nornir_stack.tasks.networking.settings import Route
+from nornir_stack.tasks.networking.planning.dns import DnsConfig
+from nornir_stack.tasks.networking.planning.link_order import ip_route, routes_of, with_implicit_links
+from nornir_stack.tasks.networking.state import observe
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
+from nornir_stack.tasks.networking.status import status
 from tests.unit.fleets import fleet
 from tests.unit.networking.declared import HOST, NETWORK_NODE, links
 from tests.unit.readers import accepted, read

@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.tasks.networking.applied_state import (
-    AppliedState,
-)
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
 from nornir_stack.tasks.networking.devices import bonds, vlans
 from nornir_stack.tasks.networking.devices import ovs_ports as ovs
 from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, PortState
-from nornir_stack.tasks.networking.diff import problems
-from nornir_stack.tasks.networking.link_order import with_bridge_macs, with_implicit_links
 from nornir_stack.tasks.networking.links import apply_commands, rollback_commands
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState
+from nornir_stack.tasks.networking.planning.diff import problems
+from nornir_stack.tasks.networking.planning.link_order import with_bridge_macs, with_implicit_links
+from nornir_stack.tasks.networking.state.applied_state import (
+    AppliedState,
+)
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from tests.unit.networking.declared import NETWORK_NODE, links
 from tests.unit.script_shell import Shell
 

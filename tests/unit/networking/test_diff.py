@@ -7,26 +7,26 @@ from typing import Any
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.tasks.networking.applied_state import (
-    AppliedState,
-    format_applied_state,
-    parse_applied_state,
-    released_ports,
-    stale_routes_and_rules,
-)
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
 from nornir_stack.tasks.networking.devices import ovs_ports as ovs
 from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, PortState
-from nornir_stack.tasks.networking.diff import (
+from nornir_stack.tasks.networking.links import apply_commands, touched_links
+from nornir_stack.tasks.networking.planning.diff import (
     carrier_problems,
     check_applicable,
     problems,
     problems_by_link,
     virtual_ip_blockers,
 )
-from nornir_stack.tasks.networking.link_order import with_implicit_links
-from nornir_stack.tasks.networking.links import apply_commands, touched_links
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
+from nornir_stack.tasks.networking.planning.link_order import with_implicit_links
+from nornir_stack.tasks.networking.state.applied_state import (
+    AppliedState,
+    format_applied_state,
+    parse_applied_state,
+    released_ports,
+    stale_routes_and_rules,
+)
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
 from tests.unit.networking.declared import HOST, applied, links
 
 

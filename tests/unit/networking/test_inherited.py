@@ -8,10 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.tasks.networking.applied_state import APPLIED_STATE_FILE, AppliedState, parse_applied_state
 from nornir_stack.tasks.networking.backends.networkmanager import priority_blockers
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
-from nornir_stack.tasks.networking.inherited import (
+from nornir_stack.tasks.networking.links import render_files
+from nornir_stack.tasks.networking.planning.link_order import with_implicit_links
+from nornir_stack.tasks.networking.planning.validation import networking_problems
+from nornir_stack.tasks.networking.state.applied_state import APPLIED_STATE_FILE, AppliedState, parse_applied_state
+from nornir_stack.tasks.networking.state.inherited import (
     KEPT,
     inherited_rules,
     inherited_settings,
@@ -20,10 +23,7 @@ from nornir_stack.tasks.networking.inherited import (
     source_blockers,
     with_inherited,
 )
-from nornir_stack.tasks.networking.link_order import with_implicit_links
-from nornir_stack.tasks.networking.links import render_files
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.networking.validation import networking_problems
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
 from tests.unit.networking.declared import links
 
 if TYPE_CHECKING:

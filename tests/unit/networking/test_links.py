@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Check, Node, all_hosts
-from nornir_stack.tasks.networking.applied_state import APPLIED_STATE_FILE
 from nornir_stack.tasks.networking.deploy import deploy
 from nornir_stack.tasks.networking.devices import offload
 from nornir_stack.tasks.networking.links import configure_links, links
+from nornir_stack.tasks.networking.state.applied_state import APPLIED_STATE_FILE
 from tests.unit.fleets import fleet
 from tests.unit.networking.model import IFUPDOWN, NETWORKMANAGER, device, observation
 from tests.unit.rollback.model import NetworkChanges

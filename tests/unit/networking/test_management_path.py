@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.tasks.networking.applied_state import AppliedState
 from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, PortState
-from nornir_stack.tasks.networking.link_order import with_implicit_links
-from nornir_stack.tasks.networking.management_path import (
+from nornir_stack.tasks.networking.planning.link_order import with_implicit_links
+from nornir_stack.tasks.networking.planning.management_path import (
     keeps_management_address,
     management_blockers,
     management_link,
@@ -20,7 +19,8 @@ from nornir_stack.tasks.networking.management_path import (
     underlying_links,
     vlan_parent_blockers,
 )
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState
+from nornir_stack.tasks.networking.state.applied_state import AppliedState
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from tests.unit.networking.declared import applied, links
 
 if TYPE_CHECKING:

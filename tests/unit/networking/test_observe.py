@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.tasks.networking.applied_state import (
+from nornir_stack.tasks.networking.backends.registry import BACKENDS, active_backends, choose_backend
+from nornir_stack.tasks.networking.links import render_files
+from nornir_stack.tasks.networking.planning.dns import DnsConfig
+from nornir_stack.tasks.networking.planning.link_order import with_implicit_links
+from nornir_stack.tasks.networking.state.applied_state import (
     APPLIED_STATE_FILE,
     parse_applied_state,
 )
-from nornir_stack.tasks.networking.backends.registry import BACKENDS, active_backends, choose_backend
-from nornir_stack.tasks.networking.dns import DnsConfig
-from nornir_stack.tasks.networking.link_order import with_implicit_links
-from nornir_stack.tasks.networking.links import render_files
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState, dns_of_links, parse_network
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState, dns_of_links, parse_network
 from tests.unit.networking.declared import links
 
 

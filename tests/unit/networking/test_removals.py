@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from nornir_stack.tasks.networking.applied_state import AppliedState
-from nornir_stack.tasks.networking.link_order import with_implicit_links
-from nornir_stack.tasks.networking.management_path import ipv6_blockers
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.networking.removals import planned_removals
+from nornir_stack.tasks.networking.planning.link_order import with_implicit_links
+from nornir_stack.tasks.networking.planning.management_path import ipv6_blockers
+from nornir_stack.tasks.networking.planning.removals import planned_removals
+from nornir_stack.tasks.networking.state.applied_state import AppliedState
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
 from tests.unit.networking.declared import links
 
 ADDRESS = "10.8.0.2/24"

@@ -9,14 +9,14 @@ from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventor
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.inventory.networks import read_networks
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.networking.router_dialects import (
+from nornir_stack.tasks.networking.router.dialects import (
     DIALECTS,
     StaticRoute,
     parse_active_routes,
     plan_static_routes,
 )
-from nornir_stack.tasks.networking.uplink_routes import upstream_routes
+from nornir_stack.tasks.networking.router.uplink_routes import upstream_routes
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
 from nornir_stack.tasks.networking.uplink_settings import (
     Uplink,
     UplinkSettings,

@@ -8,8 +8,8 @@ import pytest
 
 from nornir_stack import validation as schema
 from nornir_stack.inventory.networks import read_networks
+from nornir_stack.tasks.networking.planning.validation import networking_problems
 from nornir_stack.tasks.networking.settings import NetworkSettings
-from nornir_stack.tasks.networking.validation import networking_problems
 from tests.unit.networking.declared import HOST, NETWORK_NODE, links
 
 if TYPE_CHECKING:

@@ -19,7 +19,7 @@ from nornir_stack.tasks.openstack.nova.compute_node import compute_node
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.swift.storage import storage_node
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.site.cloud import deploy_cloud
+from nornir_stack.tasks.site.deploy_cloud import deploy_cloud
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
 from tests.unit.openstack.cloud_hosts import has_firewall

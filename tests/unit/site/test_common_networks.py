@@ -10,7 +10,7 @@ import pytest
 import nornir_stack
 from nornir_stack import chain
 from nornir_stack.cli.init.cloud_files import create_secrets, render
-from nornir_stack.tasks.vm.deploy import HYPERVISORS
+from nornir_stack.tasks.vm.settings import HYPERVISORS
 from tests.unit.cli.test_init_cloud import THREE_MACHINES
 from tests.unit.maintenance.models import note_task
 from tests.unit.scripted import reasons
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from nornir_stack import Run
     from tests.unit.scripted import Script
 
-cloud = import_module("nornir_stack.tasks.site.cloud")
+cloud = import_module("nornir_stack.tasks.site.deploy_cloud")
 
 
 @chain("connect", hosts=HYPERVISORS)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -26,7 +27,7 @@ from nornir_stack.tasks.openstack.services import nova
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.site.growth import growth_blockers
+from nornir_stack.tasks.site.machines.growth import growth_blockers
 from nornir_stack.tasks.site.status import ApiAnswer, check_apis, status
 from nornir_stack.tasks.system.sysctl import sysctl
 from tests.unit.cli.clouds import init_cloud
@@ -81,8 +82,8 @@ def test_a_wrong_secret_of_keepalived_is_found_before_any_change(
 ) -> None:
     cloud = scripted(open_cloud(tmp_path))
     (tmp_path / "vrrp").write_text("as-long-as-the-other-secrets")
-    monkeypatch.setattr("nornir_stack.tasks.site.cloud.system_blockers", lambda _: [])
-    monkeypatch.setattr("nornir_stack.tasks.site.cloud.check_machines", lambda _: [])
+    monkeypatch.setattr(import_module("nornir_stack.tasks.site.deploy_cloud"), "system_blockers", lambda _: [])
+    monkeypatch.setattr(import_module("nornir_stack.tasks.site.deploy_cloud"), "check_machines", lambda _: [])
     assert "4 to 8 letters" in cloud.refusal(site.deploy_cloud())
     for command in (site.deploy_database(), loadbalancer.deploy(), monitoring.deploy()):
         with pytest.raises(UsageError, match="4 to 8 letters"):

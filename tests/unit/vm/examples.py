@@ -1,7 +1,7 @@
 """A VM that many tests use."""
 
 from nornir_stack.settings import Size
-from nornir_stack.tasks.vm.capacity import Sizes
+from nornir_stack.tasks.vm.hypervisor.capacity import Sizes
 from nornir_stack.tasks.vm.libvirt_xml.domain import DiskAttachment, DomainSpec, DomainState, ImageFiles
 
 SIZES = Sizes(1, Size.parse("512M"), Size.parse("2G"))

@@ -3,7 +3,7 @@
 from nornir.core.inventory import Defaults, Host
 
 from nornir_stack import settings_of
-from nornir_stack.tasks.vm.addresses import nics_of
+from nornir_stack.tasks.vm.guest.addresses import nics_of
 from nornir_stack.tasks.vm.settings import VmSettings
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFxCyS7oTl9v6Yc6iZ7i9p0V0k1N6k0uDq7oU9m2bJ5s ops"

@@ -8,9 +8,7 @@ from nornir.core.inventory import Defaults, Host
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.settings import Size
-from nornir_stack.tasks.networking.dns import DnsConfig
-from nornir_stack.tasks.vm.addresses import declared_dns
-from nornir_stack.tasks.vm.capacity import Reservation, sizes_of
+from nornir_stack.tasks.networking.planning.dns import DnsConfig
 from nornir_stack.tasks.vm.create import (
     _reservation,
     check_disk_fits_image,
@@ -18,9 +16,11 @@ from nornir_stack.tasks.vm.create import (
     emulator_of,
     usable_name_servers,
 )
+from nornir_stack.tasks.vm.disks.volumes import Volume, VolumeSpec
+from nornir_stack.tasks.vm.guest.addresses import declared_dns
+from nornir_stack.tasks.vm.hypervisor.capacity import Reservation, sizes_of
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.settings import VirtualNetwork, VmSettings
-from nornir_stack.tasks.vm.volumes import Volume, VolumeSpec
 from tests.unit.vm.examples import OFF, RUNNING
 
 _GIB = 1 << 30

@@ -11,9 +11,9 @@ import pytest
 from nornir_stack import bind
 from nornir_stack.tasks.vm import images
 from nornir_stack.tasks.vm.deploy import deploy
+from nornir_stack.tasks.vm.guest.naming import mac_of
 from nornir_stack.tasks.vm.images import image, image_files
 from nornir_stack.tasks.vm.libvirt_xml.domain import nic_xml
-from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.tasks.vm.pools import pools
 from nornir_stack.tasks.vm.settings import Image
 from tests.unit.scripted import Reply, lose_answer, reasons

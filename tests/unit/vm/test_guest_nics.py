@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.vm.guest_nics import _PROBE, FOLDER, unconfigured_nics
-from nornir_stack.tasks.vm.seed_disk import FIRST_BOOT_STAMP, GuestNic, networkd_file
+from nornir_stack.tasks.vm.guest.new_nics import _PROBE, FOLDER, unconfigured_nics
+from nornir_stack.tasks.vm.guest.seed_disk import FIRST_BOOT_STAMP, GuestNic, networkd_file
 
 if TYPE_CHECKING:
     from pathlib import Path

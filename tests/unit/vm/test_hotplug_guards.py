@@ -144,7 +144,7 @@ def test_new_volume_never_replaces_another_one(site: Site, hv1: Hypervisor, monk
     """Another program creates the volume after the task has listed the volumes."""
     hv1.add_vm()
     hv1.add_volume(DATA_DISK)
-    monkeypatch.setattr("nornir_stack.tasks.vm.volumes.list_volumes", lambda _: {})
+    monkeypatch.setattr("nornir_stack.tasks.vm.disks.volumes.list_volumes", lambda _: {})
     assert "already exists" in reasons(site.run(attach_data(), on=HV1))
     assert hv1.calls == []
 

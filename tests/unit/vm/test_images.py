@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.vm import images
+from nornir_stack.tasks.vm.guest.ovs_bridges import _NIC_NAMES
 from nornir_stack.tasks.vm.images import image_files
-from nornir_stack.tasks.vm.ovs_bridges import _NIC_NAMES
 from nornir_stack.tasks.vm.settings import Image
 
 if TYPE_CHECKING:

@@ -17,8 +17,8 @@ from hypothesis import strategies as st
 
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Line
-from nornir_stack.tasks.vm.fat12 import fat12_image
-from nornir_stack.tasks.vm.seed_disk import UNIT, GuestIdentity, GuestNic, first_boot_files, nocloud, seed_disk
+from nornir_stack.tasks.vm.guest.fat12 import fat12_image
+from nornir_stack.tasks.vm.guest.seed_disk import UNIT, GuestIdentity, GuestNic, first_boot_files, nocloud, seed_disk
 from tests import ROOT
 from tests.unit.readers import accepted
 from tests.unit.script_shell import Shell
@@ -124,7 +124,7 @@ def test_the_seed_is_unpacked_only_at_the_first_boot(tmp_path: Path) -> None:
     """Later it would overwrite the keys and addresses that were changed since. A failed attempt is repeated."""
     shell = Shell(tmp_path, "findmnt", "resize2fs", "blkid", "mount", "umount")
     shell.write({"etc/hostname": "vm1", "proc/sys/kernel/hostname": "", "var/lib/other": ""})
-    script = shell.move((ROOT / "tasks/vm/first_boot.sh").read_text(), "/var/lib", "/etc/hostname", "/proc/sys")
+    script = shell.move((ROOT / "tasks/vm/guest/first_boot.sh").read_text(), "/var/lib", "/etc/hostname", "/proc/sys")
     shell.replace("tar", "exit 2")
     assert shell.run(script).returncode == 2
     shell.replace("tar", "")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 from dataclasses import replace
+from importlib import import_module
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
@@ -16,10 +17,10 @@ from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import RefusedError
 from nornir_stack.inventory.networks import Network
 from nornir_stack.selection import all_hosts
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.vm.proxy_arp import proxy_arp_interfaces
-from nornir_stack.tasks.vm.uplink_rules import Isolation, PublicNetwork, proxied_routes, rules
-from nornir_stack.tasks.vm.uplinks import check_routes, routed_vm_networks, unit_file, uplink_rules
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
+from nornir_stack.tasks.vm.deploy_uplinks import check_routes, routed_vm_networks, unit_file, uplink_rules
+from nornir_stack.tasks.vm.uplinks.firewall_rules import Isolation, PublicNetwork, proxied_routes, rules
+from nornir_stack.tasks.vm.uplinks.proxy_arp import proxy_arp_interfaces
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -185,8 +186,8 @@ def test_rules_are_loaded_before_forwarding(tmp_path: Path, monkeypatch: pytest.
     """The same unit does both, in this order. A dry run shows it."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     now = NetworkState(links={name: LinkState(name) for name in ("peth0", "virbr2")}, routes=(route(OWN, "virbr2"),))
-    monkeypatch.setattr("nornir_stack.tasks.vm.uplinks.read_network", lambda _: now)
-    monkeypatch.setattr("nornir_stack.tasks.vm.uplinks.has_tables", lambda *_: False)
+    monkeypatch.setattr(import_module("nornir_stack.tasks.vm.deploy_uplinks"), "read_network", lambda _: now)
+    monkeypatch.setattr(import_module("nornir_stack.tasks.vm.deploy_uplinks"), "has_tables", lambda *_: False)
     register_connections()
     uplink = {"mode": "routed", "interface": "peth0", "bridge": "virbr2"}
     nr = fleet({"hypervisor": ["h"]}, {"h": {"connection": "local", "uplinks": {"networks": {"external": uplink}}}})

@@ -13,9 +13,9 @@ import pytest
 
 from nornir_stack import Check, Node, RefusedError, hosts
 from nornir_stack.tasks.system.nft_tables import _COMPARE, reload_drop_in
-from nornir_stack.tasks.vm.proxy_arp import MARK
-from nornir_stack.tasks.vm.uplink_rules import NO_ROUTER
-from nornir_stack.tasks.vm.uplinks import RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
+from nornir_stack.tasks.vm.deploy_uplinks import RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
+from nornir_stack.tasks.vm.uplinks.firewall_rules import NO_ROUTER
+from nornir_stack.tasks.vm.uplinks.proxy_arp import MARK
 from tests.unit.fleets import fleet
 from tests.unit.scripted import _CLOCK, Reply, reasons
 from tests.unit.vm.hypervisors import HV1

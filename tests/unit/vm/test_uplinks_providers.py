@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.networking.observe import NetworkState, _rules
-from nornir_stack.tasks.vm.proxy_arp import is_limited
-from nornir_stack.tasks.vm.uplink_rules import Isolation, PublicNetwork, rules
-from nornir_stack.tasks.vm.uplinks import RULES, unit_file
+from nornir_stack.tasks.networking.state.observe import NetworkState, _rules
+from nornir_stack.tasks.vm.deploy_uplinks import RULES, unit_file
+from nornir_stack.tasks.vm.uplinks.firewall_rules import Isolation, PublicNetwork, rules
+from nornir_stack.tasks.vm.uplinks.proxy_arp import is_limited
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.networking.observe import LinkState, NetworkState
-from nornir_stack.tasks.vm.uplinks import release_bridges
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
+from nornir_stack.tasks.vm.deploy_uplinks import release_bridges
 from tests.unit.maintenance.models import note_task
 from tests.unit.scripted import reasons
 from tests.unit.vm.hypervisors import HV1, declare
@@ -25,7 +25,7 @@ _ROUTED = "<network><forward mode='route'/><bridge name='br0'/></network>"
 def links(monkeypatch: pytest.MonkeyPatch) -> dict[str, LinkState]:
     """The links of the hypervisor."""
     found = {"eth0": LinkState("eth0"), "br0": LinkState("br0", addresses=(ip_interface("203.0.113.9/29"),))}
-    module = import_module("nornir_stack.tasks.vm.uplinks")
+    module = import_module("nornir_stack.tasks.vm.deploy_uplinks")
     monkeypatch.setattr(module, "uplink_rules", note_task("rules"))
     monkeypatch.setattr(module, "read_network", lambda _: NetworkState(links=found))
     return found

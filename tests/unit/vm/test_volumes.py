@@ -8,7 +8,7 @@ import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.settings import Size
-from nornir_stack.tasks.vm.volumes import VolumeSpec, _vms_using, backing_files, map_volumes, must_grow, volume_xml
+from nornir_stack.tasks.vm.disks.volumes import VolumeSpec, _vms_using, backing_files, map_volumes, must_grow, volume_xml
 from tests.unit.vm.conftest import POOL, create_volume, disk_xml, vm_xml
 
 if TYPE_CHECKING:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Secret, hosts
-from nornir_stack.tasks.web.apache import apache
 from nornir_stack.tasks.web.deploy import deploy
+from nornir_stack.tasks.web.server.apache import apache
 from tests.unit.fleets import fleet
 from tests.unit.installed_host import InstalledHost
 from tests.unit.scripted import reasons

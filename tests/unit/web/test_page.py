@@ -11,8 +11,8 @@ from nornir_stack.redaction import redact
 from nornir_stack.secret import Secret
 from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.system.distributions import DEBIAN, REDHAT
-from nornir_stack.tasks.web.apache import apache, list_packages, quote_php, render_apache_config, render_page
 from nornir_stack.tasks.web.page import PageFetch, fetch_problems, parse_fetches
+from nornir_stack.tasks.web.server.apache import apache, list_packages, quote_php, render_apache_config, render_page
 from nornir_stack.tasks.web.settings import Web
 
 if TYPE_CHECKING:

@@ -12,6 +12,7 @@ from hypothesis import given
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.inventory.networks import Network, Pool
+from nornir_stack.tasks.vm.guest.naming import mac_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import flatten
 from nornir_stack.tasks.vm.libvirt_xml.network import (
     DhcpReservation,
@@ -21,7 +22,6 @@ from nornir_stack.tasks.vm.libvirt_xml.network import (
     with_ovs_port,
 )
 from nornir_stack.tasks.vm.libvirt_xml.network_merge import merge_network
-from nornir_stack.tasks.vm.naming import mac_of
 from nornir_stack.tasks.vm.settings import Device, Name, VirtualNetwork
 from tests.unit.readers import accepted
 

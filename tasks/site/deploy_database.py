@@ -1,0 +1,84 @@
+"""`site.deploy_database`: a cluster, its load balancers and a test page, in one run with one report."""
+
+import sys
+from collections.abc import Sequence
+
+from nornir.core.task import Task
+
+from nornir_stack import Check, Node, Result, Run, chain
+from nornir_stack.tasks.galera.deploy import form_cluster, prepare_members
+from nornir_stack.tasks.galera.listener_probe import listener_problems, probe_listeners, read_listeners
+from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.galera.member.observe import read_last_member
+from nornir_stack.tasks.galera.planning.health import describe_state
+from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
+from nornir_stack.tasks.loadbalancer.deploy import describe_listeners
+from nornir_stack.tasks.loadbalancer.haproxy import install_on_new_host as install_haproxy
+from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
+from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.web.deploy import WEB
+from nornir_stack.tasks.web.deploy import deploy as deploy_web
+from nornir_stack.tasks.web.page import last_page
+from nornir_stack.tasks.web.server.apache import install_on_new_host as install_apache
+
+_PROBE_SECONDS = 10.0
+
+
+@chain("site.deploy_database", hosts=DB | LOADBALANCER | WEB)
+def deploy_database(run: Run, *, lost: Sequence[str] = ()) -> None:
+    """Deploy a Galera cluster, its load balancers, and a test page that shows which member answers.
+
+    Args:
+        lost: Members that are lost. The cluster starts without them.
+    """
+    require_vrrp_secrets(run.inventory)
+    run.include(_deploy_galera(lost=lost))
+    run.include(deploy_loadbalancer())
+    members_answer = Check(probe_listeners, listener_problems, LOADBALANCER, timeout=_PROBE_SECONDS)
+    run.stage("listeners", [], LOADBALANCER, after=members_answer)
+    run.include(deploy_web())
+    # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
+    run.stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1)
+    run.conclude(describe_listeners(run.inventory))
+
+
+@chain("galera.deploy", hosts=DB | LOADBALANCER | WEB)
+def _deploy_galera(run: Run, *, lost: Sequence[str]) -> None:
+    """Deploy the cluster, and install the other hosts meanwhile."""
+    prepare_members(run, tuple(lost))
+    # After Galera's checks, which refuse before any change. A host that fails here stops the chain only at its later stage.
+    others = (LOADBALANCER | WEB) - DB
+    run.stage("install on other hosts", [install_early], others, background=True, max_failures=sys.maxsize)
+    form_cluster(run, tuple(lost))
+
+
+def install_early(task: Task) -> Result[None]:
+    """Install the packages of a new load balancer or web server while the cluster starts."""
+    node = Node(task)
+    if node.dry_run:
+        return node.skipped("later stages show the packages")
+    if task.host.has_parent_group("loadbalancer"):
+        install_haproxy(task)
+    if task.host.has_parent_group("web"):
+        install_apache(task)
+    return node.result()
+
+
+def show_summary(task: Task) -> Result[str]:
+    """Show in a few words what this host does: a member's state, or the members that answer through it."""
+    node = Node(task)
+    host = task.host
+    if host.has_parent_group("db"):
+        member = read_last_member(node)
+        synced = member.wsrep if member.synced else None
+        text = f"Synced, cluster size {synced.size}" if synced else describe_state(host.name, member)
+    elif host.has_parent_group("loadbalancer"):
+        text = "; ".join(f"{probe.listener}: {_answers(probe.answered)}" for probe in read_listeners(task))
+    else:
+        text = f"page: {_answers([fetch.member for fetch in last_page(task).value])}"
+    return node.result(text)
+
+
+def _answers(members: Sequence[str]) -> str:
+    names = sorted(set(filter(None, members)))
+    return f"answers from {', '.join(names)}" if names else "no answer"

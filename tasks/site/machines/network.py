@@ -1,0 +1,203 @@
+"""Compare the network of a machine with the uplinks and the virtual networks that the inventory gives it."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from ipaddress import ip_address
+from itertools import islice
+
+from nornir.core.inventory import Host, Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack.inventory import networks_of
+from nornir_stack.tasks.networking.link_settings import AnyAddress, Link
+from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.observe import NetworkState, read_network
+from nornir_stack.tasks.networking.uplink_settings import (
+    Uplink,
+    UplinkSettings,
+    can_join_bridge,
+    list_wireless_nics,
+    with_uplink_bridges,
+)
+from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology, get_virtual_ips
+from nornir_stack.tasks.vm.settings import HYPERVISORS, HypervisorSettings, VirtualNetwork
+from nornir_stack.text import shorten_list
+
+_BRIDGE_KINDS = ("bridge", "openvswitch", "tun")  # the last is a bridge of Open vSwitch in userspace
+_FIND_NEIGHBOURS = read_script("find_neighbours.sh")
+_FIND_FIREWALL = read_script("find_firewall.sh")
+_MOST_ADDRESSES = 256  # that are asked for
+
+
+@dataclass(frozen=True)
+class MachineNetwork:
+    """The network of a machine.
+
+    Attributes:
+        wireless: The names of its wireless NICs.
+        taken: The public addresses that other machines have.
+        firewall: The program that manages its firewall, or ''.
+    """
+
+    state: NetworkState
+    wireless: tuple[str, ...] = ()
+    taken: tuple[str, ...] = ()
+    firewall: str = ""
+
+
+def read_machine_network(task: Task) -> Result[MachineNetwork]:
+    """Show the network of a hypervisor, if the inventory adds something to it."""
+    node = Node(task)
+    if not settings_of(task.host, HypervisorSettings).networks and not settings_of(task.host, UplinkSettings).networks:
+        return node.result(MachineNetwork(NetworkState()))
+    state = read_network(node)
+    taken = []
+    for interface, addresses in new_public_addresses(task.nornir.inventory, task.host, state).items():
+        taken += find_neighbours(node, interface, addresses)
+    return node.result(MachineNetwork(state, list_wireless_nics(node), tuple(taken), find_firewall(node)))
+
+
+def find_neighbours(node: Node, interface: str, addresses: Sequence[str]) -> list[str]:
+    """Return those of the addresses for which another machine answers ARP requests at an interface."""
+    return list(node.read(sh(_FIND_NEIGHBOURS, interface, *addresses, label=f"ask who has addresses at {interface}")).lines)
+
+
+def find_firewall(node: Node) -> str:
+    """Return the program that manages the firewall of a machine, or ''."""
+    return node.read(sh(_FIND_FIREWALL, label="find the firewall")).text
+
+
+def new_public_addresses(inventory: Inventory, host: Host, state: NetworkState) -> dict[str, list[str]]:
+    """List the addresses that a new cloud would take at each NIC. A cloud that may run already would answer for them itself."""
+    if len(HYPERVISORS.resolve(inventory)) > 1:
+        return {}
+    addresses: dict[str, list[str]] = {}
+    for name, uplink in settings_of(host, UplinkSettings).networks.items():
+        if uplink.interface in state.links and uplink.bridge not in state.links:
+            addresses.setdefault(uplink.interface, []).extend(_outside_addresses(inventory, name, uplink))
+    return addresses
+
+
+def _outside_addresses(inventory: Inventory, name: str, uplink: Uplink) -> list[str]:
+    if uplink.mode == "nat":
+        return list(map(str, uplink.addresses))
+    network = networks_of(inventory.defaults).get(name)
+    if network is None:  # the uplinks refuse that
+        return []
+    if uplink.mode != "bridged":
+        return list(map(str, islice(network.cidr.hosts(), _MOST_ADDRESSES)))
+    # The rest of a bridged network belongs to others.
+    virtual_ips = [get_virtual_ips(inventory.hosts[controller]) for controller in CONTROLLER.resolve(inventory)]
+    addresses = [one.public_address for one in virtual_ips if one]
+    for pool in network.floating:
+        count = min(int(pool.last) - int(pool.first) + 1, _MOST_ADDRESSES)
+        addresses += [str(pool.first + offset) for offset in range(count)]
+    return addresses
+
+
+def virtual_ip_blockers(inventory: Inventory) -> list[str]:
+    """Name a public virtual IP that the address plan lacks. A bridged uplink would drop its packets."""
+    plan = networks_of(inventory.defaults)
+    uplinks: dict[str, Uplink] = {}
+    for machine in HYPERVISORS.resolve(inventory):
+        uplinks |= settings_of(inventory.hosts[machine], UplinkSettings).networks
+    filtered = {
+        name: plan[name]
+        for name, uplink in uplinks.items()
+        if uplink.mode == "bridged" and name in plan and plan[name].floating
+    }
+    if not filtered:
+        return []
+    topology = get_topology(inventory)
+    if topology.virtual_ips is None:
+        return []
+    address = ip_address(topology.virtual_ips.public_address)
+    blockers = []
+    for name, network in filtered.items():
+        is_planned = address in network.static.values() or any(address in pool for pool in network.floating)
+        if address in network.cidr and not is_planned:
+            remedy = f"Add 'static: {{{topology.controller}: {address}}}' to the network {name} in defaults.yaml."
+            blockers.append(f"The bridged uplink would not let the public virtual IP pass. {remedy}")
+    return blockers
+
+
+def network_blockers(host: Host, network: MachineNetwork) -> list[str]:
+    """Name the uplinks that do not suit their NIC, and the new virtual networks whose addresses the machine already uses."""
+    problems = [_uplink_problem(host, uplink, network) for uplink in settings_of(host, UplinkSettings).networks.values()]
+    for name, virtual in settings_of(host, HypervisorSettings).networks.items():
+        problems.append(_collision(host, virtual.network or name, virtual, network.state))
+    if network.state.links:
+        problems += _missing_nics(host, network.state)
+    if network.taken:
+        problems.append(
+            f"other machines already have the public addresses {shorten_list(network.taken)}. Give the cloud free addresses,"
+            " or switch these machines off."
+        )
+    blockers = [f"{host.name}: {problem}" for problem in problems if problem]
+    try:
+        with_uplink_bridges(host, network.state, {})
+    except RefusedError as error:
+        blockers.append(str(error))
+    return blockers
+
+
+def _uplink_problem(host: Host, uplink: Uplink, network: MachineNetwork) -> str:
+    state, name = network.state, uplink.interface
+    declared = settings_of(host, NetworkSettings).links.get(name, Link())
+    link = state.links.get(name)
+    if link is None and declared.kind != "ethernet":  # the run creates it
+        return ""
+    if link is None:
+        ways_out = dict.fromkeys(route.link for route in state.routes if route.link and not route.target.prefixlen)
+        others = shorten_list([*ways_out] or [other for other in state.links if other != "lo"])
+        return f"the interface {name} does not exist. Set 'interface' under 'uplinks' to a NIC of the machine: {others}"
+    if uplink.mode == "bridged" and (name in network.wireless or not can_join_bridge(link)):
+        return (
+            f"{name} cannot be a port of a bridge. Name a wired NIC under 'uplinks', or let `init --cloud` choose the uplink."
+        )
+    if uplink.mode != "bridged" and link.master not in {"", uplink.bridge}:
+        return f"{name} is a port of {link.master}. Set 'interface: {link.master}' under 'uplinks'."
+    for address in uplink.addresses:
+        if _links_with(address, state):
+            return f"{address} is an address of the machine itself. Remove it from the machine, or from 'uplinks'."
+    return ""
+
+
+def _missing_nics(host: Host, state: NetworkState) -> list[str]:
+    """Name the ports of declared bridges that the machine does not have. Otherwise the machines before it would change first."""
+    links = settings_of(host, NetworkSettings).links
+    problems = []
+    for bridge, link in links.items():
+        for port in link.ports:
+            if port not in state.links and links.get(port, Link()).kind == "ethernet":
+                problems.append(f"{port}, a port of {bridge}, does not exist. Check its name: ip link")
+    return problems
+
+
+def _collision(host: Host, name: str, virtual: VirtualNetwork, state: NetworkState) -> str:
+    """Say which route a new virtual network would hide. A network that runs already has its own routes."""
+    planned = networks_of(host.defaults).get(name)
+    if planned is None or virtual.address is None:
+        return ""
+    for link in _links_with(virtual.address, state):
+        if state.links[link].kind in _BRIDGE_KINDS:
+            return ""
+    # A public or routed network may be a part of the LAN. The machine then passes its packets on.
+    may_be_part = planned.kind == "public" or virtual.mode == "route"
+    for target, link in state.used_networks.items():
+        if target.version != planned.cidr.version or not target.overlaps(planned.cidr):
+            continue
+        if not may_be_part or target.prefixlen >= planned.cidr.prefixlen:
+            return (
+                f"the network {name} ({planned.cidr}) collides with {target} on {link or 'this machine'}. Give it other"
+                " addresses in the inventory. `init --cloud` chooses free ones if it can read the machine."
+            )
+    return ""
+
+
+def _links_with(address: AnyAddress, state: NetworkState) -> list[str]:
+    names = []
+    for name, link in state.links.items():
+        names += [name for held in (*link.addresses, *link.dynamic) if held.ip == address]
+    return names
